@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Basics } from '../config/basics.ts';
+import { ConfigError } from '../config/config.ts';
 import type { Access, AuthResult } from './access.ts';
 import { AnswerCache } from './answer-cache.ts';
 import type { Backend } from './backends/backend.ts';
@@ -42,7 +43,7 @@ export interface OpenAccess {
   stop(): void;
 }
 
-/** @throws StartError for settings of a backend that are missing or contradict each other */
+/** @throws ConfigError for an unknown backend; StartError for settings that are missing or contradict each other */
 export async function openAccess(parts: AccessParts, backends: BackendRegistry): Promise<OpenAccess> {
   const { config, clock, log, warnings, metadata, permissions, broker } = parts;
   const onRightsChanged = (): void => broker.topology.expireRoutes();
@@ -65,7 +66,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   try {
     access = await NodeAccess.create(context);
   } catch (error) {
-    if (!(error instanceof Error)) throw error;
+    if (!(error instanceof Error) || error instanceof ConfigError) throw error;
     throw new StartError(error.message, error); // a fault: an invalid setting or file
   }
   backends.onChange = () => {

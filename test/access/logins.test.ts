@@ -89,7 +89,7 @@ test('loopback users log in from this machine only, and the refusal of a wrong p
 test("backends have RabbitMQ's names, and the error for another name lists the valid ones", async () => {
   const view = new TestView();
   const wrong = openTestAccess(view, { 'auth_backends.1': 'kerberos' });
-  await assert.rejects(wrong, /auth_backends has 'kerberos': expected one of internal, http/);
+  await assert.rejects(wrong, /auth_backends: no backend 'kerberos', expected one of internal, http/);
   await assert.rejects(openTestAccess(view, { 'auth_backends.first': 'internal' }), /expected auth_backends\.NUMBER/);
   await assert.rejects(openTestAccess(view, { 'auth_backends.1': 'cache' }), /expected auth_cache\.cached_backend/);
   view.addUser('anna', hashPassword('secret'));

@@ -10,6 +10,7 @@ import { openTestAccess } from '../access/support/test-access.ts';
 import { TestView } from '../access/support/test-view.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { startHosted } from './hosted.ts';
+import { moduleText, writeFiles } from './support.ts';
 
 const staff: AuthBackend = {
   authenticate: async ({ user, password }) => (user === 'anna' && password === 'pw' ? { tags: ['management'] } : null),
@@ -76,10 +77,18 @@ test('a node starts without the backend of a failed plugin, but not with a missp
   assert.equal(warnings()[1], MISSING);
   await channelOf(t, node.ports.amqp, 'guest:guest');
   await assert.rejects(startNode({ plugins: [plugin], config: { 'auth_backends.1': 'ldpa' } }), {
-    name: 'StartError',
+    name: 'ConfigError',
     message:
-      /^auth_backends has 'ldpa': expected one of internal, .*ldap, .*staff, or the backend of an enabled plugin/,
+      /auth_backends: no backend 'ldpa', expected one of internal, .*ldap, .*staff, or the backend of an enabled plugin/,
   });
+});
+
+test('a node starts without the backend of a missing or disabled plugin, unless the name looks misspelt', async (t) => {
+  const installed = { 'warren.plugins_dir': writeFiles({ 'staff.js': moduleText('staff') }) };
+  for (const options of [{ plugins: ['absent'], config }, { config: { ...config, ...installed } }]) {
+    assert.equal((await startHosted(t, options)).warnings().at(-1), MISSING);
+  }
+  await assert.rejects(startNode({ config: { ...installed, 'auth_backends.1': 'ldpa' } }), { name: 'ConfigError' });
 });
 
 const wrongAnswers: readonly (readonly [what: string, answer: () => unknown, reason: RegExp])[] = [

@@ -203,6 +203,24 @@ test('publishes wait during an alarm, in their order and up to a limit', async (
   assert.deepEqual(head && [`${head.content}`, head.fields.messageCount], ['0', 9999]);
 });
 
+test('publishes wait while a queue applies back-pressure', async (t) => {
+  const { channel } = await startWithChannel(t, { 'warren.queue_unwritten_bytes': '64KiB' });
+  const message = { exchange: '', routingKey: 'q', body: Buffer.alloc(128 * 1024), properties: { deliveryMode: 2 } };
+  const outcomes: string[] = [];
+  for (let count = 0; count < 5; count++) void channel.publish(message).then((outcome) => outcomes.push(outcome));
+  // This call is refused as soon as it has its turn. Without back-pressure, that is before the first write to the disk.
+  await assert.rejects(channel.consume('q', { prefetch: 0 }, () => {}));
+  assert.ok(outcomes.length > 0);
+  await eventually(Array(5).fill('confirmed'), () => outcomes);
+});
+
+test('a taken port is a warning, and the plugin runs', async (t) => {
+  const { port } = await start(t);
+  const { warnings } = await start(t, { 'plugins.line.listeners.tcp.default': `127.0.0.1:${port}` });
+  const advice = 'set another one with plugins.line.listeners.tcp.default';
+  assert.deepEqual(warnings(), [`LINE is not served: port ${port} on 127.0.0.1 is taken by another program; ${advice}`]);
+});
+
 test('a publish that waits when its connection ends is rejected', async (t) => {
   const { channel, alarms, control, readyCount } = await startWithChannel(t);
   alarms.set('disk', true);

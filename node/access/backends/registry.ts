@@ -2,6 +2,7 @@
  * The backends of a node, by their name in the configuration. A backend is created, and its code is loaded, only if it is
  * configured. Built-in backends are known from the start. Those of third parties come and go with their plugins.
  */
+import { ConfigError } from '../../config/config.ts';
 import { BACKEND_NAME } from '../../config/settings/auth.ts';
 import type { AuthBackend } from '../../plugin-api/auth-backend.ts';
 import type { Backend, BackendContext } from './backend.ts';
@@ -47,7 +48,7 @@ export class BackendRegistry {
     };
   }
 
-  /** Creates each backend once, even if several entries name it. @throws Error for an unknown name or wrong settings */
+  /** Creates each backend once, even if several entries name it. @throws ConfigError for an unknown name */
   async open(name: string, context: BackendContext): Promise<Backend> {
     const backend = this.created.get(name) ?? (await this.create(name, context));
     this.created.set(name, backend);
@@ -59,7 +60,8 @@ export class BackendRegistry {
     if (factory !== undefined) return factory(context);
     if (!this.added.has(name) && !this.mayArrive(name, [...this.factories.keys()])) {
       const known = [...this.factories.keys(), ...this.added.keys()].join(', ');
-      throw new Error(`auth_backends has '${name}': expected one of ${known}, or the backend of an enabled plugin`);
+      const text = `no backend '${name}', expected one of ${known}, or the backend of an enabled plugin`;
+      throw new ConfigError([{ origin: 'auth_backends', text }]);
     }
     const { PluginBackend } = await import('./plugin-backend.ts');
     return new PluginBackend(context, name, () => this.added.get(name) ?? null);

@@ -12,10 +12,10 @@ export interface ProtocolService {
   stop(): Promise<void> | void;
 }
 
-/** A protocol on top of HTTP, whose parser reads from the socket itself. */
-export interface HttpService extends Pick<ProtocolService, 'stop'> {
+/** A protocol that reads from the socket of Node.js itself: one on top of HTTP, or that of a third party. */
+export interface SocketService extends Pick<ProtocolService, 'stop'> {
   /** Must limit the time until the login. */
   readonly accept: Acceptor;
 }
 
-export type PortService = ProtocolService | HttpService;
+export type PortService = ProtocolService | SocketService;

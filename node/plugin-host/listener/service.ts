@@ -1,11 +1,11 @@
 /** The connections of one listener of a third party. The first client loads this file. */
 import type { Acceptor } from '../../network/accept/acceptor.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
-import type { HttpService } from '../../network/ports/service.ts';
+import type { SocketService } from '../../network/ports/service.ts';
 import type { Listener } from '../../plugin-api/index.ts';
 import { PluginConnection } from './connection.ts';
 
-export function serveListener(node: FrontEndContext, plugin: string, listener: Listener): HttpService {
+export function serveListener(node: FrontEndContext, plugin: string, listener: Listener): SocketService {
   const connections = new Set<PluginConnection>();
   const accept: Acceptor = (accepted) => {
     const connection = new PluginConnection(node, listener.protocol, accepted);

@@ -16,7 +16,7 @@ import type { Acceptor } from '../../network/accept/acceptor.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
 import { HttpInput } from '../../network/input/http-input.ts';
 import { MergingRequest } from '../../network/input/merging-request.ts';
-import type { HttpService } from '../../network/ports/service.ts';
+import type { SocketService } from '../../network/ports/service.ts';
 import { Arrivals } from './arrivals.ts';
 import { Call } from './call.ts';
 import { HttpConnection } from './connection.ts';
@@ -28,7 +28,7 @@ import { Stats } from './stats.ts';
 /** Interval at which the deadlines of all connections are checked. A timer per request would cost more. */
 const CHECK_MS = 250;
 
-export class HttpPublishFrontEnd implements HttpService {
+export class HttpPublishFrontEnd implements SocketService {
   private readonly context: HttpPublishContext;
   private readonly input: HttpInput;
   private readonly connections = new Map<Duplex, HttpConnection>();
