@@ -11,7 +11,7 @@ export async function startHosted(context: TestContext, options: StartNodeOption
   const started = await startWithPlugins(context, {
     ...options,
     log: { debug() {}, info() {}, warn: note, error: note },
-    testing: { onOperable: (operable) => operables.push(operable) },
+    testing: { ...options.testing, onOperable: (operable) => operables.push(operable) },
   });
   const { admin, alarms } = operables[0]!;
   return { ...started, admin, alarms, logged, warnings: () => admin.node.status().warnings };

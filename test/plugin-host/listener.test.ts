@@ -11,13 +11,16 @@ import { ApiClient } from '../plugins/management/support/api.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { version1 } from '../support/proxy-headers.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
+import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
+import { WrappedDatabase } from '../support/wrapped-database.ts';
 import { startHosted } from './hosted.ts';
 import { LineClient } from './line-client.ts';
 import linePlugin from './line-plugin.ts';
 
-async function start(context: TestContext, config: StartNodeOptions['config'] = {}, plugin = linePlugin) {
+async function start(context: TestContext, config: StartNodeOptions['config'] = {}, plugin = linePlugin, testing = {}) {
   const hosted = await startHosted(context, {
     plugins: [plugin],
+    testing,
     config: { 'plugins.line.listeners.tcp.default': '127.0.0.1:0', ...config },
   });
   const model = await connect(`amqp://127.0.0.1:${hosted.node.ports.amqp}`);
@@ -33,7 +36,7 @@ async function start(context: TestContext, config: StartNodeOptions['config'] = 
 }
 
 /** Starts a node, and returns the channel and the socket that its plugin has for a new client. */
-async function startWithChannel(context: TestContext, config: StartNodeOptions['config'] = {}) {
+async function startWithChannel(context: TestContext, config: StartNodeOptions['config'] = {}, testing = {}) {
   const served: { channel: Channel; socket: Socket }[] = [];
   const serve: Plugin['start'] = (host) =>
     host.listener({
@@ -41,7 +44,7 @@ async function startWithChannel(context: TestContext, config: StartNodeOptions['
       serve: async (socket, client) =>
         void served.push({ socket, channel: await client.logIn({ user: 'guest', password: 'guest' }) }),
     });
-  const started = await start(context, config, { ...linePlugin, start: serve });
+  const started = await start(context, config, { ...linePlugin, start: serve }, testing);
   const peer = connectTcp(started.port, '127.0.0.1').on('error', () => {});
   context.after(() => void peer.destroy());
   await waitFor(() => served.length > 0);
@@ -204,14 +207,27 @@ test('publishes wait during an alarm, in their order and up to a limit', async (
 });
 
 test('publishes wait while a queue applies back-pressure', async (t) => {
-  const { channel } = await startWithChannel(t, { 'warren.queue_unwritten_bytes': '64KiB' });
+  const disk = { ready: Promise.resolve(), resume() {} };
+  class SlowDatabase extends WrappedDatabase {
+    override write(...call: Parameters<WrappedDatabase['write']>): void {
+      void disk.ready.then(() => super.write(...call));
+    }
+  }
+  const testing = { wrapDatabase: (database: KeyValueDatabase) => new SlowDatabase(database) };
+  t.after(() => disk.resume());
+  const { channel, states } = await startWithChannel(t, { 'warren.queue_unwritten_bytes': '64KiB' }, testing);
+  disk.ready = new Promise((resolve) => {
+    disk.resume = resolve;
+  });
   const message = { exchange: '', routingKey: 'q', body: Buffer.alloc(128 * 1024), properties: { deliveryMode: 2 } };
-  const outcomes: string[] = [];
-  for (let count = 0; count < 5; count++) void channel.publish(message).then((outcome) => outcomes.push(outcome));
-  // This call is refused as soon as it has its turn. Without back-pressure, that is before the first write to the disk.
-  await assert.rejects(channel.consume('q', { prefetch: 0 }, () => {}));
-  assert.ok(outcomes.length > 0);
-  await eventually(Array(5).fill('confirmed'), () => outcomes);
+  const outcomes: Promise<string>[] = [];
+  await eventually(['flow'], () => {
+    outcomes.push(channel.publish(message));
+    return states();
+  });
+  disk.resume();
+  assert.deepEqual(new Set(await Promise.all(outcomes)), new Set(['confirmed']));
+  assert.deepEqual(await states(), ['running']);
 });
 
 test('a taken port is a warning, and the plugin runs', async (t) => {
