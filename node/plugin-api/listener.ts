@@ -65,7 +65,7 @@ export interface Channel {
   consume(queue: string, options: { readonly prefetch: number }, onDelivery: DeliveryHandler): Promise<Consumer>;
 }
 
-/** The message may be sent to the client. */
+/** A refusal. Its message may be sent to the client. As an unhandled rejection, it fails the plugin. */
 export interface ChannelError extends Error {
   /** Such as `access-refused`, `not-found`, `precondition-failed`, `command-invalid`, `limit-reached`, `unavailable`. */
   readonly kind: string;

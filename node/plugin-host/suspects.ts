@@ -4,13 +4,27 @@
  */
 import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { ChannelError } from '../plugin-api/index.ts';
 import type { PluginPackage } from './packages.ts';
 
 /** The file of a frame. Frames with `async` are callers that wait for a promise, and were not interrupted. */
 const FRAME = /^ {4}at (?!async )(?:.*? \((.+):\d+:\d+\)|(.+):\d+:\d+)$/gm;
 
+/** A refusal that the broker has passed to a plugin. If nothing catches it, that plugin is to blame, whatever the stack. */
+export class RefusedCall extends Error implements ChannelError {
+  readonly plugin: string;
+  readonly kind: string;
+
+  constructor(plugin: string, { kind, message }: ChannelError) {
+    super(message);
+    this.plugin = plugin;
+    this.kind = kind;
+  }
+}
+
 /** Returns no plugin if the stack has any other file, or only those of Node.js. */
 export function suspectsOf(error: unknown, packages: readonly PluginPackage[]): readonly string[] {
+  if (error instanceof RefusedCall) return [error.plugin];
   const stack = error instanceof Error ? String(error.stack) : '';
   const places = [...stack.matchAll(FRAME)].map(([, ofNamed, ofAnonymous]) => ofNamed ?? ofAnonymous ?? '');
   const files = places.filter((place) => !place.startsWith('node:')).map(pathOf);

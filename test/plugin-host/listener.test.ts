@@ -7,11 +7,12 @@ import { connect as connectTls } from 'node:tls';
 import { connect } from 'amqplib';
 import type { StartNodeOptions } from '../../node/index.ts';
 import type { Channel, Delivery, Plugin } from '../../node/plugin-api/index.ts';
+import { suspectsOf } from '../../node/plugin-host/suspects.ts';
+import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { version1 } from '../support/proxy-headers.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
-import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
 import { WrappedDatabase } from '../support/wrapped-database.ts';
 import { startHosted } from './hosted.ts';
 import { LineClient } from './line-client.ts';
@@ -158,6 +159,27 @@ test('a fault of the plugin, a late login and a deleted queue each close one con
   assert.deepEqual(warnings(), []);
 });
 
+test('an event listener gets the input, and a refusal that it does not catch is blamed on its plugin', async (t) => {
+  const refusals: unknown[] = [];
+  const serve: Plugin['start'] = (host) =>
+    host.listener({
+      protocol: 'line',
+      serve(socket, client) {
+        const logIn = (password: string) => client.logIn({ user: 'guest', password });
+        const note = (refusal: unknown) => refusals.push(refusal);
+        socket.on('data', async (password) => {
+          await logIn('wrong').catch(note);
+          const channel = await logIn(`${password}`);
+          await channel.declareQueue('amq.reserved').catch(note);
+          await channel.publish({ exchange: 'absent', routingKey: '', body: '' }).catch(note);
+        });
+      },
+    });
+  const { port } = await start(t, {}, { ...linePlugin, start: serve });
+  new LineClient(t, port).socket.write('guest');
+  await eventually([['line'], ['line'], ['line']], () => refusals.map((refusal) => suspectsOf(refusal, [])));
+});
+
 test('a client that sends and closes without waiting loses no message', async (t) => {
   const { port, readyCount, states } = await start(t);
   connectTcp(port, '127.0.0.1')
@@ -234,7 +256,9 @@ test('a taken port is a warning, and the plugin runs', async (t) => {
   const { port } = await start(t);
   const { warnings } = await start(t, { 'plugins.line.listeners.tcp.default': `127.0.0.1:${port}` });
   const advice = 'set another one with plugins.line.listeners.tcp.default';
-  assert.deepEqual(warnings(), [`LINE is not served: port ${port} on 127.0.0.1 is taken by another program; ${advice}`]);
+  assert.deepEqual(warnings(), [
+    `LINE is not served: port ${port} on 127.0.0.1 is taken by another program; ${advice}`,
+  ]);
 });
 
 test('a publish that waits when its connection ends is rejected', async (t) => {

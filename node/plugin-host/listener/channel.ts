@@ -62,7 +62,7 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
           arguments: argumentsOf(binding.arguments),
         }),
       ),
-    publish: (message) => this.publish(message),
+    publish: (message) => this.publish(message).catch(this.connection.rethrow),
     consume: (queue, options, onDelivery) => this.call(() => this.consume(queue, options.prefetch, onDelivery)),
   };
 
@@ -110,9 +110,12 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
   }
 
   /** Executes a call after the earlier ones. `execute` is repeated after `Undecided`. */
-  private async call<Result>(execute: () => Promise<Result>): Promise<Result> {
-    const finish = this.count(0);
-    return this.inTurn(execute).finally(finish);
+  private call<Result>(execute: () => Promise<Result>): Promise<Result> {
+    const counted = async (): Promise<Result> => {
+      const finish = this.count(0);
+      return this.inTurn(execute).finally(finish);
+    };
+    return counted().catch(this.connection.rethrow);
   }
 
   private inTurn<Result>(execute: () => Promise<Result>): Promise<Result> {

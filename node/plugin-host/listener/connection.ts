@@ -16,6 +16,7 @@ import { certificateCredentials, identityOf, LoginRefused, logIn, REFUSED_LOGIN_
 import { printable } from '../../network/stream-connection.ts';
 import { tlsSessionOf } from '../../network/tls/tls-session.ts';
 import type * as api from '../../plugin-api/index.ts';
+import { RefusedCall } from '../suspects.ts';
 import { PluginChannel } from './channel.ts';
 import { shortText } from './values.ts';
 
@@ -24,6 +25,7 @@ const LINGER_MS = 5000;
 
 export class PluginConnection implements PendingHandshake {
   readonly node: FrontEndContext;
+  readonly plugin: string;
   readonly protocol: string;
   readonly socket: Socket;
   readonly transport: SocketTransport;
@@ -34,8 +36,13 @@ export class PluginConnection implements PendingHandshake {
   /** The time limit of the current state. */
   private timer: TimerHandle | null = null;
 
-  constructor(node: FrontEndContext, protocol: string, { socket, ends, leave }: Accepted) {
+  constructor(
+    node: FrontEndContext,
+    { plugin, protocol }: { plugin: string; protocol: string },
+    { socket, ends, leave }: Accepted,
+  ) {
     this.node = node;
+    this.plugin = plugin;
     this.protocol = protocol;
     this.socket = socket;
     this.transport = new SocketTransport(ends, tlsSessionOf(socket));
@@ -55,7 +62,11 @@ export class PluginConnection implements PendingHandshake {
     socket.once('close', () => this.onClosed(served));
     // The socket is paused. Like a new one, it must flow as soon as the plugin listens for data.
     Reflect.set(socket, 'readableFlowing', null);
-    const client: api.Client = { peerAddress: this.transport.peerHost, signal, logIn: (given) => this.logIn(given) };
+    const client: api.Client = {
+      peerAddress: this.transport.peerHost,
+      signal,
+      logIn: (given) => this.logIn(given).catch(this.rethrow),
+    };
     const served = this.guard(() => listener.serve(socket, client));
   }
 
@@ -64,10 +75,15 @@ export class PluginConnection implements PendingHandshake {
     try {
       await call();
     } catch (fault) {
-      if (fault instanceof Refusal) this.fail(fault.message);
+      if (fault instanceof RefusedCall) this.fail(fault.message);
       else this.fail(`the plugin failed: ${errorText(fault)}`, 'an error of the server');
     }
   }
+
+  /** Passes an error on to the plugin. */
+  readonly rethrow = (error: unknown): never => {
+    throw error instanceof Refusal ? new RefusedCall(this.plugin, error) : error;
+  };
 
   /** Closes the connection with a warning in the log. @param told the reason for the client */
   fail(reason: string, told = reason): void {

@@ -52,7 +52,7 @@ export class PluginConsumer extends QueueSubscription {
     if (isRedelivered) counters.redeliver++;
     if (session.isTraced) session.traceDelivery(CHANNEL_NUMBER, this.queue.definition.name, message, isRedelivered);
     const settle: Delivery['settle'] = (outcome) => {
-      if (!OUTCOMES.includes(outcome)) throw invalid('outcome', 'accept, requeue or reject');
+      if (!OUTCOMES.includes(outcome)) this.owner.connection.rethrow(invalid('outcome', 'accept, requeue or reject'));
       if (this.unsettled.get(position) !== settle) return;
       this.unsettled.delete(position);
       if (outcome === 'accept') counters.ack++;

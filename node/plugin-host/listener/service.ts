@@ -8,7 +8,7 @@ import { PluginConnection } from './connection.ts';
 export function serveListener(node: FrontEndContext, plugin: string, listener: Listener): SocketService {
   const connections = new Set<PluginConnection>();
   const accept: Acceptor = (accepted) => {
-    const connection = new PluginConnection(node, listener.protocol, accepted);
+    const connection = new PluginConnection(node, { plugin, protocol: listener.protocol }, accepted);
     connections.add(connection);
     connection.signal.addEventListener('abort', () => connections.delete(connection));
     connection.start(listener);
