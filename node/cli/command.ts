@@ -5,7 +5,7 @@ import type { Fields } from '../admin/admin-codec.ts';
 import type { NodeRecord } from '../admin/reach/node-records.ts';
 import type { AdminLink, LinkOptions } from './admin-link.ts';
 import type { TableSink } from './formatters.ts';
-import type { CliOptions } from './options.ts';
+import { type CliOptions, ownOptionsIn } from './options.ts';
 
 /** The environment of the process, injected: variables, files, standard input and output, connections. */
 export interface CliWorld {
@@ -83,10 +83,16 @@ export interface Declaration extends Partial<Omit<CliCommand, 'argsMin' | 'argsM
   run(context: CommandContext): Promise<unknown>;
 }
 
-/** Creates a command. By default, it has no arguments, options or banner. */
-export function command({ args = 0, ...rest }: Declaration): CliCommand {
+/** Creates a command. By default, it has no arguments or banner, and accepts the options of its usage line. */
+export function command({ args = 0, usage = '', ...rest }: Declaration): CliCommand {
   const [argsMin, argsMax] = typeof args === 'number' ? [args, args] : args;
-  return { usage: '', ownOptions: [], banner: () => null, check: () => {}, ...rest, argsMin, argsMax };
+  return { usage, ownOptions: ownOptionsIn(usage), banner: () => null, check: () => {}, ...rest, argsMin, argsMax };
+}
+
+/** Returns a function like `command`, for commands that have these fields in common. */
+export function commandWith(common: Pick<Declaration, 'group' | 'needs'>) {
+  return (declaration: Omit<Declaration, 'group'> & { readonly group?: string }): CliCommand =>
+    command({ ...common, ...declaration });
 }
 
 /** Creates a command that needs no node. */

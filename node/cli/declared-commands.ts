@@ -63,10 +63,6 @@ function commandOf(operation: Description & Partial<CoreOperation>): CliCommand 
     details: method === undefined ? fields.map(helpOf).join('') : '',
     args: positional.length,
     flags,
-    ownOptions: [
-      ...fields.filter((field) => flags.includes(usageOf(field))).map(optionOf),
-      ...(hasPreview ? ['dryRun'] : []),
-    ],
     check: (args, options) => void inputOf(args, options),
     banner: (args, options, node) => (isDryRun(options) ? null : (banner?.(inputOf(args, options), node) ?? null)),
     run: async (context) => {

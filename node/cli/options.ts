@@ -47,7 +47,7 @@ export const VALUE_SEPARATOR = '\n';
 const HEADER_FLAG = '--header <name=value>';
 
 /** Options that all commands have. */
-export const COMMON_FLAGS: readonly string[] = [
+const COMMON_FLAGS: readonly string[] = [
   '-n, --node <node>',
   '--address <address>',
   '--cookie-file <file>',
@@ -148,6 +148,16 @@ const DEFAULT_TIMEOUTS = new Map([
 /** Returns the flag that the user types, for example `--if-empty` for `ifEmpty`. */
 export function flagOfOwnOption(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+/** Returns the keys in `CliOptions.own` of the options that a usage line names. */
+export function ownOptionsIn(usage: string): readonly string[] {
+  const flags = (usage.match(/--[a-z0-9-]+/g) ?? []).filter((flag) => !isCommonFlag(flag));
+  return flags.map((flag) => new Option(flag).attributeName());
+}
+
+export function isCommonFlag(flag: string): boolean {
+  return COMMON_FLAGS.some((common) => common.split(' ').includes(flag));
 }
 
 /** Returns the options for a command that has the additional `flags`. They replace own options of the same name. */

@@ -2,7 +2,7 @@
 import { isObject } from '../../proto/base/json.ts';
 import { fieldMistake, NAME, NAME_RULE } from '../admin/declared/input.ts';
 import { allCommands } from '../cli/all-commands.ts';
-import { COMMON_FLAGS } from '../cli/options.ts';
+import { isCommonFlag } from '../cli/options.ts';
 import { isKnownName } from '../cli/run.ts';
 import type { Operation, OperationField } from '../plugin-api/operation.ts';
 import type { BuiltIn } from './built-in.ts';
@@ -39,6 +39,6 @@ function inputMistake(name: string, field: OperationField): string | null {
   if (typeof (field.summary ?? '') !== 'string') return 'summary: expected text';
   if (field.isRequired === true || field.type === 'vhost') return null;
   const flag = `--${name.replaceAll('_', '-')}`;
-  const isReserved = flag.startsWith('--no-') || COMMON_FLAGS.some((common) => common.split(' ').includes(flag));
+  const isReserved = flag.startsWith('--no-') || isCommonFlag(flag);
   return isReserved ? `warrenctl has its own meaning for ${flag}` : null;
 }

@@ -2,16 +2,15 @@
  * warrenctl commands for permissions: of a user in a vhost, and for routing keys of a topic exchange. The
  * texts are those of rabbitmqctl.
  */
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, commandWith } from '../command.ts';
 import { createTableSink } from '../formatters.ts';
 import { printWhole } from './list.ts';
 
-const group = 'Access Control';
+const command = commandWith({ group: 'Access Control' });
 
 export const accessCommands: readonly CliCommand[] = [
   command({
     name: 'list_user_permissions',
-    group,
     usage: '[--no-table-headers] <username>',
     summary: 'Lists permissions of a user across all virtual hosts',
     args: 1,
@@ -20,7 +19,6 @@ export const accessCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'clear_topic_permissions',
-    group,
     usage: '[--vhost <vhost>] <username> [<exchange>]',
     summary: 'Clears user topic permissions for a vhost or exchange',
     args: [1, 2],
@@ -33,7 +31,6 @@ export const accessCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'list_topic_permissions',
-    group,
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists topic permissions in a virtual host',
     banner: (_args, { vhost }) => `Listing topic permissions for vhost "${vhost}" ...`,
@@ -41,7 +38,6 @@ export const accessCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'list_user_topic_permissions',
-    group,
     usage: '[--no-table-headers] <username>',
     summary: 'Lists topic permissions of a user across all virtual hosts',
     args: 1,

@@ -29,7 +29,6 @@ export const administrationCommands: readonly CliCommand[] = [
     usage: '<vhost> [--description <description>] [--tags "<tag1>,<tag2>"] [--default-queue-type <quorum|classic>]',
     summary: 'Changes the description, tags or default queue type of a virtual host',
     args: 1,
-    ownOptions: ['description', 'tags', 'defaultQueueType'],
     check: (_args, { own }) => {
       if (Object.keys(own).length === 0)
         throw new UsageMistake('expected --description, --tags or --default-queue-type');
@@ -69,7 +68,6 @@ export const administrationCommands: readonly CliCommand[] = [
     usage: '[--used] [<column> ...]',
     summary: 'Lists the features that RabbitMQ 3.13 has deprecated',
     args: [0, Number.POSITIVE_INFINITY],
-    ownOptions: ['used'],
     banner: () => 'Listing deprecated features ...',
     run: (context) =>
       printWhole(context, 'ListDeprecatedFeatures', {

@@ -13,7 +13,6 @@ export const changeCommands: readonly CliCommand[] = [
     summary:
       'Creates a new user in the internal database. This user will have no permissions for any virtual hosts by default.',
     args: [1, 2],
-    ownOptions: ['preHashedPassword'],
     banner: ([name]) => `Adding user "${name}" ...`,
     run: addUser,
   }),
@@ -50,7 +49,6 @@ export const changeCommands: readonly CliCommand[] = [
     usage: '<vhost> [--description <description> --tags "<tag1>,<tag2>,<...>" --default-queue-type <quorum|classic>]',
     summary: 'Creates a virtual host',
     args: 1,
-    ownOptions: ['description', 'tags', 'defaultQueueType'],
     banner: ([name]) => `Adding vhost "${name}" ...`,
     run: ({ link, args: [name], options: { own } }) => {
       const tags = String(own['tags'] ?? '')
@@ -67,7 +65,6 @@ export const changeCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--timeout <timeout>]',
     summary: 'Deletes a queue',
     args: 1,
-    ownOptions: ['ifEmpty', 'ifUnused'],
     banner: ([name], options) => {
       const conditions = ['ifUnused', 'ifEmpty'].filter((option) => options.own[option] === true);
       const words = conditions.map((option) => (option === 'ifEmpty' ? 'if queue is empty ' : 'if queue is unused '));

@@ -68,7 +68,6 @@ export const clusterCommands: readonly CliCommand[] = [
     usage: '[--offline] <existing_cluster_member_node>',
     summary: 'Removes a node that is down from the cluster, with the queues that only it holds',
     args: 1,
-    ownOptions: ['offline'],
     needs: (options) => (options.own['offline'] === true ? 'stopped' : 'nothing'),
     banner: ([name]) => `Removing node ${name} from the cluster`,
     run: forgetClusterNode,

@@ -13,7 +13,6 @@ export const definitionCommands: readonly CliCommand[] = [
     usage: '<file_path | "-"> [--format <json>] [--timeout <timeout>]',
     summary: 'Exports definitions in JSON.',
     args: 1,
-    ownOptions: ['format'],
     check: (_args, options) => checkFormat(options),
     banner: ([path]) => (path === '-' ? null : `Exporting definitions in JSON to a file at "${path}" ...`),
     run: async ({ link, args, world, print }) => {
@@ -31,7 +30,6 @@ export const definitionCommands: readonly CliCommand[] = [
       '<file_path | "-"> [--format <json>] [--dry-run] [--skip-if-unchanged] [--skip-unsupported] [--timeout <timeout>]',
     summary: 'Imports definitions in JSON, all of them or none.',
     args: 1,
-    ownOptions: ['format', 'dryRun', 'skipIfUnchanged', 'skipUnsupported'],
     check: ([path], options, world) => {
       checkFormat(options);
       if (path !== '-') readDefinitionsFile(path!, world.readFile);

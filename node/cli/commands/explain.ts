@@ -51,7 +51,6 @@ export const explainCommands = [
       'cluster | node <node> | exchange <exchange> | queue <queue> [--user <user>] | connection <name or pid> | policy <policy> | route <exchange> <routing key> [--header <name=value> ...] [--queue <queue>] [--user <user>] [--vhost <vhost>]',
     summary: 'Says what is wrong with the cluster, one of its objects or a route, why, and what to do',
     args: [1, 3],
-    ownOptions: ['user', 'queue', 'header'],
     check: ([kind, ...args], options) => {
       const subject = subjects.get(kind!);
       if (subject === undefined) {

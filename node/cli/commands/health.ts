@@ -8,13 +8,13 @@
 import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
 import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
-import { type CommandContext, command } from '../command.ts';
+import { type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { findNode } from '../reach/find-node.ts';
 import { resourceAlarmLines } from './cluster.ts';
 import { listenerLine } from './node.ts';
 
-const group = 'Monitoring, observability and health checks';
+const command = commandWith({ group: 'Monitoring, observability and health checks' });
 /** Interfaces of a listener that listens on all addresses. */
 const EVERY_INTERFACE: readonly string[] = ['[::]', '::', '0.0.0.0'];
 const LOOPBACK = /^(localhost|127\..*|\[?::1\]?)$/;
@@ -22,7 +22,6 @@ const LOOPBACK = /^(localhost|127\..*|\[?::1\]?)$/;
 export const healthCommands = [
   command({
     name: 'check_running',
-    group,
     summary: 'Health check that exits with a non-zero code if the RabbitMQ app on the target node is not running',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Checking if RabbitMQ is running on node ${nodeName} ...`,
@@ -37,7 +36,6 @@ export const healthCommands = [
   }),
   command({
     name: 'check_local_alarms',
-    group,
     summary: 'Health check that exits with a non-zero code if the target node reports any local alarms',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any local resource alarms ...`,
     run: async (context) => {
@@ -51,7 +49,6 @@ export const healthCommands = [
   }),
   command({
     name: 'check_port_connectivity',
-    group,
     usage: '[--address <ip>]',
     ownOptions: ['listenerAddress'],
     summary: "Basic TCP connectivity health check for each listener's port on the target node",
@@ -60,7 +57,6 @@ export const healthCommands = [
   }),
   command({
     name: 'check_protocol_listener',
-    group,
     usage: '<protocol>',
     summary: 'Health check that fails if the target node has no listener for the protocol, such as amqp/ssl',
     args: 1,
@@ -70,7 +66,6 @@ export const healthCommands = [
   }),
   command({
     name: 'check_port_listener',
-    group,
     usage: '<port>',
     summary: 'Health check that fails if the target node has no listener on the port',
     args: 1,

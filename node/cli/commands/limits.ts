@@ -12,7 +12,6 @@ export const limitCommands: readonly CliCommand[] = [
     group: 'Virtual hosts',
     usage: '[--vhost <vhost>] [--global] [--no-table-headers]',
     summary: 'Displays configured virtual host limits',
-    ownOptions: ['global'],
     banner: (_args, options) =>
       isGlobal(options) ? 'Listing limits for all vhosts ...' : `Listing limits for vhost "${options.vhost}" ...`,
     run: (context) =>
@@ -25,7 +24,6 @@ export const limitCommands: readonly CliCommand[] = [
     group: 'Users',
     usage: '[--user <username>] [--global]',
     summary: 'Displays configured user limits',
-    ownOptions: ['user', 'global'],
     banner: (_args, options) =>
       isGlobal(options) ? 'Listing limits for all users ...' : `Listing limits for user "${userOf(options)}" ...`,
     run: (context) =>

@@ -14,7 +14,6 @@ export const listCommands: readonly CliCommand[] = [
     usage:
       '[--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...] [--timeout <timeout>]',
     summary: 'Lists queues and their properties',
-    ownOptions: ['online', 'offline', 'local'],
     banner: (_args, options) =>
       `Timeout: ${options.timeoutSeconds.toFixed(1)} seconds ...\nListing queues for vhost ${options.vhost} ...`,
   }),

@@ -2,15 +2,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { numberOf, textsOf } from '../../admin/admin-codec.ts';
 import { severity } from '../../config/settings/log.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { UsageMistake } from '../options.ts';
 
-const common = { group: 'Monitoring, observability and health checks', needs: () => 'nothing' as const };
+const command = commandWith({ group: 'Monitoring, observability and health checks', needs: () => 'nothing' });
 const POLL_MS = 200;
 
 export const logCommands: readonly CliCommand[] = [
   command({
-    ...common,
     name: 'set_log_level',
     usage: '<log_level>',
     summary: 'Sets the level of the console log and of all log files until the process ends',
@@ -22,18 +21,15 @@ export const logCommands: readonly CliCommand[] = [
     run: ({ link, args: [level] }) => link.call('SetLogLevel', { level }),
   }),
   command({
-    ...common,
     name: 'rotate_logs',
     summary: 'Reopens the log files, and rotates those that keep archives',
     banner: (_args, _options, nodeName) => `Rotating logs for node ${nodeName} ...`,
     run: ({ link }) => link.call('RotateLogs', {}),
   }),
   command({
-    ...common,
     name: 'log_location',
     usage: '[--all]',
     summary: 'Prints the path of the main log file, or all outputs of the log',
-    ownOptions: ['all'],
     banner: (_args, _options, nodeName) => `Log file location(s) on node ${nodeName} ...`,
     run: async ({ link, options, print, isJson, nodeName }) => {
       const all = textsOf(await link.call('LogLocations', {}), 'locations');
@@ -42,11 +38,9 @@ export const logCommands: readonly CliCommand[] = [
     },
   }),
   command({
-    ...common,
     name: 'log_tail_stream',
     usage: '[--duration <seconds>]',
     summary: 'Prints new lines of the log of the node as they are written',
-    ownOptions: ['duration'],
     check: (_args, { own: { duration = '0' } }) => {
       if (!/^\d{1,9}$/.test(String(duration))) throw new UsageMistake(`${duration}: expected a number of seconds`);
     },

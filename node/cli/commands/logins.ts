@@ -3,16 +3,15 @@
  * have RabbitMQ's names.
  */
 import { flagOf, numberOf, textsOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, commandWith } from '../command.ts';
 import { printWhole } from './list.ts';
 
-const group = 'Access Control';
+const command = commandWith({ group: 'Access Control' });
 
 function sourceTracking(verb: 'enable' | 'disable'): CliCommand {
   const bySource = verb === 'enable';
   return command({
     name: `${verb}_auth_attempt_source_tracking`,
-    group,
     summary: `${bySource ? 'Starts' : 'Stops'} counting login attempts by address and user, until the node restarts`,
     banner: () => `${bySource ? 'Enabling' : 'Disabling'} authentication attempt source tracking ...`,
     run: ({ link }) => link.call('TrackLoginAttempts', { bySource }),
@@ -22,7 +21,6 @@ function sourceTracking(verb: 'enable' | 'disable'): CliCommand {
 export const loginCommands: readonly CliCommand[] = [
   command({
     name: 'revoke_login',
-    group,
     usage: '<username>',
     summary: "Removes a user's password and cached logins, and closes the user's connections on all nodes",
     args: 1,
@@ -42,10 +40,8 @@ export const loginCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'list_node_auth_attempt_stats',
-    group,
     usage: '[--by-source]',
     summary: 'Lists the login attempts on the node',
-    ownOptions: ['bySource'],
     banner: (_args, _options, nodeName) => `Listing authentication attempts for node "${nodeName}" ...`,
     run: (context) => printWhole(context, 'ListLoginAttempts', { bySource: context.options.own['bySource'] === true }),
   }),

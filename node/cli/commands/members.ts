@@ -4,17 +4,15 @@
  * Source: output of rabbitmq-queues 3.10.8 for a cluster of three.
  */
 import { type Fields, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { choiceOption, printBordered } from './command-parts.ts';
 
-const group = 'Quorum queues';
-const patternOptions = ['vhostPattern', 'queuePattern', 'errorsOnly'];
+const command = commandWith({ group: 'Quorum queues' });
 
 export const memberCommands: readonly CliCommand[] = [
   command({
     name: 'quorum_status',
-    group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Displays quorum status of a quorum queue',
     args: 1,
@@ -23,7 +21,6 @@ export const memberCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'add_member',
-    group,
     usage: '[--vhost <vhost>] <queue> <node> [--timeout <timeout>]',
     summary: 'Adds a quorum queue member (replica) on the given node.',
     args: 2,
@@ -34,11 +31,10 @@ export const memberCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'grow',
-    group,
     usage: '<node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
     summary: 'Grows quorum queue clusters by adding a member (replica) on the specified node for all matching queues',
     args: 2,
-    ownOptions: [...patternOptions, 'membership'],
+    ownOptions: ['vhostPattern', 'queuePattern', 'errorsOnly', 'membership'],
     banner: ([node, strategy]) => `Growing ${strategy} quorum queues on ${node}...`,
     check: ([, strategy], options) => {
       checkMembership(options);
@@ -55,11 +51,9 @@ export const memberCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'shrink',
-    group,
     usage: '<node> [--errors-only]',
     summary: 'Shrinks quorum queue clusters by removing any members (replicas) on the given node.',
     args: 1,
-    ownOptions: ['errorsOnly'],
     banner: ([node]) => `Shrinking quorum queues on ${node}...`,
     run: async (context) => report(context, await context.link.call('Shrink', { node: context.args[0] })),
   }),

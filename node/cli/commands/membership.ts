@@ -5,21 +5,19 @@
  * Source: output of rabbitmqctl 3.10.
  */
 import { flagOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 
 const WRONG_TYPE = 'Bad argument: The node type must be either disc or ram.';
 
-const stopped = { group: 'Cluster', needs: () => 'stopped' as const };
+const command = commandWith({ group: 'Cluster', needs: () => 'stopped' });
 
 export const membershipCommands: readonly CliCommand[] = [
   command({
-    ...stopped,
     name: 'join_cluster',
     usage: '[--disc|--ram] <existing_cluster_member>',
     summary: 'Deletes everything this node has, and has it join the cluster of that member when it starts',
     args: 1,
-    ownOptions: ['disc', 'ram'],
     banner: ([member], _options, nodeName) => `Clustering node ${nodeName} with ${member}`,
     check: (_args, { own }) => {
       if (own['disc'] === true && own['ram'] === true) throw new CommandFailure(ExitCode.data, WRONG_TYPE);
@@ -34,7 +32,6 @@ export const membershipCommands: readonly CliCommand[] = [
     },
   }),
   command({
-    ...stopped,
     name: 'change_cluster_node_type',
     usage: '<disc | ram>',
     summary: 'Has this node leave its cluster, delete everything it has, and join again as the other type',
@@ -49,21 +46,18 @@ export const membershipCommands: readonly CliCommand[] = [
     },
   }),
   command({
-    ...stopped,
     name: 'reset',
     summary: 'Has this node leave its cluster, and deletes everything it has',
     banner: (_args, _options, nodeName) => `Resetting node ${nodeName} ...`,
     run: ({ link }) => link.call('Reset', {}),
   }),
   command({
-    ...stopped,
     name: 'force_reset',
     summary: 'Deletes everything this node has, without a word to its cluster',
     banner: (_args, _options, nodeName) => `Forcefully resetting node ${nodeName} ...`,
     run: ({ link }) => link.call('ForceReset', {}),
   }),
   command({
-    ...stopped,
     name: 'force_boot',
     summary: 'Has this node go on alone, when most of the disc nodes are lost for good',
     run: async ({ link, say }) => {

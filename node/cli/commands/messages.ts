@@ -2,14 +2,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { isActive, type TransferAction } from '../../admin/messages/message-operations.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type CliOptions, flagOfOwnOption, UsageMistake, VALUE_SEPARATOR } from '../options.ts';
 
-const group = 'Messages';
+const command = commandWith({ group: 'Messages' });
 const POLL_MS = 250;
 const UINT32_MAX = 0xffff_ffff;
-const SELECTION_OPTIONS = ['ids', 'exchange', 'routingKey', 'header', 'body', 'count'];
 const SELECTION_USAGE =
   '[--ids <id,...>] [--exchange <exchange>] [--routing-key <key>] [--header <name[=value]> ...] [--body <text>] [--count <count>]';
 const TARGET_OPTIONS = ['toQueue', 'toExchange', 'toOrigin'];
@@ -30,11 +29,9 @@ const TRANSFER_COLUMNS = ['id', 'node', 'user', 'queue', 'action', 'state', 'rea
 export const messageCommands: readonly CliCommand[] = [
   command({
     name: 'peek_messages',
-    group,
     usage: `[--vhost <vhost>] <queue> ${SELECTION_USAGE} [--offset <count>] [--truncate <bytes>]`,
     summary: 'Shows ready messages of a queue without changing them',
     args: 1,
-    ownOptions: [...SELECTION_OPTIONS, 'offset', 'truncate'],
     check: (args, options) => void peekRequest(args, options),
     run: peek,
   }),
@@ -43,14 +40,12 @@ export const messageCommands: readonly CliCommand[] = [
   transferCommand('delete', 'Deletes selected ready messages of a queue'),
   command({
     name: 'list_transfers',
-    group,
     usage: '[--vhost <vhost>]',
     summary: 'Lists running and recent copies, moves and deletions of messages',
     run: async (context) => printTransfers(context, TRANSFER_COLUMNS, await transfers(context)),
   }),
   command({
     name: 'cancel_transfer',
-    group,
     usage: '[--vhost <vhost>] <id>',
     summary: 'Stops a copy, move or deletion of messages',
     args: 1,
@@ -62,11 +57,9 @@ function transferCommand(action: TransferAction, summary: string): CliCommand {
   const hasTarget = action !== 'delete';
   return command({
     name: `${action}_messages`,
-    group,
     usage: `[--vhost <vhost>] <queue> ${hasTarget ? `${TARGET_USAGE} ` : ''}${SELECTION_USAGE} [--rate <per second>] [--dry-run]`,
     summary,
     args: 1,
-    ownOptions: [...SELECTION_OPTIONS, 'rate', 'dryRun', ...(hasTarget ? [...TARGET_OPTIONS, 'toRoutingKey'] : [])],
     check: (args, options) => void transferRequest(action, args, options),
     run: (context) => transfer(context, transferRequest(action, context.args, context.options)),
   });

@@ -22,7 +22,6 @@ export const nodeCommands: readonly CliCommand[] = [
     name: 'status',
     group: 'Monitoring, observability and health checks',
     usage: '[--unit <unit>] [--timeout <timeout>]',
-    ownOptions: ['unit'],
     summary: 'Displays status of a node',
     banner: (_args, _options, nodeName) => `Status of node ${nodeName} ...`,
     run: async (context) => {
@@ -36,7 +35,6 @@ export const nodeCommands: readonly CliCommand[] = [
     usage: '[--idempotent] [<pidfile>]',
     summary: 'Stops the node: its process ends.',
     args: [0, 1],
-    ownOptions: ['idempotent'],
     banner: (_args, _options, nodeName) => `Stopping and halting node ${nodeName} ...`,
     needs: () => 'nothing',
     run: stop,

@@ -25,7 +25,6 @@ export const podCommands = [
     group: 'Cluster',
     usage: '[--service-account <directory>] [--timeout <timeout>]',
     summary: "A Kubernetes pod's preStop hook: drains the node; one that is scaled away leaves the cluster for good",
-    ownOptions: ['serviceAccount'],
     needs: () => 'nothing',
     run: preStop,
   }),

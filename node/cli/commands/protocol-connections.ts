@@ -34,7 +34,6 @@ export function connectionsCommand(name: string, protocols: readonly string[], s
     usage: '[--verbose] [--no-table-headers] [<column> ...]',
     summary: `Lists ${protocols.join(' and ')} connections of all nodes`,
     args: [0, Infinity],
-    ownOptions: ['verbose'],
     banner: () => `Listing ${protocols[0]} connections ...`,
     check: (args, options) => void columnsOf(set, args, options),
     run: (context) => list(protocols, set, context),

@@ -5,19 +5,18 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { printBordered } from './command-parts.ts';
 
 const POLL_MS = 200;
 const TYPES: readonly string[] = ['all', 'classic', 'quorum'];
 
-const group = 'Replication';
+const command = commandWith({ group: 'Replication' });
 
 export const replicaCommands: readonly CliCommand[] = [
   command({
     name: 'sync_queue',
-    group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Instructs a mirrored queue with unsynchronised mirrors (follower replicas) to synchronise them',
     args: 1,
@@ -26,7 +25,6 @@ export const replicaCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'cancel_sync_queue',
-    group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Instructs a synchronising mirrored queue to stop synchronising itself',
     args: 1,
@@ -50,11 +48,9 @@ export const replicaCommands: readonly CliCommand[] = [
   ),
   command({
     name: 'rebalance',
-    group,
     usage: '< all | classic | quorum > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
     summary: 'Re-balances leaders of replicated queues across up-and-running cluster nodes',
     args: 1,
-    ownOptions: ['vhostPattern', 'queuePattern'],
     banner: ([type]) => `Re-balancing leaders of ${type} queues...`,
     check: ([type]) => {
       if (TYPES.includes(type!)) return;
@@ -91,7 +87,6 @@ function cellsOf(node: Fields): readonly (string | number)[] {
 function disputeCommand(name: string, method: string, summary: string, verb: string): CliCommand {
   return command({
     name,
-    group,
     usage: '[--vhost <vhost>] <queue>',
     summary,
     args: 1,

@@ -6,26 +6,23 @@
 import { messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
 import { TLS_VERSIONS } from '../../config/settings/tls.ts';
 import { expiryText, MS_BY_UNIT } from '../../network/tls/certificate-expiry.ts';
-import { type CommandContext, command } from '../command.ts';
+import { type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 
-const group = 'Monitoring, observability and health checks';
+const command = commandWith({ group: 'Monitoring, observability and health checks' });
 
 export const tlsCommands = [
   command({
     name: 'certificates',
-    group,
     summary: 'Lists the certificates that the listeners of the node use',
     banner: (_args, _options, nodeName) => `Certificates of node ${nodeName} ...`,
     run: async (context) => printList(context, await certificatesOf(context, Infinity), certificateLine),
   }),
   command({
     name: 'check_certificate_expiration',
-    group,
     usage: '[--within <period>] [--unit <unit>]',
     summary: 'Health check that fails if a certificate of a listener expires within the period (4 weeks)',
-    ownOptions: ['within', 'unit'],
     check: (_args, options) => void periodOf(options),
     banner: (_args, _options, nodeName) => `Checking certificate expiration on node ${nodeName} ...`,
     run: async (context) => {
@@ -38,10 +35,8 @@ export const tlsCommands = [
   }),
   command({
     name: 'cipher_suites',
-    group,
     usage: '[--format openssl] [--all]',
     summary: 'Lists all cipher suites that Node.js on this machine supports',
-    ownOptions: ['format', 'all'],
     check: (_args, { own: { format = 'openssl' } }) => {
       if (format !== 'openssl') throw new UsageMistake(`--format ${format}: expected openssl`);
     },
@@ -51,7 +46,6 @@ export const tlsCommands = [
   }),
   command({
     name: 'tls_versions',
-    group,
     summary: 'Lists the TLS versions that can be configured',
     banner: () => 'Listing all TLS versions supported by the runtime...',
     run: async (context) => printList(context, [...TLS_VERSIONS].reverse(), String),

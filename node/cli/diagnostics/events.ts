@@ -15,7 +15,6 @@ export const eventCommands: readonly CliCommand[] = [
     group,
     usage: '[--duration <seconds>] [--pattern <pattern>]',
     summary: 'Prints events of the node as lines of JSON, for at most a day',
-    ownOptions: ['duration', 'pattern'],
     check: (_args, options) => {
       countOption(options, 'duration');
       filterOf(options);

@@ -1,17 +1,16 @@
 /** Commands of rabbitmq-diagnostics about the node's process and machine. */
 import { textsOf } from '../../admin/admin-codec.ts';
 import { type HostFacts, hostFacts, resolveHost } from '../../admin/maintenance/host-facts.ts';
-import { type CliCommand, type CommandContext, command, type OfflineContext } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith, type OfflineContext } from '../command.ts';
 import { choiceOption, MONITORING, printResult } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import type { CliOptions } from '../options.ts';
 
-const group = MONITORING;
+const command = commandWith({ group: MONITORING });
 
 export const hostCommands: readonly CliCommand[] = [
   command({
     name: 'command_line_arguments',
-    group,
     summary: 'Shows the command line of the node, without secrets',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Command line arguments of node ${nodeName} ...`,
@@ -19,7 +18,6 @@ export const hostCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'os_env',
-    group,
     summary: "Lists the node's environment variables for RabbitMQ and Warren, without secrets",
     banner: (_args, _options, nodeName) =>
       `Listing RabbitMQ-specific environment variables defined on node ${nodeName}...`,
@@ -27,22 +25,18 @@ export const hostCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'list_network_interfaces',
-    group,
     usage: '[--offline]',
     summary: "Lists the network interfaces of the node's machine",
     needs: () => 'nothing',
-    ownOptions: ['offline'],
     runOffline: async (context) => printOwnFacts(context, 'interfaces'),
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report its network interfaces ...`,
     run: (context) => printFacts(context, 'interfaces'),
   }),
   command({
     name: 'resolver_info',
-    group,
     usage: '[--offline]',
     summary: 'Shows how the node resolves host names',
     needs: () => 'nothing',
-    ownOptions: ['offline'],
     runOffline: async (context) => printOwnFacts(context, 'resolver'),
     banner: (_args, _options, nodeName) =>
       `Asking node ${nodeName} for its effective hostname resolver (inetrc) configuration...`,
@@ -50,12 +44,10 @@ export const hostCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'resolve_hostname',
-    group,
     usage: '<hostname> [--address-family <ipv4 | ipv6>] [--offline]',
     summary: 'Resolves a host name on the node',
     args: 1,
     needs: () => 'nothing',
-    ownOptions: ['offline', 'addressFamily'],
     check: (_args, options) => void isIpv6(options),
     banner: ([host], options, nodeName) =>
       `Asking node ${nodeName} to resolve hostname ${host} to IPv${isIpv6(options) ? 6 : 4} addresses...`,

@@ -1,17 +1,16 @@
 /** Commands of rabbitmq-diagnostics that report the state of a node. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { resourceAlarmLines } from '../commands/cluster.ts';
 import { failCheck, MONITORING, printResult, printRows, readRows, sizeFormat } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import { listenerLine } from '../commands/node.ts';
 
-const group = MONITORING;
+const command = commandWith({ group: MONITORING });
 
 export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'alarms',
-    group,
     summary: 'Lists the memory and disk alarms of all nodes',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any known resource alarms ...`,
     run: async (context) => {
@@ -21,7 +20,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_alarms',
-    group,
     summary: 'Health check that fails if any node has a memory or disk alarm',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any local resource alarms ...`,
     run: async (context) => {
@@ -32,7 +30,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'listeners',
-    group,
     summary: 'Lists the ports of the node',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report its protocol listeners ...`,
     run: async (context) => {
@@ -44,7 +41,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'is_running',
-    group,
     summary: 'Says whether the broker is running; succeeds in both cases',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its status ...`,
@@ -56,7 +52,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'is_booting',
-    group,
     summary: 'Says whether the broker is starting; succeeds in both cases',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its boot status ...`,
@@ -68,7 +63,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'server_version',
-    group,
     summary: 'Prints the RabbitMQ version that the node is compatible with',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its RabbitMQ version...`,
@@ -79,7 +73,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_if_any_deprecated_features_are_used',
-    group,
     summary: 'Health check that fails if a feature is in use that RabbitMQ 3.13 has deprecated',
     banner: () => 'Checking if any deprecated features are used ...',
     run: async (context) => {
@@ -91,17 +84,14 @@ export const nodeStateCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'memory_breakdown',
-    group,
     usage: '[--unit <unit>]',
     summary: 'Shows what the memory of the node is used for',
-    ownOptions: ['unit'],
     check: (_args, options) => void sizeFormat(options),
     banner: (_args, _options, nodeName) => `Reporting memory breakdown on node ${nodeName}...`,
     run: printMemory,
   }),
   command({
     name: 'metadata_store_status',
-    group,
     summary: "Shows the node's role and position in the metadata log",
     banner: (_args, _options, nodeName) => `Status of metadata store on node ${nodeName} ...`,
     run: printMetadataStore,

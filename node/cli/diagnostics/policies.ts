@@ -1,11 +1,11 @@
 /** Commands that search the policies, and the one that removes mirroring from them. */
 import { type Fields, textsOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { choiceOption, failCheck, printRows, type Row, readRows, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import type { CliOptions } from '../options.ts';
 
-const group = 'Policies';
+const command = commandWith({ group: 'Policies' });
 const COLUMNS = ['vhost', 'name', 'pattern', 'apply-to', 'definition', 'priority'];
 const METHODS = [
   { list: 'ListPolicies', set: 'SetPolicy', clear: 'ClearPolicy' },
@@ -15,11 +15,9 @@ const METHODS = [
 export const policySearchCommands: readonly CliCommand[] = [
   command({
     name: 'list_policies_that_match',
-    group,
     usage: '[--vhost <vhost>] [--object-type <queue | exchange>] <name>',
     summary: 'Lists the policies that match a queue or exchange; the first one applies',
     args: 1,
-    ownOptions: ['objectType'],
     check: (_args, options) => void objectType(options),
     banner: ([name], options) =>
       `Listing policies that match ${objectType(options)} '${name}' in vhost '${options.vhost}' ...`,
@@ -34,21 +32,18 @@ export const policySearchCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'list_policies_with_classic_queue_mirroring',
-    group,
     summary: 'Lists the policies of all virtual hosts that set ha-mode',
     banner: () => 'Listing policies with classic queue mirroring ...',
     run: async (context) => printRows(context, COLUMNS, await mirroring(context, 'ListPolicies')),
   }),
   command({
     name: 'list_operator_policies_with_classic_queue_mirroring',
-    group,
     summary: 'Lists the operator policies of all virtual hosts that set ha-mode',
     banner: () => 'Listing operator policies with classic queue mirroring ...',
     run: async (context) => printRows(context, COLUMNS, await mirroring(context, 'ListOperatorPolicies')),
   }),
   command({
     name: 'check_if_cluster_has_classic_queue_mirroring_policy',
-    group,
     summary: 'Health check that fails if a policy or operator policy sets ha-mode',
     banner: () => 'Checking if cluster has any classic queue mirroring policy ...',
     run: async (context) => {
@@ -60,7 +55,6 @@ export const policySearchCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'remove_classic_queue_mirroring_from_policies',
-    group,
     summary:
       'Removes the ha- keys from all policies, and policies without other keys. Classic queues lose their mirrors',
     banner: () => 'Will remove keys that enable classic queue mirroring from all regular and operator policies',

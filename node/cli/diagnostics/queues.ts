@@ -1,11 +1,11 @@
 /** Commands of rabbitmq-queues and rabbitmq-diagnostics that examine queues. */
 import { textOf, textsOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { printRows, type Row, readRows } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';
 
-const group = 'Queues';
+const command = commandWith({ group: 'Queues' });
 const PAYLOAD_BYTES_MAX = 1024;
 /** Columns of RabbitMQ for which Warren has no value. */
 const EMPTY_COLUMNS = ['recoverable_mirrors', 'recoverable_slaves'];
@@ -13,11 +13,9 @@ const EMPTY_COLUMNS = ['recoverable_mirrors', 'recoverable_slaves'];
 export const queueDiagnosisCommands: readonly CliCommand[] = [
   command({
     name: 'list_unresponsive_queues',
-    group,
     usage: '[--vhost <vhost>] [--local] [--queue-timeout <timeout>] [<column> ...]',
     summary: 'Lists the queues that are down or whose node does not answer. --queue-timeout has no effect',
     args: [0, Number.POSITIVE_INFINITY],
-    ownOptions: ['local', 'queueTimeout'],
     banner: (_args, options) => `Listing unresponsive queues for vhost ${options.vhost} ...`,
     run: async (context) => {
       const {
@@ -37,7 +35,6 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'peek',
-    group,
     usage: '[--vhost <vhost>] <queue> <position>',
     summary: 'Shows the ready message at a position of a quorum queue, counted from 1',
     args: 2,
@@ -50,7 +47,6 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'reclaim_quorum_memory',
-    group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Collects garbage on the node; a quorum queue has no separate memory',
     args: 1,

@@ -1,13 +1,13 @@
 /** Commands that check a login, keep clients out, or close many connections. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { flagOf, textOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { passwordOf } from '../commands/change.ts';
 import { countOption, printResult, type Row, readRows } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import type { CliOptions } from '../options.ts';
 
-const group = 'Connections';
+const command = commandWith({ group: 'Connections' });
 
 export const clientCommands: readonly CliCommand[] = [
   command({
@@ -29,7 +29,6 @@ export const clientCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'suspend_listeners',
-    group,
     summary: "Closes the node's ports for all messaging protocols. Connections stay open",
     banner: (_args, _options, nodeName) =>
       `Will suspend client connection listeners on node ${nodeName}. The node will no longer accept client connections!`,
@@ -37,7 +36,6 @@ export const clientCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'resume_listeners',
-    group,
     summary: 'Opens suspended ports again',
     banner: (_args, _options, nodeName) =>
       `Will resume client connection listeners on node ${nodeName}. The node will now accept client connections`,
@@ -45,11 +43,9 @@ export const clientCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'close_all_connections',
-    group,
     usage: '[--vhost <vhost> | --global] [--limit <limit>] [--per-connection-delay <ms>] <explanation>',
     summary: 'Closes the connections of a virtual host on all nodes, or with --global all connections of this node',
     args: 1,
-    ownOptions: ['global', 'limit', 'perConnectionDelay'],
     check: (_args, options) => void paceOf(options),
     banner: ([reason], { own, vhost }, nodeName) => {
       const place = own['global'] === true ? `to node ${nodeName} (across all vhosts)` : `in vhost ${vhost}`;
@@ -62,7 +58,6 @@ export const clientCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'close_all_user_connections',
-    group,
     usage: '<username> <explanation>',
     summary: 'Closes the connections of a user on all nodes',
     args: 2,

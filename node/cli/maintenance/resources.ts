@@ -2,16 +2,15 @@
 import { type Fields, textsOf } from '../../admin/admin-codec.ts';
 import { diskFraction, memoryFraction } from '../../config/settings/limits.ts';
 import { byteSize } from '../../config/values.ts';
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';
 
-const group = 'Nodes';
+const command = commandWith({ group: 'Nodes' });
 
 export const resourceCommands: readonly CliCommand[] = [
   command({
     name: 'set_vm_memory_high_watermark',
-    group,
     usage: '<fraction> | absolute <value>',
     summary: 'Sets the limit of the memory alarm until the broker restarts',
     args: [1, 2],
@@ -22,7 +21,6 @@ export const resourceCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'set_disk_free_limit',
-    group,
     usage: '<disk_limit> | mem_relative <fraction>',
     summary: 'Sets the limit of the disk alarm until the broker restarts',
     args: [1, 2],
@@ -33,21 +31,18 @@ export const resourceCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'deactivate_free_disk_space_monitoring',
-    group,
     summary: 'Ignores the disk limit until the broker restarts. A full disk still blocks publishers',
     banner: (_args, _options, nodeName) => `Deactivating free disk space monitoring on node ${nodeName}...`,
     run: ({ link }) => link.call('SetDiskMonitoring', { isOn: false }),
   }),
   command({
     name: 'activate_free_disk_space_monitoring',
-    group,
     summary: 'Applies the disk limit again',
     banner: (_args, _options, nodeName) => `[Re-]activating free disk space monitoring on node ${nodeName}...`,
     run: ({ link }) => link.call('SetDiskMonitoring', { isOn: true }),
   }),
   command({
     name: 'force_gc',
-    group,
     summary: 'Collects all garbage, which pauses the node briefly',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Will ask all processes on node ${nodeName} to schedule a full sweep GC`,
@@ -55,10 +50,8 @@ export const resourceCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'reset_stats_db',
-    group,
     usage: '[--all]',
     summary: 'Drops the rates and histories of the node, or of all nodes',
-    ownOptions: ['all'],
     banner: (_args, options, nodeName) =>
       `Resetting statistics database ${options.own['all'] === true ? 'in all nodes' : `on node ${nodeName}`}`,
     run: async ({ link, options, nodeName, world }) => {

@@ -1,16 +1,15 @@
 /** Commands that check the stored data of a running node. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, commandWith } from '../command.ts';
 import { failCheck, printResult } from '../commands/command-parts.ts';
 
-const group = 'Nodes';
+const command = commandWith({ group: 'Nodes' });
 const POLL_MS = 200;
 
 export const scrubCommands: readonly CliCommand[] = [
   command({
     name: 'scrub',
-    group,
     summary: 'Checks all stored data of the node and waits for the result. Fails if data is damaged',
     banner: (_args, _options, nodeName) => `Checking the stored data of node ${nodeName} ...`,
     run: async (context) => {
@@ -26,7 +25,6 @@ export const scrubCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'scrub_status',
-    group,
     summary: 'Shows the progress of the scrub, its schedule, and the damage that it has found',
     run: async (context) => {
       const { lines, json } = reportOf(await context.link.call('ScrubStatus', {}));

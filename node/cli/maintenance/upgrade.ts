@@ -2,12 +2,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, messagesOf } from '../../admin/admin-codec.ts';
 import { LinkFault } from '../admin-link.ts';
-import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { failCheck } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 
-const group = 'Upgrade';
+const command = commandWith({ group: 'Upgrade' });
 const POLL_MS = 500;
 const CHECKS = {
   quorum: {
@@ -28,7 +28,6 @@ type Check = keyof typeof CHECKS;
 export const upgradeCommands: readonly CliCommand[] = [
   command({
     name: 'drain',
-    group,
     summary: "Starts maintenance mode: closes the node's client ports and connections, and moves its queue leaders",
     banner: (_args, _options, nodeName) =>
       `Will put node ${nodeName} into maintenance mode. The node will no longer serve any client traffic!`,
@@ -36,7 +35,6 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'revive',
-    group,
     summary: 'Ends maintenance mode',
     banner: (_args, _options, nodeName) =>
       `Will put node ${nodeName} back into regular operating mode. The node will again serve client traffic and host primary queue replicas.`,
@@ -44,14 +42,12 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'post_upgrade',
-    group,
     summary: 'Distributes the leaders of all queues evenly',
     banner: () => 'Executing post upgrade tasks...\nRebalancing queue masters...',
     run: ({ link }) => link.call('Rebalance', { type: 'all' }),
   }),
   command({
     name: 'check_if_node_is_quorum_critical',
-    group,
     summary: 'Health check that fails if a quorum queue has no majority without the node',
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for quorum of any queues/streams ...`,
@@ -59,7 +55,6 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_if_node_is_mirror_sync_critical',
-    group,
     summary: 'Health check that fails if the node leads a mirrored queue without a synchronised mirror',
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for data safety of any classic mirrored queues ...`,
@@ -67,14 +62,12 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_if_new_quorum_queue_replicas_have_finished_initial_sync',
-    group,
     summary: 'Health check that fails if a replica of a quorum queue on the node is not in sync',
     banner: (_args, _options, nodeName) => `Checking if node ${nodeName} runs promotable replicas of any queues ...`,
     run: (context) => checkQueues(context, 'sync'),
   }),
   command({
     name: 'await_online_quorum_plus_one',
-    group,
     usage: '[--timeout <timeout>]',
     summary: 'Waits until all quorum queues have a majority without the node',
     banner: (_args, options) =>
@@ -88,7 +81,6 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'await_online_synchronized_mirror',
-    group,
     usage: '[--timeout <timeout>]',
     summary: 'Waits until the mirrored queues that the node leads have a synchronised mirror',
     banner: (_args, options) =>

@@ -1,15 +1,14 @@
 /** Commands for virtual hosts. A virtual host has no process of its own, so it runs whenever the broker does. */
 import { NodeRefusal } from '../admin-link.ts';
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, commandWith } from '../command.ts';
 import { MONITORING, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 
-const group = 'Virtual hosts';
+const command = commandWith({ group: 'Virtual hosts' });
 
 export const vhostCommands: readonly CliCommand[] = [
   command({
     name: 'set_vhost_tags',
-    group,
     usage: '<vhost> [<tag> ...]',
     summary: 'Replaces the tags of a virtual host',
     args: [1, Number.POSITIVE_INFINITY],
@@ -39,7 +38,6 @@ export const vhostCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'restart_vhost',
-    group,
     usage: '[--vhost <vhost>]',
     summary: 'Checks that a virtual host exists; it never needs a restart',
     banner: (_args, options, nodeName) => `Trying to restart vhost '${options.vhost}' on node '${nodeName}' ...`,
@@ -52,7 +50,6 @@ export const vhostCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'reconcile_vhosts',
-    group,
     summary: 'Changes nothing: every running node has all virtual hosts',
     banner: () => 'Will try to initiate virtual host reconciliation on all reachable cluster nodes...',
     run: async (context) => pass(context, 'Every running node has all virtual hosts', {}),

@@ -31,7 +31,6 @@ export const waitCommands = [
     usage: '[<pidfile>] [--pid|-P <pid>] [--timeout <timeout>]',
     summary: 'Waits until the node serves clients, and fails as soon as its process ends',
     args: [0, 1],
-    ownOptions: ['pid'],
     isLocal: true,
     run: wait,
     runOffline: wait,
