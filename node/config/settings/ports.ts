@@ -107,7 +107,7 @@ export function ignoredProtocolKeys(name: string): readonly KnownKeys[] {
     },
     ...ignoredTlsKeys(`${web}.ssl`),
     {
-      reason: 'a WebSocket port takes one request per connection, with up to 16 KiB of headers',
+      reason: 'a WebSocket port takes one request per connection, with up to 64 KiB of headers',
       patterns: [`${web}.cowboy_opts.*`],
     },
     { reason: 'WebSocket messages are not compressed', patterns: [`${web}.ws_opts.compress`] },
