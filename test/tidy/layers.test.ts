@@ -13,7 +13,7 @@ const LAYERS = [
 ];
 
 /** The plugins that could come from a third party. They show that the public interface is sufficient. */
-const PUBLIC_PLUGINS = /^node\/plugins\/[^/]+-exchange\//;
+const PUBLIC_PLUGINS = /^node\/plugins\/(consistent-hash|modulus-hash|random|local-random)\//;
 
 const imports = sourcesBelow(['node']).flatMap(({ path, imports }) =>
   imports.filter((name) => name.startsWith('.')).map((name) => [path, posix.join(posix.dirname(path), name)] as const),
@@ -49,9 +49,9 @@ test('the check refuses each kind of wrong import', () => {
     ['node/plugins/a/b/c.ts', 'node/plugins/a/d.ts', true],
     ['node/plugins/a/b.ts', 'node/plugins/c/plugin.ts', true],
     ['node/plugins/a/b.ts', 'node/plugins/c/d.ts', false],
-    ['node/plugins/a-exchange/b.ts', 'node/plugin-api/index.ts', true],
-    ['node/plugins/a-exchange/b.ts', 'node/base/c.ts', false],
-    ['node/plugins/a-exchange/b.ts', 'cluster/c.ts', false],
+    ['node/plugins/random/b.ts', 'node/plugin-api/index.ts', true],
+    ['node/plugins/random/b.ts', 'node/base/c.ts', false],
+    ['node/plugins/random/b.ts', 'cluster/c.ts', false],
     ['node/plugin-api/a.ts', 'proto/base/b.ts', false],
   ] as const) {
     assert.equal(faultOf(from, to) === null, isAllowed, `${from} -> ${to}`);
