@@ -29,7 +29,7 @@ export interface Login {
   readonly peerAddress: string;
   /** Null if the protocol names the virtual host after the login, as AMQP does. */
   readonly vhost: string | null;
-  /** The client id of MQTT, or null. */
+  /** Null if the protocol has no client ids. */
   readonly clientId: string | null;
 }
 

@@ -2,7 +2,7 @@
  * A client protocol that a plugin adds with `host.listener`. The plugin reads and writes the bytes. The node opens the
  * ports, checks logins, permissions and limits, and shows the connections to operators.
  *
- * There is no default port. Operators set these keys below `plugins.NAME.`, with the meaning that they have below `mqtt.`:
+ * There is no default port. Operators set these keys below `plugins.NAME.`, as for the built-in protocols:
  * `listeners.tcp.*`, `listeners.ssl.*`, `proxy_protocol`, and `tcp_listen_options.backlog`, `keepalive` and `nodelay`.
  */
 import type { Socket } from 'node:net';
