@@ -24,6 +24,8 @@ export async function usePrefixExchange(context: TestContext, program: string, d
   const untilDeclared = (node: LocalNode): Promise<void> =>
     eventually(true, async () => (await control(node, 'list_bindings')).includes('all-calls'));
 
+  // A new cluster enables its features a moment after its start.
+  await eventually(false, async () => (await control(first, 'list_feature_flags', 'state')).includes('disabled'));
   for (const node of [first, second]) await control(node, 'plugins', 'enable', 'prefix-exchange');
   const { channel } = await clientOf(context, first);
   await channel.assertExchange('calls', 'x-prefix');

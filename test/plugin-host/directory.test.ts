@@ -1,6 +1,6 @@
 /** Which files of a plugins directory are plugins, and when their code is loaded. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 import { LinkFault } from '../../node/cli/admin-link.ts';
@@ -75,6 +75,18 @@ test('a name cannot leave the directory or replace a built-in plugin', async (co
   assert.equal((await control(`plugins enable ${join(root, 'outside')}`)).code, 70);
   assert.match((await control('list_exchanges')).out, /amq\.rabbitmq\.event/);
   assert.equal(existsSync(marker), false);
+});
+
+test('a file of a ConfigMap is a plugin, also after Kubernetes has replaced its folder', async (context) => {
+  const directory = writeFiles({ '..2026_01/a.js': moduleText('a') });
+  symlinkSync('..2026_01', join(directory, '..data'));
+  symlinkSync('..data/a.js', join(directory, 'a.js'));
+  const config = { 'warren.plugins_dir': directory };
+  const { control, states } = await startWithPlugins(context, { plugins: ['a'], config });
+  rmSync(join(directory, '..2026_01'), { recursive: true });
+  await control('stop_app');
+  await control('start_app');
+  assert.deepEqual(await states(), { a: 'running' });
 });
 
 test('offline commands find the plugins of RABBITMQ_PLUGINS_DIR, and load no code', async () => {
