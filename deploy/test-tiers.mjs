@@ -71,6 +71,7 @@ export const longTests = [
   'clustered/damaged-replicas',
   'clustered/down-queues',
   'clustered/events-and-traces',
+  'clustered/exchange-types',
   'clustered/logins',
   'clustered/lost-writes',
   'clustered/maintenance-mode',
