@@ -22,7 +22,7 @@ export const unavailableCommands: readonly (readonly [names: readonly string[], 
   ],
   [
     ['consistent_hash_exchange_ring_state'],
-    'export_definitions lists the bindings of an exchange in the order of its ring',
+    'the ring follows from the bindings; use export_definitions, which lists them in its order',
   ],
   [['federation_status', 'restart_federation_link'], 'Warren has no federation; use a shovel on a RabbitMQ node'],
   [
