@@ -42,7 +42,7 @@ test('delivered, dropped and refused messages of all protocols leave no body in 
   }
   await Promise.all([refused, mqtt.closed(), stomp?.closed()]);
   const request = { count: 9, ackmode: 'reject_requeue_false', encoding: 'auto' };
-  assert.equal((await api.ok('POST', '/api/queues/%2F/q/get', request)).length, 4);
+  assert.equal((await api.ok('POST', '/api/queues/%2F/q/get', request)).length, HAS_STOMP ? 4 : 3);
 
   await waitFor(() =>
     ['cycle', 'MQTT client', 'STOMP client'].filter(isBuilt).every((words) => lines.join().includes(words)),

@@ -9,8 +9,7 @@ import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
 import { HttpClient } from '../../access/backends/http-client.ts';
-import type { HttpAuthSettings } from './settings.ts';
-import { httpAuthSettings } from './settings.ts';
+import { type HttpAuthSettings, httpAuthSettings } from './settings.ts';
 
 /** A parameter without a value is not sent. */
 type Parameters = Readonly<Record<string, string | null | undefined>>;

@@ -2,8 +2,7 @@
 import { backendApplication, tlsKeyOf } from '../../config/classic/classic-auth.ts';
 import { ignoredBackendKeys } from '../../config/known-keys.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { scalar } from '../../config/setting.ts';
+import { scalar, type ValuesOf } from '../../config/setting.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
 import { integer, oneOf, type ValueType } from '../../config/values.ts';
 

@@ -1,7 +1,6 @@
 /** Declares the settings for consuming over HTTP. RabbitMQ has no equivalent. See docs/protocols/http-consuming.md. */
 import type { PluginSettings } from '../../config/plugin-settings.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { scalar } from '../../config/setting.ts';
+import { scalar, type ValuesOf } from '../../config/setting.ts';
 import { integer } from '../../config/values.ts';
 
 const DAY_MS = 86_400_000;

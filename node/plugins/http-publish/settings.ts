@@ -1,7 +1,6 @@
 /** Declares the settings of HTTP publishing. RabbitMQ has no such listener, so the keys begin with `warren`. */
 import type { PluginSettings } from '../../config/plugin-settings.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { scalar } from '../../config/setting.ts';
+import { scalar, type ValuesOf } from '../../config/setting.ts';
 import { timeLimit } from '../../config/settings/ports.ts';
 import { tlsOptions } from '../../config/settings/tls.ts';
 import { boolean, byteSize, filledText, integer, orInfinity, port } from '../../config/values.ts';

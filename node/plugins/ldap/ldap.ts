@@ -13,8 +13,7 @@ import { type ErlangTerm, parseErlangTerm } from '../../config/classic/erlang-te
 import { Secret } from '../../config/secret.ts';
 import { LdapPool } from './pool.ts';
 import { compileQuery, compileTagQueries, type Query, type QueryContext } from './queries.ts';
-import type { LdapCredentials, LdapSettings } from './settings.ts';
-import { ldapSettings } from './settings.ts';
+import { type LdapCredentials, type LdapSettings, ldapSettings } from './settings.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
 
 interface LdapUser {

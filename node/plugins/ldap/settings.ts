@@ -7,8 +7,7 @@ import { backendApplication, sourceOf, textOf, tlsKeyOf } from '../../config/cla
 import { ignoredBackendKeys } from '../../config/known-keys.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { family, type Setting, scalar } from '../../config/setting.ts';
+import { family, type Setting, scalar, type ValuesOf } from '../../config/setting.ts';
 import { textList } from '../../config/setting-collections.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
 import { boolean, filledText, integer, type ValueType } from '../../config/values.ts';

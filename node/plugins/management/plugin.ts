@@ -4,8 +4,7 @@ import { OnDemand } from '../../base/on-demand.ts';
 import { addressOf } from '../../config/values.ts';
 import type { HttpPort } from '../../http/http-services.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
-import type { ManagementSettings } from './settings.ts';
-import { managementSettings, settings } from './settings.ts';
+import { type ManagementSettings, managementSettings, settings } from './settings.ts';
 
 export const management: BuiltIn = {
   name: 'management',

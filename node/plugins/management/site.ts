@@ -6,8 +6,7 @@ import type { Login } from '../../http/login.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { apiRoutes } from './routes/all.ts';
 import { loginSettingsOf } from './sessions/oauth-resources.ts';
-import type { ManagementSettings } from './settings.ts';
-import { managementSettings } from './settings.ts';
+import { type ManagementSettings, managementSettings } from './settings.ts';
 
 export async function openSite(node: ServedNode, login: Login): Promise<HttpSite> {
   const values = node.config.read(managementSettings);

@@ -4,8 +4,7 @@ import { values } from '../../config/classic/classic-rules.ts';
 import { STORAGE_REASON } from '../../config/known-keys.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { type Setting, scalar } from '../../config/setting.ts';
+import { type Setting, scalar, type ValuesOf } from '../../config/setting.ts';
 import { clusterSettings } from '../../config/settings/cluster.ts';
 import {
   ignoredProtocolKeys,

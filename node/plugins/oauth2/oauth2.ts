@@ -12,8 +12,7 @@ import { type Backend, type BackendContext, type Login, messageOf } from '../../
 import { scopesOf, wordsOf } from './claims.ts';
 import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
 import { Scopes } from './scopes.ts';
-import type { Oauth2Settings } from './settings.ts';
-import { oauth2Settings } from './settings.ts';
+import { type Oauth2Settings, oauth2Settings } from './settings.ts';
 import { weaknessOf } from './static-keys.ts';
 
 /** A new token is accepted even if the provider's clock is ahead by up to this much. Expiry has no tolerance. */

@@ -3,8 +3,7 @@
 import { below } from '../../config/setting-collections.ts';
 import { defaultTlsClientOptions, withTlsOption } from '../../config/settings/tls-client.ts';
 import type { Provider } from './provider-keys.ts';
-import type { Oauth2Settings } from './settings.ts';
-import { DISCOVERY_PATH } from './settings.ts';
+import { DISCOVERY_PATH, type Oauth2Settings } from './settings.ts';
 
 /** @param name an entry of `auth_oauth2.oauth_providers`, or null for the main provider */
 export function providerOf(config: Oauth2Settings, name: string | null): Provider {

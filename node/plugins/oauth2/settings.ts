@@ -7,8 +7,7 @@
 import { ignoredBackendKeys } from '../../config/known-keys.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { family, scalar } from '../../config/setting.ts';
+import { family, scalar, type ValuesOf } from '../../config/setting.ts';
 import { optionalText, textList, textMap } from '../../config/setting-collections.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
 import { boolean, text } from '../../config/values.ts';

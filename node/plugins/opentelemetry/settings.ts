@@ -1,8 +1,7 @@
 /** Declares the settings of the export of OpenTelemetry spans. RabbitMQ has no such settings. */
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { scalar } from '../../config/setting.ts';
+import { scalar, type ValuesOf } from '../../config/setting.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
 import { filledText, fraction, integer, type ValueType } from '../../config/values.ts';
 

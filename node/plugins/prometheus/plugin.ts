@@ -4,8 +4,7 @@ import { OnDemand } from '../../base/on-demand.ts';
 import { addressOf } from '../../config/values.ts';
 import type { HttpPort } from '../../http/http-services.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
-import type { PrometheusSettings } from './settings.ts';
-import { prometheusSettings, settings } from './settings.ts';
+import { type PrometheusSettings, prometheusSettings, settings } from './settings.ts';
 
 export const prometheus: BuiltIn = {
   name: 'prometheus',

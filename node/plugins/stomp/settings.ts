@@ -3,8 +3,7 @@ import { tcpPorts, webSocketPorts } from '../../config/classic/classic-listeners
 import { group, value, values } from '../../config/classic/classic-rules.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
-import type { ValuesOf } from '../../config/setting.ts';
-import { scalar } from '../../config/setting.ts';
+import { scalar, type ValuesOf } from '../../config/setting.ts';
 import {
   ignoredProtocolKeys,
   tcpPortSettings,
