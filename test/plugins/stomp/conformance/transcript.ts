@@ -11,12 +11,15 @@
  *
  * Answers have sorted headers and no generated names. The body and the receipt-id of an ERROR are not compared.
  */
+
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { connect } from 'amqplib';
+import { repositoryRoot } from '../../../support/repository-root.ts';
 import { type Frame, RawStompClient } from '../../../support/stomp/client.ts';
 import type { ApiClient } from '../../management/support/api.ts';
 
-export const TRANSCRIPTS_FILE = new URL('../../../../test/plugins/stomp/conformance/transcripts.txt', import.meta.url);
+export const TRANSCRIPTS_FILE = join(repositoryRoot, 'test/plugins/stomp/conformance/transcripts.txt');
 
 export interface Step {
   readonly line: string;
