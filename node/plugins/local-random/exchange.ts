@@ -17,10 +17,17 @@ export const localRandomType: ExchangeType = {
 
   createTable() {
     const bindings: Binding[] = [];
+    /** Overwritten for each message, so that routing allocates nothing. */
+    const local: Binding[] = [];
     return {
       add: (binding) => void bindings.push(binding),
       remove: (binding) => void bindings.splice(bindings.indexOf(binding), 1),
-      match: (_routingKey, route) => route.takeRandom(bindings.filter((binding) => route.isLocal(binding))),
+      match(_routingKey, route) {
+        let count = 0;
+        for (const binding of bindings) if (route.isLocal(binding)) local[count++] = binding;
+        if (local.length > count) local.length = count;
+        route.takeRandom(local);
+      },
     };
   },
 };
