@@ -1,13 +1,14 @@
 /** Connected clients on three real nodes, while the leader of a queue changes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { LocalCluster, PATIENT_CLUSTER } from '../../clustered/support/local-cluster.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from './support/client.ts';
 
 test('a subscriber stays connected while its queue gets replicas and loses its leader', async (t) => {
-  const [first, second, third] = await new LocalCluster(t).start('--set', 'mqtt.prefetch=5');
+  // A node that pauses for longer than the time-outs loses its sessions, and closes their connections.
+  const [first, second, third] = await new LocalCluster(t).start(...PATIENT_CLUSTER, '--set', 'mqtt.prefetch=5');
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
   const session = { clientId: 'steady', clean: false };
   await (await RawMqttClient.connect(first.ports.mqtt, session)).subscribe('steady', 1);
