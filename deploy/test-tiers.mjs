@@ -79,6 +79,7 @@ export const longTests = [
   'clustered/members',
   'clustered/membership',
   'clustered/messages',
+  'clustered/plugin-listener',
   'clustered/previews',
   'clustered/queues-that-end',
   'clustered/replicated',
