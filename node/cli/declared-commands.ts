@@ -46,6 +46,7 @@ function commandOf(operation: Description & Partial<CoreOperation>): CliCommand 
     const texts = fields.flatMap((field) => {
       const own = isArgument(field) ? args[positional.indexOf(field)] : options.own[optionOf(field)];
       const text = field.type === 'vhost' ? options.vhost : own;
+      if (text === '' && field.type === 'integer') return []; // an unset variable of a script
       return typeof text === 'string' || text === true ? [[field.name, String(text)] as const] : [];
     });
     try {

@@ -50,9 +50,7 @@ export async function runCli(words: readonly string[], world: CliWorld, commands
   }
   if (commandOf(added, name) !== null) return runLine(words, world, added);
   const code = unknownCommand(world, [...commands, ...added], name);
-  if (fault !== null)
-    world.writeErr(`The node could not be asked for the commands of its plugins: ${fault.message}
-`);
+  if (fault !== null) world.writeErr(`The node could not be asked for the commands of its plugins: ${fault.message}\n`);
   return code;
 }
 
@@ -60,8 +58,7 @@ async function runLine(words: readonly string[], world: CliWorld, commands: read
   const first = commandNameOf(words);
   const advice = whyUnavailable(first);
   if (advice !== null) {
-    world.writeErr(`${advice}
-`);
+    world.writeErr(`${advice}\n`);
     return ExitCode.unavailable;
   }
   let line: ParsedLine;
