@@ -2,7 +2,6 @@
 import { textOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
 import type { AdminMethod } from '../../admin/service/admin-service.ts';
-import { clearRetained, listRetained } from './retained/operations.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
 
 export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<Record<string, AdminMethod>> => ({
@@ -10,6 +9,7 @@ export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<R
     kind: 'table',
     handle: (_operations, request) => {
       async function* rows(): AsyncGenerator<readonly Cell[]> {
+        const { listRetained } = await import('./retained/operations.ts');
         const messages = await listRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter') || null);
         for await (const { topic, payloadBytes, expiresAtMs } of messages) {
           yield [topic, payloadBytes, expiresAtMs === null ? null : new Date(expiresAtMs).toISOString()];
@@ -21,8 +21,9 @@ export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<R
   ClearRetainedMessages: {
     kind: 'unary',
     isChange: true,
-    handle: async (_operations, request) => ({
-      count: await clearRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter')),
-    }),
+    handle: async (_operations, request) => {
+      const { clearRetained } = await import('./retained/operations.ts');
+      return { count: await clearRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter')) };
+    },
   },
 });
