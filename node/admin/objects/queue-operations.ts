@@ -3,8 +3,10 @@
  */
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { within } from '../../base/within.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
 import type { Refusal } from '../../broker/refusal.ts';
+import { MOVED_RETRIES_MAX, MOVED_RETRY_MS, replyTo } from '../../network/consuming/ask-queue.ts';
 
 /** Where live queues are found. */
 export interface QueueFinder {
@@ -12,10 +14,7 @@ export interface QueueFinder {
   find(vhost: string, name: string): Queue | null;
 }
 
-const answerTimeoutMs = 30_000;
-/** A queue gets about 5 s to find a new leader, as for AMQP clients. */
-const attemptsMax = 100;
-const retryMs = 50;
+const ANSWER_MS_MAX = 30_000;
 
 export class QueueOperations {
   private readonly queues: QueueFinder;
@@ -48,32 +47,21 @@ export class QueueOperations {
     missing: string,
     put: (queue: Queue, sink: QueueReplySink) => void,
   ): Promise<QueueReply> {
-    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    for (let attempt = 0; attempt < MOVED_RETRIES_MAX; attempt++) {
       const queue = this.queues.find(vhost, name);
       if (queue === null) throw new AdminRefusal('no-queue', missing);
-      const reply = await answer(queue, put);
+      const answer = replyTo((sink) => put(queue, sink));
+      const reply = await within(ANSWER_MS_MAX, answer);
+      if (reply === null) {
+        throw new AdminRefusal('unavailable', `the leader of queue '${name}' did not answer in ${ANSWER_MS_MAX} ms`);
+      }
       if (reply.type === 'gone') throw new AdminRefusal('no-queue', missing);
       if (reply.type === 'refused') throw refusalOf(reply.refusal);
       if (reply.type !== 'moved') return reply;
-      await new Promise((resolve) => setTimeout(resolve, retryMs));
+      await new Promise((resolve) => setTimeout(resolve, MOVED_RETRY_MS));
     }
     throw new AdminRefusal('unavailable', `queue '${name}' in vhost '${vhost}' has no leader at the moment`);
   }
-}
-
-function answer(queue: Queue, put: (queue: Queue, sink: QueueReplySink) => void): Promise<QueueReply> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
-      const text = `the leader of queue '${queue.definition.name}' did not answer in ${answerTimeoutMs} ms`;
-      reject(new AdminRefusal('unavailable', text));
-    }, answerTimeoutMs);
-    put(queue, {
-      onQueueReply: (_queue, _token, reply) => {
-        clearTimeout(timer);
-        resolve(reply);
-      },
-    });
-  });
 }
 
 /** Converts a refusal of the queue. The text of a failed condition ends with `in use` or `not empty`. */
