@@ -48,6 +48,12 @@ export function ownPorts(all: PluginEntries, plugin: string, protocol: string): 
   return plans.flatMap((plan) => (plan.address.isExplicit ? { ...plan, key: plan.key.replace(protocol, prefix) } : []));
 }
 
+/** For a plugin that has started without a listener. @throws Error if it has a key of a port */
+export function refusePorts(all: PluginEntries, plugin: string): void {
+  const entry = entriesOf(all, plugin).find(([key]) => PORT_KEY.test(key))?.[1];
+  if (entry !== undefined) throw new Error(`${entry.key}: unknown key, because the plugin has no listener`);
+}
+
 /** Warns of keys whose plugin is not installed, because its name may be misspelt. */
 export function warnOfUnusedSettings(
   { entries }: PluginEntries,

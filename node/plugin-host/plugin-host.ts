@@ -19,7 +19,7 @@ import type { Additions, BuiltIn, BuiltInHost, ClientProtocol } from './built-in
 import { CheckedMetrics } from './checked-metrics.ts';
 import { DeclaredOperations } from './declared-operations.ts';
 import { Listeners } from './listener/listeners.ts';
-import { ownSettings, warnOfUnusedSettings } from './own-settings.ts';
+import { ownSettings, refusePorts, warnOfUnusedSettings } from './own-settings.ts';
 import { PluginRun, type RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
 import { Switches } from './switches.ts';
@@ -72,7 +72,10 @@ export class PluginHost {
     await this.declared.checked;
     const hosts = {
       of: (run: PluginRun, plugin: Plugin) => this.hostOf(run, ownSettings(this.entries, run.name, plugin.settings)),
-      checked: () => this.declared.checked,
+      checked: (run: PluginRun) => {
+        if (!this.listeners.has(run.name)) refusePorts(this.entries, run.name);
+        return this.declared.checked;
+      },
     };
     const thirdParties = stops.own(new ThirdParties(this.plugins, context, hosts));
     await thirdParties.start();

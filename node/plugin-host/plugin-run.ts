@@ -84,6 +84,6 @@ export class PluginRun {
 }
 
 /** A plugin can throw any value, even one that cannot be converted to a string. */
-function thrownText(thrown: unknown): string {
+export function thrownText(thrown: unknown): string {
   return typeof thrown === 'object' && !(thrown instanceof Error) ? inspect(thrown, { depth: 0 }) : errorText(thrown);
 }

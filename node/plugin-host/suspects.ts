@@ -9,6 +9,8 @@ import type { PluginPackage } from './packages.ts';
 
 /** The file of a frame. Frames with `async` are callers that wait for a promise, and were not interrupted. */
 const FRAME = /^ {4}at (?!async )(?:.*? \((.+):\d+:\d+\)|(.+):\d+:\d+)$/gm;
+/** An `AbortSignal` catches the errors of its listeners, and reports them later. Its callers were not interrupted. */
+const BELOW_DISPATCH = /\(node:internal\/event_target:.*/s;
 
 /** A refusal that the broker has passed to a plugin. If nothing catches it, that plugin is to blame, whatever the stack. */
 export class RefusedCall extends Error implements ChannelError {
@@ -22,10 +24,15 @@ export class RefusedCall extends Error implements ChannelError {
   }
 }
 
-/** Returns no plugin if the stack has any other file, or only those of Node.js. */
-export function suspectsOf(error: unknown, packages: readonly PluginPackage[]): readonly string[] {
+/**
+ * Returns no plugin if the error has left any other file, or only those of Node.js.
+ * @param isRejection true if a promise has caught the error, so that it has not reached the callers of the plugin
+ */
+export function suspectsOf(error: unknown, packages: readonly PluginPackage[], isRejection = false): readonly string[] {
   if (error instanceof RefusedCall) return [error.plugin];
-  const stack = error instanceof Error ? String(error.stack) : '';
+  if (!(error instanceof Error)) return [];
+  // The message may quote a client, and look like frames.
+  const stack = String(error.stack).replace(error.message, '').replace(BELOW_DISPATCH, '');
   const places = [...stack.matchAll(FRAME)].map(([, ofNamed, ofAnonymous]) => ofNamed ?? ofAnonymous ?? '');
   const files = places.filter((place) => !place.startsWith('node:')).map(pathOf);
   const ownerOf = (file: string) => packages.find(({ path }) => isWithin(file, path));
@@ -36,9 +43,8 @@ export function suspectsOf(error: unknown, packages: readonly PluginPackage[]): 
         libraries !== null && isWithin(file, libraries) && !isWithin(pathOf(import.meta.url), libraries),
     );
   const [innermost] = files;
-  if (innermost === undefined || files.some((file) => ownerOf(file) === undefined && usersOf(file).length === 0)) {
-    return [];
-  }
+  const isForeign = (file: string) => ownerOf(file) === undefined && usersOf(file).length === 0;
+  if (innermost === undefined || (isRejection ? isForeign(innermost) : files.some(isForeign))) return [];
   // A plugin that has called the library is to blame. Without one, it can be any plugin that has this library.
   const owner = files.map(ownerOf).find((found) => found !== undefined);
   return (owner === undefined ? usersOf(innermost) : [owner]).map(({ name }) => name);

@@ -3,15 +3,19 @@
  * stops the node: the plugin is listed as failed until it is enabled again, it is disabled, or the broker restarts.
  */
 import { errorText } from '../../proto/base/error-text.ts';
-import type { Host, Plugin } from '../plugin-api/index.ts';
-import { PluginRun, type RunContext } from './plugin-run.ts';
+import { isObject } from '../../proto/base/json.ts';
+import type { Host, Log, Plugin } from '../plugin-api/index.ts';
+import { PluginRun, type RunContext, thrownText } from './plugin-run.ts';
 import type { PluginRunner, Plugins } from './plugins.ts';
 
 interface Hosts {
   /** @throws Error if the settings of the plugin are invalid */
   of(run: PluginRun, plugin: Plugin): Host;
-  /** Resolves when all registrations so far are in effect, or have failed their plugins. */
-  checked(): Promise<void>;
+  /**
+   * Resolves when all registrations so far are in effect, or have failed their plugins.
+   * @throws Error if the plugin has settings for something that it has not registered
+   */
+  checked(run: PluginRun): Promise<void>;
 }
 
 export class ThirdParties implements PluginRunner {
@@ -83,7 +87,7 @@ export class ThirdParties implements PluginRunner {
       this.runs.set(name, run);
       // With `bind`, no function of the broker is in the stack of a promise that `start` rejects and does not return.
       if (!run.isOver) await run.call('start', plugin.start.bind(plugin, guarded(this.hosts.of(run, plugin), run)));
-      await this.hosts.checked();
+      await this.hosts.checked(run);
       if (!run.isOver) this.context.log.info(`plugin ${name} has started`);
     } catch (error) {
       run.fail(errorText(error) + note, error); // a fault of the plugin
@@ -117,5 +121,12 @@ function guarded(host: Host, run: PluginRun): Host {
     };
     return [[name, register]];
   });
-  return { ...host, ...Object.fromEntries(members) };
+  return { ...host, ...Object.fromEntries(members), log: tolerant(host.log) };
+}
+
+/** Returns a log whose functions can be passed as callbacks, as in `socket.on('error', host.log.error)`. */
+function tolerant(log: Log): Log {
+  const at = (level: keyof Log) => (text: unknown, fields?: unknown) =>
+    log[level](typeof text === 'string' ? text : thrownText(text), isObject(fields) ? fields : undefined);
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }

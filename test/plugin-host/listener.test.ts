@@ -147,6 +147,22 @@ test('suspending the listeners closes the port of a plugin, and leaves its conne
   await LineClient.loggedIn(t, port);
 });
 
+test('a drain closes the connections of a plugin, and its port stays closed even if it is enabled again', async (t) => {
+  const { amqp, control, node, port } = await start(t);
+  const client = await LineClient.loggedIn(t, port);
+  amqp.sendToQueue('q', Buffer.from('a'));
+  assert.deepEqual([await client.ask('SUB q 1'), await client.next()], ['OK', 'MSG 1 a']);
+  await control('drain');
+  assert.match(`${await client.next()}`, /^BYE .*maintenance/);
+  await assert.rejects(once(connectTcp(port, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' });
+  await control('plugins disable line');
+  await control('plugins enable line');
+  await assert.rejects(once(connectTcp(node.portOf('line')!, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' });
+  await control('revive');
+  const next = await LineClient.loggedIn(t, node.portOf('line')!);
+  assert.deepEqual([await next.ask('SUB q 1'), await next.next()], ['OK', 'MSG 1 a']);
+});
+
 test('a fault of the plugin, a late login and a deleted queue each close one connection', async (t) => {
   const { amqp, port, logged, warnings } = await start(t, { handshake_timeout: 500 });
   const [crashing, consuming] = [await LineClient.loggedIn(t, port), await LineClient.loggedIn(t, port)];
@@ -281,6 +297,8 @@ test('headers, properties and large bodies arrive unchanged, and values that AMQ
   for (const wrong of [
     { headers: { ['k'.repeat(256)]: 1 } },
     { properties: { priority: 256 } },
+    { properties: { persistent: true } as never },
+    { properties: { headers } as never },
     { body: 7 as never },
   ]) {
     await assert.rejects(channel.publish({ ...message, ...wrong }), { kind: 'command-invalid' });

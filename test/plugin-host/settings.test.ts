@@ -70,6 +70,14 @@ for (const [config, reason] of [
   });
 }
 
+test('a plugin without a listener has no keys for ports', async (t) => {
+  const plugin: Plugin = { name: 'shop', api: 1, start() {} };
+  const { warnings } = await startHosted(t, { plugins: [plugin], config: { 'plugins.shop.listeners.tcp.1': 0 } });
+  assert.deepEqual(warnings(), [
+    'plugin shop has failed: plugins.shop.listeners.tcp.1: unknown key, because the plugin has no listener',
+  ]);
+});
+
 test('a plugin with an invalid declaration fails', async (t) => {
   const plugin: Plugin = { name: 'shop', api: 1, settings: { size: { type: 'integer', default: 'big' } }, start() {} };
   const { warnings } = await startHosted(t, { plugins: [plugin] });

@@ -43,6 +43,13 @@ test('a plugin is blamed only if the stack has nothing but its files and Node.js
     assert.equal(suspectsOf(error, packages).join(' '), expected, frames.join());
   }
   assert.deepEqual(suspectsOf('text', packages), []);
+
+  const stackOf = (message: string, ...frames: string[]) =>
+    Object.assign(new Error(message), { stack: [`Error: ${message}`, ...frames].join('\n    at ') });
+  const [own, broker] = ['f (/p (1)/file.js:1:2)', 'f (/warren/main.js:1:2)'];
+  assert.deepEqual(suspectsOf(stackOf('x', own, broker), packages, true), ['file']);
+  assert.deepEqual(suspectsOf(stackOf('x', broker, own), packages, true), []);
+  assert.deepEqual(suspectsOf(stackOf(`text of a client\n    at ${broker}`, own), packages), ['file']);
 });
 
 test('an uncaught error of a plugin fails it and its dependents, and any other ends the process', async (context) => {

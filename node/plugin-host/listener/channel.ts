@@ -13,7 +13,7 @@ import { CHANNEL_NUMBER, type OwnStatus, runningState, SingleChannelClient } fro
 import type * as api from '../../plugin-api/index.ts';
 import type { PluginConnection } from './connection.ts';
 import { PluginConsumer } from './consumer.ts';
-import { argumentsOf, encoded, invalid, shortText } from './values.ts';
+import { argumentsOf, encoded, invalid, objectOf, shortText } from './values.ts';
 
 /** Limits for calls that have not resolved yet, in case the plugin does not wait for them. */
 const CALLS_MAX = 10_000;
@@ -55,7 +55,7 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
     bind: (binding) =>
       this.call(() =>
         this.session.bind({
-          source: shortText('exchange', binding.exchange),
+          source: shortText('exchange', objectOf('binding', binding).exchange),
           destinationKind: 'queue',
           destination: shortText('queue', binding.queue),
           routingKey: shortText('routingKey', binding.routingKey),
@@ -63,7 +63,8 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
         }),
       ),
     publish: (message) => this.publish(message).catch(this.connection.rethrow),
-    consume: (queue, options, onDelivery) => this.call(() => this.consume(queue, options.prefetch, onDelivery)),
+    consume: (queue, options, onDelivery) =>
+      this.call(() => this.consume(queue, objectOf('options', options).prefetch, onDelivery)),
   };
 
   constructor(connection: PluginConnection, session: Session, mechanism: string) {
@@ -143,7 +144,7 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
 
   private async publish(outgoing: api.OutgoingMessage): Promise<api.PublishOutcome> {
     const { counters } = this.channel;
-    const exchange = shortText('exchange', outgoing.exchange);
+    const exchange = shortText('exchange', objectOf('message', outgoing).exchange);
     const routingKey = shortText('routingKey', outgoing.routingKey);
     const properties = encoded('properties and headers', outgoing);
     const body = this.bodyOf(outgoing);
@@ -241,7 +242,7 @@ function declarationOf(name: string, options: api.DeclareOptions) {
   return {
     name: shortText('name', name),
     isPassive: false,
-    isDurable: options.isDurable !== false,
+    isDurable: objectOf('options', options).isDurable !== false,
     isAutoDelete: options.isAutoDelete === true,
     arguments: argumentsOf(options.arguments),
   };

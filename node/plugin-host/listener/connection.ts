@@ -18,7 +18,7 @@ import { tlsSessionOf } from '../../network/tls/tls-session.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { RefusedCall } from '../suspects.ts';
 import { PluginChannel } from './channel.ts';
-import { shortText } from './values.ts';
+import { objectOf, shortText } from './values.ts';
 
 /** Time for the plugin to publish the last input of a client, and for a client to read the last output. */
 const LINGER_MS = 5000;
@@ -62,6 +62,7 @@ export class PluginConnection implements PendingHandshake {
     socket.once('close', () => this.onClosed(served));
     // The socket is paused. Like a new one, it must flow as soon as the plugin listens for data.
     Reflect.set(socket, 'readableFlowing', null);
+    this.guardEvents();
     const client: api.Client = {
       peerAddress: this.transport.peerHost,
       signal,
@@ -75,9 +76,29 @@ export class PluginConnection implements PendingHandshake {
     try {
       await call();
     } catch (fault) {
-      if (fault instanceof RefusedCall) this.fail(fault.message);
-      else this.fail(`the plugin failed: ${errorText(fault)}`, 'an error of the server');
+      this.onFault(fault);
     }
+  }
+
+  /**
+   * Guards the socket's event listeners, because any client can make them throw: with input that the plugin cannot parse,
+   * or with a reset, which `readline` emits again as its own error.
+   */
+  private guardEvents(): void {
+    const emit = this.socket.emit.bind(this.socket);
+    this.socket.emit = (event: string, ...values: unknown[]): boolean => {
+      try {
+        return emit(event, ...values);
+      } catch (fault) {
+        this.onFault(fault);
+        return true;
+      }
+    };
+  }
+
+  private onFault(fault: unknown): void {
+    if (fault instanceof RefusedCall) this.fail(fault.message);
+    else this.fail(`the plugin failed: ${errorText(fault)}`, 'an error of the server');
   }
 
   /** Passes an error on to the plugin. */
@@ -123,7 +144,8 @@ export class PluginConnection implements PendingHandshake {
     }
   }
 
-  private async logIn({ user = '', password, vhost = '/' }: api.Credentials): Promise<api.Channel> {
+  private async logIn(given: api.Credentials): Promise<api.Channel> {
+    const { user = '', password, vhost = '/' } = objectOf('credentials', given);
     const { node, transport, protocol } = this;
     if (this.isLoggingIn || this.channel !== null) throw new Refusal('not-allowed', 'the client has already logged in');
     shortText('user', user);

@@ -23,6 +23,10 @@ export class Listeners {
     this.entries = entries;
   }
 
+  has(plugin: string): boolean {
+    return this.plugins.has(plugin);
+  }
+
   /** Returns a function that closes the ports and their connections. @throws Error for invalid arguments or settings */
   add(plugin: string, listener: Listener): Stop {
     const protocol = listener?.protocol;

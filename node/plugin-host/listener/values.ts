@@ -1,7 +1,7 @@
 /** Checks and converts the values that a plugin passes to its channel. They may come from a client, unchecked. */
 import { EMPTY_TABLE, type FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
-import { decodeProperties, encodeProperties } from '../../../proto/amqp091/properties.ts';
+import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Fields, OutgoingMessage } from '../../plugin-api/index.ts';
@@ -9,9 +9,16 @@ import type { Fields, OutgoingMessage } from '../../plugin-api/index.ts';
 /** As in AMQP 0-9-1, whose clients must be able to read every name. */
 const TEXT_BYTES_MAX = 255;
 const PROPERTIES_BYTES_MAX = 64 * 1024;
+const PROPERTY_NAMES = Object.keys(NO_PROPERTIES).filter((name) => name !== 'headers');
 
 export function invalid(what: string, expected: string): Refusal {
   return new Refusal('command-invalid', `${what}: expected ${expected}`);
+}
+
+/** @throws Refusal */
+export function objectOf<Value extends object>(what: string, value: Value): Value {
+  if (typeof value === 'object' && value !== null) return value;
+  throw invalid(what, 'an object');
 }
 
 /** @throws Refusal */
@@ -31,6 +38,10 @@ export function encoded(
   what: string,
   { properties, headers }: Pick<OutgoingMessage, 'properties' | 'headers'>,
 ): Buffer {
+  // An ignored `persistent: true` would leave the message transient.
+  for (const name in properties) {
+    if (!PROPERTY_NAMES.includes(name)) throw invalid(`property '${name}'`, `one of ${PROPERTY_NAMES.join(', ')}`);
+  }
   try {
     const bytes = encodeProperties({ ...properties, headers: headers === undefined ? null : fieldTable(headers) });
     if (bytes.length > PROPERTIES_BYTES_MAX) throw new RangeError(`more than ${PROPERTIES_BYTES_MAX} bytes`);
