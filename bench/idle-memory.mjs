@@ -3,7 +3,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { availablePlugins } from '../dist/node/plugin-host/catalogue.js';
+import { Catalogue } from '../dist/node/plugin-host/catalogue.js';
+import { builtInPlugins } from '../dist/node/wiring/built-in-plugins.js';
 import { WarrenNode } from './support/broker-node.mjs';
 import { makeCertificate } from './support/certificate.mjs';
 import { markdownTable, number } from './support/figures.mjs';
@@ -23,7 +24,8 @@ try {
   const node = new WarrenNode(workshop);
   node.settings = allSettings(makeCertificate(workshop));
   process.env.RABBITMQ_ENABLED_PLUGINS_FILE = join(node.folder, 'enabled_plugins');
-  writeFileSync(process.env.RABBITMQ_ENABLED_PLUGINS_FILE, `[${[...availablePlugins.keys()]}].\n`);
+  const names = [...new Catalogue(builtInPlugins).available.keys()];
+  writeFileSync(process.env.RABBITMQ_ENABLED_PLUGINS_FILE, `[${names}].\n`);
   await node.start();
   const rows = [['after the start', ...(await idleMegabytes(node))]];
   await get(`http://127.0.0.1:${managementPort}/api/overview`);
