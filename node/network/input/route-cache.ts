@@ -2,11 +2,12 @@
  * Caches the routes of one publisher. The key is the raw bytes that name the destination: exchange, routing key and
  * flags in AMQP, or the topic in a protocol that has topics.
  *
- * Without the cache, a publish needs two strings and two map lookups: about 180 ns. With it, the previous key takes
- * about 15 ns, and another known key about 70 ns.
+ * Without the cache, a publish needs two strings and two map lookups. The cache creates no string: it finds an entry by
+ * a hash of the bytes. If more than a few keys have the same hash, the further ones are not cached.
  *
  * Callers must check `Publisher.isCurrent(route)`.
  */
+import { randomInt } from 'node:crypto';
 import { equalsRange } from '../../../proto/base/equals-range.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Route } from '../../broker/session.ts';
@@ -21,6 +22,9 @@ export const ROUTES_PER_CONNECTION_MAX = 16_384;
 const ROUTES_PER_CHANNEL_MIN = 16;
 /** Number of misses after which a full cache is emptied. So many misses show that its routes are no longer in use. */
 const STRANGERS_MAX = 4 * ROUTES_PER_CONNECTION_MAX;
+/** Number of consecutive hashes under which an entry may be stored. */
+const PROBES = 3;
+const SEED = randomInt(2 ** 30);
 
 export class CachedRoute {
   /** A copy of the short strings exchange and routing key, and of the flags octet. */
@@ -43,7 +47,7 @@ export interface RouteBudget {
 
 export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
   private readonly budget: RouteBudget;
-  private readonly byKey = new LazyMap<string, Entry>();
+  private readonly byHash = new LazyMap<number, Entry>();
   private last: Entry | null = null;
   private strangers = 0;
 
@@ -54,29 +58,44 @@ export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
   find(bytes: Buffer, start: number, end: number): Entry | null {
     const last = this.last;
     if (last !== null && equalsRange(last.key, bytes, start, end)) return last;
-    const found = this.byKey.get(bytes.toString('latin1', start, end));
-    if (found === undefined) return null;
-    this.last = found;
-    return found;
+    const hash = hashOf(bytes, start, end);
+    for (let probe = 0; probe < PROBES; probe++) {
+      const found = this.byHash.get(hash + probe);
+      if (found === undefined) break;
+      if (equalsRange(found.key, bytes, start, end)) return (this.last = found);
+    }
+    return null;
   }
 
   add(cached: Entry): void {
     if (this.isFull && ++this.strangers >= STRANGERS_MAX) this.clear();
     this.last = cached;
     if (this.isFull) return;
-    this.byKey.set(cached.key.toString('latin1'), cached);
-    this.budget.routes++;
+    const hash = hashOf(cached.key, 0, cached.key.length);
+    for (let probe = 0; probe < PROBES; probe++) {
+      if (this.byHash.has(hash + probe)) continue;
+      this.byHash.set(hash + probe, cached);
+      this.budget.routes++;
+      return;
+    }
   }
 
   private get isFull(): boolean {
-    return this.budget.routes >= ROUTES_PER_CONNECTION_MAX && this.byKey.size >= ROUTES_PER_CHANNEL_MIN;
+    return this.budget.routes >= ROUTES_PER_CONNECTION_MAX && this.byHash.size >= ROUTES_PER_CHANNEL_MIN;
   }
 
   /** Empties the cache. Also call it when the channel closes, to return its part of the connection's budget. */
   clear(): void {
-    this.budget.routes -= this.byKey.size;
-    this.byKey.clear();
+    this.budget.routes -= this.byHash.size;
+    this.byHash.clear();
     this.strangers = 0;
     this.last = null;
   }
+}
+
+/** FNV-1a, cut so that it stays a small integer of V8. The seed keeps clients from choosing keys for one bucket of the map. */
+function hashOf(bytes: Buffer, start: number, end: number): number {
+  let hash = SEED;
+  for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
+  return (hash ^ (hash >>> 15)) & 0x1fffffff;
 }
