@@ -9,6 +9,7 @@
  * is rejected.
  */
 
+import { emptyList } from '../../proto/base/empty-list.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { type Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
@@ -177,7 +178,7 @@ export class BrokerPublisher implements Publisher {
     }
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
     const targets = this.targetBuffer;
-    targets.length = 0;
+    emptyList(targets);
     for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += targets.length + replies;
