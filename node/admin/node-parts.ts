@@ -1,4 +1,4 @@
-/** The core of a running node. Admin operations and built-in plugins pick from it what they need. */
+/** The parts of a running node that admin operations and built-in plugins can use. */
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { MessageTime } from '../../proto/base/clock.ts';
 import type { OpenAccess } from '../access/open-access.ts';

@@ -18,7 +18,7 @@ export interface OpenPort {
 
 export class FrontEnds {
   readonly context: FrontEndContext;
-  /** Whoever opens a port adds it, and deletes it again. */
+  /** The code that opens a port adds it to this set. A plugin removes its ports when it stops. */
   readonly ports = new Set<OpenPort>();
   /** False while the ports for clients are closed by an operator. */
   isListening = true;

@@ -10,7 +10,7 @@ import type { BuiltIn } from './built-in.ts';
 const TAGS = ['administrator', 'monitoring', 'policymaker', 'management'];
 const TYPES = ['string', 'integer', 'boolean', 'json', 'vhost'];
 
-/** Returns what is wrong with the declaration, or null. */
+/** Returns an error text, or null if the declaration is valid. */
 export async function operationMistake(operation: Operation, builtIns: readonly BuiltIn[]): Promise<string | null> {
   if (!isObject(operation)) return 'expected an object';
   const { name, summary, tag, isChange, run, fields = {} } = operation;

@@ -6,7 +6,7 @@ import type { Json, OperationField, OperationFields, OperationInput } from '../.
 export const NAME = /^(?=.{1,64}$)[a-z][a-z0-9]*(_[a-z0-9]+)*$/;
 export const NAME_RULE = 'expected up to 64 lower-case letters and digits, with underscores between words';
 
-/** Returns what is wrong with a field that a plugin declares, or null. */
+/** Checks a field that a plugin declares. Returns an error text, or null if it is valid. */
 export function fieldMistake(name: string, field: OperationField, types: readonly string[]): string | null {
   if (!NAME.test(name)) return NAME_RULE;
   if (!types.includes(field?.type)) return `expected one of the types ${types.join(', ')}`;

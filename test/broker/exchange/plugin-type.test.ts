@@ -1,4 +1,4 @@
-/** Exchange types of plugins: what they see, when their routes are cached, and what their faults cost. */
+/** Tests the exchange types of plugins: their input, the caching of their routes, and their errors. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { walkRoute } from '../../../node/admin/explain/route/route-walk.ts';
