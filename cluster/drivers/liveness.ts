@@ -181,6 +181,14 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   /**
+   * Returns whether this node holds the lease, and has applied every change that was committed before the lease began. A
+   * new controller knows all such changes only when it has committed an entry of its own term.
+   */
+  isLeaseCurrent(nowMs: number): boolean {
+    return this.isLeaseHeld(nowMs) && this.driver.appliedTerm >= (this.lease?.term ?? 0);
+  }
+
+  /**
    * Returns whether this node has applied every change that clients of other nodes may have been told about.
    * If not, its own clients must wait.
    */

@@ -82,7 +82,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   private driverState: DriverState = 'new';
   private stopTicks: (() => void) | null = null;
   private applied: number;
-  private appliedTerm = 0;
+  appliedTerm = 0;
   private lastMembershipIndex = 0;
   private readonly appliedListeners: (() => void)[] = [];
 

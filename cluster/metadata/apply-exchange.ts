@@ -38,8 +38,8 @@ export function deleteExchange(
 }
 
 /**
- * Removes an exchange, the bindings on both of its sides, and every auto-delete exchange that loses its last
- * binding.
+ * Removes an exchange, its queues, the bindings on both of its sides, and every auto-delete exchange that loses its
+ * last binding.
  */
 export function* removeExchange(state: MetadataState, exchange: ExchangeDefinition): Removal {
   const doomed: ExchangeDefinition[] = [exchange];
@@ -48,6 +48,7 @@ export function* removeExchange(state: MetadataState, exchange: ExchangeDefiniti
     // A cycle of bindings can reach an exchange twice.
     if (state.get('exchanges', rowKey(next.vhost, next.name)) === null) continue;
     state.remove('exchanges', next);
+    for (const queue of state.queuesByExchange.list(groupKey(next.vhost, next.name))) state.remove('queues', queue);
     yield;
     for (const binding of state.bindingsFrom(next.vhost, next.name)) {
       removeOrphan(state, binding);

@@ -8,7 +8,7 @@
  *
  * Source: behaviours 76 (exclusive), 59 (auto-delete exchanges), 146 (limit).
  */
-import { removeBindingsTo, removeIfUnused } from './apply-exchange.ts';
+import { exchangeText, removeBindingsTo, removeIfUnused } from './apply-exchange.ts';
 import type { Removal } from './apply-removal.ts';
 import { vhostText } from './apply-vhost.ts';
 import type { CommandReply, Placement } from './commands.ts';
@@ -31,6 +31,9 @@ export function declareQueue(
   if (vhost.maxQueues >= 0 && state.queueCount(queue.vhost) >= vhost.maxQueues && !isInternalQueue(queue)) {
     const limit = `queue limit in vhost '${vhost.name}' (${vhost.maxQueues}) is reached`;
     return { type: 'refused', reason: `cannot declare queue '${queue.name}': ${limit}` };
+  }
+  if (queue.exchange !== undefined && state.get('exchanges', rowKey(queue.vhost, queue.exchange)) === null) {
+    return { type: 'not-found', what: exchangeText(queue.vhost, queue.exchange) };
   }
   const ended = endedOwner(state, queue);
   if (ended !== null) return { type: 'refused', reason: ended };

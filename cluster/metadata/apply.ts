@@ -27,6 +27,7 @@ import { declareQueue, deleteQueue, endConnection } from './apply-queue.ts';
 import { type Removal, RemovalApplication, removeAtOnce } from './apply-removal.ts';
 import { changeEach, changeRecord } from './apply-replication.ts';
 import { endSessions, openSession, renewSession } from './apply-session.ts';
+import { assignTasks } from './apply-task.ts';
 import {
   changeUser,
   deletePermission,
@@ -214,6 +215,8 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
       return putMqttSession(state, command.session, index);
     case 'end-mqtt-session':
       return removeAtOnce(endMqttSession(state, command));
+    case 'assign-tasks':
+      return assignTasks(state, command, index);
     case 'set-cluster-name':
       return setClusterName(state, command.name);
     case 'raise-feature-level':

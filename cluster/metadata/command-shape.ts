@@ -127,6 +127,7 @@ const QUEUE: Shape = {
     arguments: 'table',
     user: 'text',
     owner: OWNER,
+    exchange: 'text?',
   },
 };
 const BINDING: Shape = {
@@ -231,6 +232,10 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
   ['end-sessions', { ids: 'texts' }],
   ['put-mqtt-session', { session: MQTT_SESSION }],
   ['end-mqtt-session', { vhost: 'text', clientId: 'text', version: 'int' }],
+  [
+    'assign-tasks',
+    { nodeId: 'text', incarnation: 'int', released: { itemFields: { key: 'text', epoch: 'int' } }, claimed: 'texts' },
+  ],
   ['set-cluster-name', { name: 'text' }],
   ['raise-feature-level', { level: 'int' }],
   ['batch-part', { batchId: 'text', part: 'int', commands: 'commands' }],

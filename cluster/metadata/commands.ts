@@ -211,6 +211,14 @@ export type Command =
   | { readonly type: 'put-mqtt-session'; readonly session: MqttSessionRecord }
   /** Deletes the record with this version, and the queues and subscriptions of its session. */
   | { readonly type: 'end-mqtt-session'; readonly vhost: string; readonly clientId: string; readonly version: number }
+  /** Gives up the tasks with these epochs, and takes those of `claimed` that have no live owner. */
+  | {
+      readonly type: 'assign-tasks';
+      readonly nodeId: string;
+      readonly incarnation: number;
+      readonly released: readonly { readonly key: string; readonly epoch: number }[];
+      readonly claimed: readonly string[];
+    }
   | { readonly type: 'set-cluster-name'; readonly name: string }
   /** Sent by the controller when every member supports `level`. Never lowers the level of the cluster. */
   | { readonly type: 'raise-feature-level'; readonly level: number }

@@ -131,6 +131,8 @@ export interface QueueDefinition {
   readonly epoch: number;
   /** Null for a queue without a replicated log. Its only copy is on `leader`. */
   readonly replication: QueueReplication | null;
+  /** The exchange that stores messages in this internal queue. The queue is deleted with it. */
+  readonly exchange?: string;
 }
 
 /** Key: JSON.stringify([vhost, source, kind, destination, routingKey, argumentsKey]). */
@@ -250,6 +252,17 @@ export interface NodeDefinition {
   readonly joinedAt?: number;
 }
 
+/** The owner of a task of a plugin. A task without an owner has no record. */
+export interface TaskRecord {
+  readonly key: string;
+  readonly nodeId: string;
+  readonly incarnation: number;
+  /** Index of the command that claimed the task. */
+  readonly epoch: number;
+  /** True if the former owner has not released the task, and may still be running it. */
+  readonly isTakenOver: boolean;
+}
+
 /** All tables of the metadata and the types of their rows. */
 export interface MetadataTables {
   readonly vhosts: VhostDefinition;
@@ -264,6 +277,7 @@ export interface MetadataTables {
   readonly parameters: ParameterDefinition;
   readonly sessions: WebSession;
   readonly mqttSessions: MqttSessionRecord;
+  readonly tasks: TaskRecord;
   readonly nodes: NodeDefinition;
   /** Has a single row, with the key 'cluster'. */
   readonly cluster: {

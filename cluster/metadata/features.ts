@@ -28,6 +28,7 @@ const FEATURES = {
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },
   plugin_exchanges: { level: 4, description: 'Exchange types of plugins, and a stored order of their bindings' },
+  plugin_tasks: { level: 5, description: 'Tasks of plugins, and exchanges that store messages' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
   remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },

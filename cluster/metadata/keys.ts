@@ -24,6 +24,7 @@ export const TABLE_NAMES: readonly TableName[] = [
   'parameters',
   'sessions',
   'mqttSessions',
+  'tasks',
   'nodes',
   'cluster',
 ];
@@ -43,6 +44,7 @@ const keyOf: KeyOf = {
   parameters: (row) => rowKey(row.component, row.vhost, row.name),
   sessions: (row) => row.id,
   mqttSessions: (row) => rowKey(row.vhost, row.clientId),
+  tasks: (row) => row.key,
   nodes: (row) => row.nodeId,
   cluster: () => CLUSTER_KEY,
 };

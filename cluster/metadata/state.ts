@@ -33,6 +33,9 @@ export class MetadataState implements MetadataView {
   readonly queuesByConnection = new Grouping<MetadataTables['queues']>((row) =>
     row.owner === null || row.owner.connectionId === null ? null : groupKey(row.owner.nodeId, row.owner.connectionId),
   );
+  readonly queuesByExchange = new Grouping<MetadataTables['queues']>((row) =>
+    row.exchange === undefined ? null : groupKey(row.vhost, row.exchange),
+  );
   readonly exchangesByVhost = new Grouping<MetadataTables['exchanges']>((row) => row.vhost);
   readonly transientExchanges = new Grouping<MetadataTables['exchanges']>((row) => (row.isDurable ? null : ''));
   readonly permissionsByVhost = new Grouping<MetadataTables['permissions']>((row) => row.vhost);
@@ -57,6 +60,7 @@ export class MetadataState implements MetadataView {
       this.queuesByLeader,
       this.queuesByOwner,
       this.queuesByConnection,
+      this.queuesByExchange,
     ]),
     bindings: new IndexedTable([this.bindingsBySource, this.bindingsByDestination]),
     policies: new IndexedTable([this.policiesByVhost]),
@@ -64,6 +68,7 @@ export class MetadataState implements MetadataView {
     parameters: new IndexedTable([this.parametersByVhost]),
     sessions: new IndexedTable([this.sessionsByUser]),
     mqttSessions: new IndexedTable([this.mqttSessionsByVhost]),
+    tasks: new IndexedTable([]),
     nodes: new IndexedTable([]),
     cluster: new IndexedTable([]),
   };

@@ -50,6 +50,7 @@ import { ReplyDirectory } from './reply-to.ts';
 import { type MessageSource, Republishing } from './republishing.ts';
 import type { Identity, Session } from './session.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './session-context.ts';
+import { ExchangeQueues } from './stored/exchange-queues.ts';
 import { Topology } from './topology.ts';
 import { UnusableQueue } from './unusable-queue.ts';
 
@@ -100,6 +101,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly connections = new BrokerConnectionRegistry(this.churn, this.events);
   readonly topology: Topology;
   readonly internalQueues: InternalQueues;
+  readonly exchangeQueues: ExchangeQueues;
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly session: SessionContext;
@@ -167,6 +169,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nextPublisherId: () => this.nextPublisherId(),
     };
     this.internalQueues = new InternalQueues(this.session);
+    this.exchangeQueues = new ExchangeQueues(this.session, this.internalQueues, queueContext.owner, parts.messageTime);
+    router.matches.stores = this.exchangeQueues;
     metadata.subscribe(this);
   }
 

@@ -12,6 +12,7 @@ import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../cluster/metadata/features.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
+import { queueBytesMaxOf } from '../../proto/entry/envelope.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import type { LiveQueue } from './queue/live-queue.ts';
 import { LocalQueue } from './queue/local-queue.ts';
@@ -21,6 +22,9 @@ import { Refusal } from './refusal.ts';
 import { QueueClient } from './remote/queue-client.ts';
 import { type PublisherSink, PublishResult } from './session.ts';
 import { propose, type SessionContext, vhostOf } from './session-context.ts';
+
+/** What an envelope adds to the size of its queue, besides its body. Queues do not count properties. */
+const ENVELOPE_BYTES = 256;
 
 /** Publishes to one internal queue, in order, also across a change of its leader. */
 export interface InternalWriter {
@@ -58,22 +62,22 @@ export class InternalQueues {
 
   /** Returns the queue if this node leads it, otherwise null. */
   findLed(vhost: string, name: string): LocalQueue | null {
-    const queue = this.find(vhost, name);
-    const led = queue instanceof QueueClient ? queue.led : queue;
-    return led instanceof LocalQueue ? led : null;
+    return ledQueueOf(this.find(vhost, name));
   }
 
   /**
    * Returns the queue, and creates it if it does not exist.
    * @param queueArguments valid arguments of a quorum queue; ignored if the queue exists
+   * @param exchange the queue holds envelopes, and is deleted with this exchange
    * @throws Refusal not-found (the vhost), unavailable
    */
-  async declare(vhost: string, name: string, queueArguments: FieldTable = []): Promise<LiveQueue> {
+  async declare(vhost: string, name: string, queueArguments: FieldTable = [], exchange?: string): Promise<LiveQueue> {
     const existing = this.find(vhost, name);
     if (existing !== null) return existing;
     const { context } = this;
     const { nodeId } = context;
-    const queue = definitionOf(vhostOf(context, vhost).name, name, queueArguments, nodeId);
+    const plain = definitionOf(vhostOf(context, vhost).name, name, queueArguments, nodeId);
+    const queue = exchange === undefined ? plain : { ...plain, exchange };
     if (!this.isSupported) {
       throw new Refusal('unavailable', `queue '${queue.name}' needs the feature internal_queues: upgrade all nodes`);
     }
@@ -110,11 +114,24 @@ export class InternalQueues {
 
   /** Notifies the listener of an internal queue. The broker calls this for every queue that it begins to lead. */
   onLeading(queue: LocalQueue): void {
+    if (queue.definition.exchange !== undefined) queue.admit = (envelope) => hasRoom(queue, envelope);
     if (isInternalQueue(queue.definition)) this.listeners.get(queue.definition.name)?.(queue);
   }
 }
 
-function definitionOf(vhost: string, name: string, queueArguments: FieldTable, nodeId: string): QueueDefinition {
+/** Returns the object that has the messages of a queue, if this node leads it. */
+export function ledQueueOf(queue: LiveQueue | null): LocalQueue | null {
+  const led = queue instanceof QueueClient ? queue.led : queue;
+  return led instanceof LocalQueue ? led : null;
+}
+
+function hasRoom(queue: LocalQueue, envelope: Message): boolean {
+  const bytesMax = queueBytesMaxOf(envelope);
+  const bodyBytes = queue.contents.lanes.totals.bytes + queue.unsettled.bytes;
+  return bytesMax === 0 || bodyBytes + (queue.readyCount + queue.unsettledCount) * ENVELOPE_BYTES < bytesMax;
+}
+
+export function definitionOf(vhost: string, name: string, queueArguments: FieldTable, nodeId: string): QueueDefinition {
   return {
     isDurable: true,
     isExclusive: false,

@@ -67,6 +67,7 @@ class PublisherRoute implements Route {
 }
 
 export class BrokerPublisher implements Publisher {
+  refusal: Refusal | null = null;
   private readonly context: PublisherContext;
   private readonly identity: Identity;
   private readonly meters: PublishMeters;
@@ -173,6 +174,7 @@ export class BrokerPublisher implements Publisher {
     message.lentParts = NO_PARTS; // keep its buffers out of the pool: reply consumers and the firehose may use them too
     const matches = this.walk(route, message);
     if (matches.fault !== null) {
+      if (matches.isRefused) this.refusal = new Refusal('precondition-failed', matches.fault);
       this.meters.onPublish(this.identity.vhost, message, 0);
       return PublishResult.rejected;
     }
@@ -181,7 +183,7 @@ export class BrokerPublisher implements Publisher {
     emptyList(targets);
     for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
     const replies = matches.replies.length;
-    route.exchange.counters.publishOut += targets.length + replies;
+    route.exchange.counters.publishOut += targets.length + replies - matches.storedCount;
     this.meters.onPublish(this.identity.vhost, message, targets.length + replies);
     for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
     if (route.vhost.isTraced) this.trace(route.vhost, message, targets);

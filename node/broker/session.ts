@@ -102,6 +102,8 @@ export interface PublisherSink {
 
 /** Publishes the messages of one channel. They reach each queue in the order of the `publish` calls. */
 export interface Publisher {
+  /** Why an exchange has rejected a message as invalid. It stays set, for a protocol that then closes the publisher. */
+  readonly refusal?: Refusal | null;
   /**
    * Finds the exchange and its queues, and checks the write permission and the topic permission. This is slow, so cache
    * the route by the raw bytes of exchange and routing key. A refusal is returned, not thrown.

@@ -3,8 +3,10 @@
  *
  * The broker stores the exchanges and bindings, and replicates them. The plugin only chooses the bindings that get a
  * message. Every node builds its own table for each exchange, and a message is routed on the node of its publisher.
- * All functions are synchronous, and block the node while they run.
+ * All functions but `run` are synchronous, and block the node while they run.
  */
+import type { Json } from './operation.ts';
+import type { ExchangeTask } from './task.ts';
 
 /**
  * A value of a header or an argument. A 64-bit integer is a `bigint` if a number cannot hold it exactly. A byte array,
@@ -29,12 +31,18 @@ export interface ExchangeType {
    * @param createIndex creates an index that matches keys as a built-in type does
    */
   createTable(exchange: Exchange, createIndex: (type: 'direct' | 'topic') => BindingIndex): BindingTable;
+  /** Names another type without `baseType` and `run`. It checks the exchange and its bindings, and serves `takeBase`. */
+  baseType?(exchange: Exchange): string;
+  /** Gives each exchange of this type a task. See `TaskPlan.run`. */
+  run?(task: ExchangeTask): Promise<void> | void;
 }
 
 export interface Exchange {
   readonly vhost: string;
   readonly name: string;
   readonly arguments: Fields;
+  /** The current keys of its policy. It is the same object until they change. */
+  readonly policy: { readonly [key: string]: Json | undefined };
 }
 
 export interface Binding {
@@ -80,6 +88,27 @@ export interface Route {
   takeRandom(bindings: readonly Binding[]): void;
   /** Returns true if the destination is a queue that this node leads. */
   isLocal(binding: Binding): boolean;
+  /** Takes the bindings that `ExchangeType.baseType` would take. */
+  takeBase(): void;
+  /** True if the task of this exchange has published the message. */
+  readonly isFromTask: boolean;
+  /**
+   * Puts the message into a queue of this exchange, for its task (`ExchangeTask.queue`). The confirm waits for that queue.
+   * A stored message counts as routed. A message of the exchange's own task is not stored.
+   */
+  store(queue: string, options: StoreOptions): void;
+  /** Refuses an invalid message, so that no queue gets it. An AMQP publisher gets the reason with code 406. */
+  refuse(reason: string): void;
+}
+
+export interface StoreOptions {
+  /** The publish is nacked while the queue has this many bytes: those of the bodies, and 256 for each message. */
+  readonly bytesMax: number;
+  /**
+   * True if the stored message is only a copy. It then does not keep the message from the alternate exchange. A full queue
+   * drops it and counts it as `dropped`, and the publish succeeds.
+   */
+  readonly isCopy?: boolean;
 }
 
 /** The properties of a message. An absent property is null. */

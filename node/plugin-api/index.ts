@@ -5,8 +5,9 @@ import type { ExchangeType } from './exchange.ts';
 import type { Listener } from './listener.ts';
 import type { Log } from './log.ts';
 import type { Metric } from './metric.ts';
-import type { Operation, OperationFields } from './operation.ts';
+import type { Json, Operation, OperationFields } from './operation.ts';
 import type { SettingFields, Settings } from './settings.ts';
+import type { TaskName, TaskPlan } from './task.ts';
 
 export type * from './auth-backend.ts';
 export type * from './exchange.ts';
@@ -15,6 +16,7 @@ export type * from './log.ts';
 export type * from './metric.ts';
 export type * from './operation.ts';
 export type * from './settings.ts';
+export type * from './task.ts';
 
 export interface Plugin<Declared extends SettingFields = SettingFields> {
   /** The name in `enabled_plugins`. It equals the name of the package, or that of the file without `.js`. */
@@ -41,6 +43,10 @@ export interface Host<Declared extends SettingFields = SettingFields> {
   onStop(stop: () => Promise<void> | void): void;
   /** Adds an exchange type. @throws Error if it is invalid, or its name is taken */
   exchangeType(type: ExchangeType): void;
+  /** Adds a task. It runs on one of the nodes that add it. @throws Error if it is invalid, or exists */
+  task(plan: TaskPlan): void;
+  /** Sends a request to `onRequest` of a task, on whichever node it runs. @throws Error with a text for operators */
+  askTask(task: TaskName, request: Json): Promise<Json>;
   /** Serves a client protocol on the ports in `plugins.NAME.listeners.*`. A plugin can have one listener. */
   listener(listener: Listener): void;
   /** Adds a login backend. Operators select it with `auth_backends.1 = NAME`. */

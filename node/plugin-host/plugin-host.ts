@@ -23,6 +23,7 @@ import { ownSettings, refusePorts, warnOfUnusedSettings } from './own-settings.t
 import { PluginRun, type RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
 import { Switches } from './switches.ts';
+import { Tasks } from './tasks/tasks.ts';
 import { ThirdParties } from './third-parties.ts';
 
 export class PluginHost {
@@ -31,6 +32,7 @@ export class PluginHost {
   readonly added: Additions = { routes: [], metrics: new Map() };
   readonly exchangeTypes = new ExchangeTypes();
   readonly backends: BackendRegistry;
+  private readonly tasks = new Tasks();
   private readonly entries: PluginEntries;
   private readonly listeners: Listeners;
   private readonly metrics: CheckedMetrics;
@@ -87,6 +89,7 @@ export class PluginHost {
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
     operations.pluginOperations = this.declared.byName;
+    operations.tasks = this.tasks.start(parts, stops);
     this.listeners.node = parts;
     const http = new HttpServices(parts, operations);
     const node = { ...parts, operations, added: this.added };
@@ -118,6 +121,8 @@ export class PluginHost {
       onStop: (stop) => plugin.onStop(stop),
       operation: (operation) => this.declared.add(operation as Operation, plugin), // the transports check the input
       exchangeType: (type) => stops.add(this.exchangeTypes.add(type, (error) => plugin.fail(error.message))),
+      task: (plan) => stops.add(this.tasks.add(plan)),
+      askTask: (task, request) => this.tasks.ask(task, request),
       listener: (listener) => stops.add(this.listeners.add(plugin.name, listener)),
       authBackend: (name, backend) => stops.add(this.backends.add(name, backend)),
       metrics: (family, read) => stops.add(this.metrics.add(family, read)),

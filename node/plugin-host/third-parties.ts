@@ -109,7 +109,7 @@ export class ThirdParties implements PluginRunner {
 /** Returns a host that ignores registrations after the end of the run, for example from a `start` that took too long. */
 function guarded(host: Host, run: PluginRun): Host {
   const members = Object.entries(host).flatMap(([name, member]) => {
-    if (typeof member !== 'function' || name === 'onStop') return [];
+    if (typeof member !== 'function' || name === 'onStop' || name === 'askTask') return [];
     const register = (...values: unknown[]): void => {
       try {
         if (!run.isOver) member(...values);

@@ -230,6 +230,7 @@ export class ClusterNode {
       placement: this.replication.placement,
       forget: (name, done) => membership.forget(name, done),
       handOver: () => this.handOver(),
+      isLeaseCurrent: () => this.member.liveness.isLeaseCurrent(this.parts.options.clock.monotonicMs()),
       shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),
       listener: () => ({
         interface: this.parts.settings.listen?.host ?? '[::]',

@@ -130,6 +130,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       (queueId, source) => broker.republish(queueId, source),
     ),
     members: new MemberOperations(metadata, nodeId, peers),
+    tasks: { list: async () => [], listLocal: async () => [] },
     pluginMethods: new Map(),
     pluginOperations: new Map(),
     inspection,

@@ -38,7 +38,7 @@ export function exchangeProblems(exchange: ExchangeDefinition, type: ExchangeTyp
     lengthProblem('name', name),
     refusalOf(() => checkNotReserved('exchange', name)),
     refusalOf(() => alternateOf(name, vhost, exchange.arguments)),
-    missingFeature(view, type.name),
+    missingFeature(view, type),
     refusalOf(() => type.checkExchange?.(exchange)),
   ];
 }

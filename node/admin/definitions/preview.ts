@@ -82,6 +82,7 @@ function nameOf(row: NonNullable<Change['after']>): string {
   if ('component' in row && row.component !== '') return `${row.component}/${row.name}`;
   if ('name' in row) return row.name;
   if ('clientId' in row) return row.clientId;
+  if ('key' in row) return row.key;
   return 'exchange' in row ? `${row.user} on ${row.exchange}` : row.user;
 }
 

@@ -7,10 +7,10 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
+import { ledQueueOf } from '../../broker/internal-queues.ts';
 import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/browser.ts';
-import { LocalQueue } from '../../broker/queue/local-queue.ts';
+import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
-import { QueueClient } from '../../broker/remote/queue-client.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { bodyRange } from './content.ts';
 import type { PeekedMessage, Selection } from './message-operations.ts';
@@ -65,9 +65,8 @@ export class LeaderReads {
   }
 
   async answer(queueId: number, question: LeaderQuestion): Promise<LeaderAnswers[keyof LeaderAnswers] | null> {
-    const live = this.topology.queuesById.get(queueId)?.queue;
-    const queue = live instanceof QueueClient ? live.led : live;
-    if (!(queue instanceof LocalQueue) || queue.isOpening) return null;
+    const queue = ledQueueOf(this.topology.queuesById.get(queueId)?.queue ?? null);
+    if (queue === null || queue.isOpening) return null;
     if (question.type === 'scan') return scan(queue, question);
     if (question.type === 'chunk') return this.chunk(queue, question.id, question.start);
     return question.type === 'remove' ? remove(queue, question.ids) : null;

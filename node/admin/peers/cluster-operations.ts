@@ -26,6 +26,8 @@ export interface ClusterPeers {
   handOver(): Promise<void>;
   /** Transfers the leaderships of queues where possible. This node continues to lead the other queues. */
   shedLeaders(): Promise<void>;
+  /** See `Liveness.isLeaseCurrent`. */
+  isLeaseCurrent(): boolean;
   /** Returns the listener for other nodes. */
   listener(): ListenerStatus;
 }

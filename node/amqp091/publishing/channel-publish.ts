@@ -220,6 +220,9 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     }
     const result = this.publisher.publish(cached.route, message, ++this.lastToken);
     if (result === PublishResult.unroutable) this.onUnroutable(message, cached.isMandatory);
+    else if (result === PublishResult.rejected && this.publisher.refusal) {
+      throw refusalError(this.publisher.refusal, MethodId.basicPublish);
+    }
     if (this.confirms !== null) this.noteForConfirm(this.confirms, result);
   }
 

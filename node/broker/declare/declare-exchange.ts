@@ -44,7 +44,7 @@ export async function declareExchange(
   }
   if (existing === null) {
     checkNotReserved('exchange', name);
-    const missing = missingFeature(context.metadata.view, request.type);
+    const missing = missingFeature(context.metadata.view, type);
     if (missing !== null) throw preconditionFailed(missing);
     checkAlternate(identity, name, request.arguments);
   }

@@ -15,7 +15,7 @@ export class Binding {
   readonly definition: BindingDefinition;
   readonly source: Exchange;
   readonly destination: Destination;
-  /** Index in its bucket, or -1 if it is in none. Only `Bucket` changes it. */
+  /** Index in its bucket, or -1 if it is in none. */
   bucketIndex: number;
 
   constructor(definition: BindingDefinition, source: Exchange, destination: Destination) {

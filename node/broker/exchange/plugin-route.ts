@@ -11,7 +11,7 @@ import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type * as api from '../../plugin-api/exchange.ts';
 import type { Binding } from './binding.ts';
-import type { TableContext } from './exchange.ts';
+import type { BindingTable, TableContext } from './exchange.ts';
 import type { Matches } from './matches.ts';
 
 export class PluginRoute implements api.Route {
@@ -19,6 +19,8 @@ export class PluginRoute implements api.Route {
   readonly #nodeId: string;
   readonly #random: SeededRandom;
   #matches: Matches | null = null;
+  #base: BindingTable | null = null;
+  #routingKey = '';
   #headers: api.Fields | null = null;
   #properties: api.Properties | null = null;
   #body: Buffer | null = null;
@@ -30,7 +32,9 @@ export class PluginRoute implements api.Route {
     this.#random = new SeededRandom(seed);
   }
 
-  begin(matches: Matches): void {
+  begin(matches: Matches, routingKey: string, base: BindingTable | null): void {
+    this.#routingKey = routingKey;
+    this.#base = base;
     this.#matches = matches;
   }
 
@@ -89,6 +93,25 @@ export class PluginRoute implements api.Route {
   isLocal(binding: api.Binding): boolean {
     const { destination } = this.#originalOf(binding);
     return destination.kind === 'queue' && destination.queue.definition.leader === this.#nodeId;
+  }
+
+  takeBase(): void {
+    if (this.#base === null) throw new Error('takeBase needs the function baseType');
+    this.#current().askTable(this.#base, this.#routingKey, this.extraRoutingKeys);
+  }
+
+  get isFromTask(): boolean {
+    return this.#current().isFromTask;
+  }
+
+  store(queue: string, options: api.StoreOptions): void {
+    this.#current().store(queue, options);
+  }
+
+  refuse(reason: string): void {
+    const matches = this.#current();
+    matches.isRefused ||= matches.fault === null;
+    matches.fail(String(reason));
   }
 
   #readMessage(): Message | null {

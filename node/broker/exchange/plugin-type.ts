@@ -10,6 +10,7 @@
 import { compareBindings } from '../../../cluster/metadata/binding-order.ts';
 import type { BindingDefinition, ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type * as api from '../../plugin-api/exchange.ts';
+import type { EffectivePolicy } from '../queue/live-queue.ts';
 import { preconditionFailed, resourceText } from '../refusal.ts';
 import type { Binding } from './binding.ts';
 import { createIndex } from './binding-index.ts';
@@ -22,29 +23,68 @@ import {
 } from './exchange.ts';
 import type { Matches } from './matches.ts';
 import { fieldsOf, PluginRoute } from './plugin-route.ts';
+import type { ExchangeTypes } from './registry.ts';
+import { UnknownExchangeType } from './unknown-type.ts';
+
+const NO_POLICY = Object.freeze({});
 
 export class PluginExchangeType implements ExchangeType {
   readonly name: string;
   readonly hasTopicPermissions = false;
-  private readonly type: api.ExchangeType;
+  readonly hasBase: boolean;
+  readonly run: ExchangeType['run'];
+  readonly type: api.ExchangeType;
+  private readonly types: ExchangeTypes;
   private readonly onFault: (error: Error) => void;
 
-  constructor(type: api.ExchangeType, onFault: (error: Error) => void) {
+  constructor(type: api.ExchangeType, types: ExchangeTypes, onFault: (error: Error) => void) {
     this.name = type.name;
+    this.hasBase = type.baseType !== undefined;
+    this.run = type.run?.bind(type);
+    this.types = types;
     this.type = type;
     this.onFault = onFault;
   }
 
   createTable(context: TableContext): BindingTable {
-    return new PluginTable(this.type, context, this.onFault);
+    return new PluginTable(this, context, this.onFault);
   }
 
   checkExchange(exchange: ExchangeDefinition): void {
-    this.check(() => this.type.checkExchange?.(publicExchange(exchange)));
+    this.check(() => this.type.checkExchange?.(this.copyOf(exchange)));
+    const base = this.checkedBaseOf(exchange);
+    if (base instanceof UnknownExchangeType) {
+      const isKnown = this.types.get(base.name) !== null;
+      throw preconditionFailed(
+        isKnown ? `'${base.name}' can't be used inside '${this.name}'` : `unknown exchange type '${base.name}'`,
+      );
+    }
+    base?.checkExchange?.(exchange);
   }
 
   checkBinding(binding: BindingDefinition, source: ExchangeDefinition, destinationType: DestinationType): void {
-    this.check(() => this.type.checkBinding?.(publicBinding(binding, destinationType), publicExchange(source)));
+    this.check(() => this.type.checkBinding?.(publicBinding(binding, destinationType), this.copyOf(source)));
+    this.checkedBaseOf(source)?.checkBinding?.(binding, source, destinationType);
+  }
+
+  copyOf(exchange: ExchangeDefinition): api.Exchange {
+    return publicExchange(exchange, () => this.types.policyOf(exchange));
+  }
+
+  /** Returns the type that serves `takeBase`. @throws the fault of the plugin */
+  baseOf(exchange: ExchangeDefinition): ExchangeType | null {
+    if (this.type.baseType === undefined) return null;
+    const name = String(synchronous(this.type.baseType(this.copyOf(exchange))));
+    const base = this.types.get(name);
+    return base === null || base.hasBase === true || base.run !== undefined ? new UnknownExchangeType(name) : base;
+  }
+
+  private checkedBaseOf(exchange: ExchangeDefinition): ExchangeType | null {
+    let base: ExchangeType | null = null;
+    this.check(() => {
+      base = this.baseOf(exchange);
+    });
+    return base;
   }
 
   private check(run: () => unknown): void {
@@ -63,7 +103,7 @@ export class PluginExchangeType implements ExchangeType {
 
 class PluginTable implements BindingTable {
   readonly readsExtraKeys = true;
-  private readonly type: api.ExchangeType;
+  private readonly plugin: PluginExchangeType;
   private readonly context: TableContext;
   private readonly onFault: (error: Error) => void;
   private readonly copies = new Map<Binding, api.Binding>();
@@ -74,23 +114,27 @@ class PluginTable implements BindingTable {
    * next message then builds the table again.
    */
   private table: api.BindingTable | null = null;
+  private base: BindingTable | null = null;
   private newest: BindingDefinition | null = null;
   private fault: string | null = null;
 
-  constructor(type: api.ExchangeType, context: TableContext, onFault: (error: Error) => void) {
-    this.type = type;
+  constructor(plugin: PluginExchangeType, context: TableContext, onFault: (error: Error) => void) {
+    this.plugin = plugin;
     this.context = context;
     this.onFault = onFault;
     this.route = new PluginRoute(this.originalOf, context);
     this.build();
+    this.change('baseType', () => {
+      const base = plugin.baseOf(context.exchange);
+      this.base = base?.createTable({ ...context, exchange: { ...context.exchange, type: base.name } }) ?? null;
+    });
   }
 
   add(binding: Binding): void {
-    const { definition, destination } = binding;
-    const copy = publicBinding(
-      definition,
-      destination.kind === 'queue' ? destination.queue.definition.type : 'exchange',
-    );
+    const { definition } = binding;
+    const copy = copyOfBinding(binding);
+    binding.bucketIndex = -1; // it may have been in the base of a table that this one replaces
+    this.base?.add(binding);
     this.copies.set(binding, copy);
     this.originals.set(copy, binding);
     if (this.newest === null || compareBindings(this.newest, definition) < 0) this.newest = definition;
@@ -100,6 +144,7 @@ class PluginTable implements BindingTable {
 
   remove(binding: Binding): void {
     const copy = this.copies.get(binding)!;
+    this.base?.remove(binding);
     this.copies.delete(binding);
     this.originals.delete(copy);
     this.change('remove', () => this.table?.remove(copy));
@@ -112,7 +157,7 @@ class PluginTable implements BindingTable {
       matches.fail(this.fault!);
       return;
     }
-    route.begin(matches);
+    route.begin(matches, routingKey, this.base);
     try {
       const isCacheable = table.isCacheable === true;
       if (!isCacheable) matches.isPerMessage = true;
@@ -134,7 +179,7 @@ class PluginTable implements BindingTable {
     const { exchange, seed } = this.context;
     this.change('createTable', () => {
       const indexOf = (type: string) => createIndex(type, seed, this.originalOf);
-      const table = synchronous(this.type.createTable(publicExchange(exchange), indexOf));
+      const table = synchronous(this.plugin.type.createTable(this.plugin.copyOf(exchange), indexOf));
       if (![table?.add, table?.remove, table?.match].every((member) => typeof member === 'function')) {
         throw new Error('expected an object with the functions add, remove and match');
       }
@@ -159,8 +204,19 @@ class PluginTable implements BindingTable {
   }
 }
 
-function publicExchange({ vhost, name, arguments: table }: ExchangeDefinition): api.Exchange {
-  return Object.freeze({ vhost, name, arguments: fieldsOf(table) });
+export function publicExchange(exchange: ExchangeDefinition, policyOf: () => EffectivePolicy): api.Exchange {
+  return Object.freeze({
+    vhost: exchange.vhost,
+    name: exchange.name,
+    arguments: fieldsOf(exchange.arguments),
+    get policy() {
+      return (policyOf() ?? NO_POLICY) as api.Exchange['policy']; // the metadata holds only JSON
+    },
+  });
+}
+
+export function copyOfBinding({ definition, destination }: Binding): api.Binding {
+  return publicBinding(definition, destination.kind === 'queue' ? destination.queue.definition.type : 'exchange');
 }
 
 function publicBinding(binding: BindingDefinition, destinationType: DestinationType): api.Binding {

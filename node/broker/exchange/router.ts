@@ -7,7 +7,7 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Vhost } from '../vhost.ts';
 import type { Exchange } from './exchange.ts';
-import { Matches } from './matches.ts';
+import { Matches, type Release } from './matches.ts';
 
 export class Router {
   readonly matches = new Matches();
@@ -32,9 +32,10 @@ export class Router {
     extraRoutingKeys: readonly string[],
     message: Message | null,
     topic: string | null = null,
+    release: Release | null = null,
   ): Matches {
     const matches = this.matches;
-    matches.begin(exchange, message, topic);
+    matches.begin(exchange, message, topic, release);
     for (let i = 0; i < matches.exchanges.length; i++) {
       const current = matches.exchanges[i]!;
       matches.ask(current, routingKey, extraRoutingKeys);

@@ -41,7 +41,7 @@ export interface BrowseRequest {
   readonly until: number;
   readonly countMax: number;
   /** Chooses the messages of the slice that are removed from the queue. */
-  shouldRemove(item: QueuedMessage): boolean;
+  shouldRemove(item: QueuedMessage, message: Message): boolean;
   /**
    * Receives the result.
    * @param slice null if the queue was deleted or has another leader
@@ -137,7 +137,7 @@ export class Browser {
       bytes += message.memoryBytes;
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }
-    const removed = messages.map(({ item }) => item).filter((item) => request.shouldRemove(item));
+    const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message)).map(({ item }) => item);
     if (removed.length > 0) lane.remove(removed);
     for (const item of removed) this.contents.finish(item);
     this.answer({ messages, next: position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane) });

@@ -2,7 +2,6 @@
  * The session of a client that has logged in to the listener of a third party. Operators see it as a connection with one
  * channel. Calls wait in one line, so a call that waits for a backend or an alarm is not overtaken.
  */
-import { hasParts } from '../../../proto/entry/entry-codec.ts';
 import { whenDecided } from '../../access/access.ts';
 import { ConfirmedPublisher } from '../../admin/messages/confirmed-publisher.ts';
 import type { AlarmListener, ChannelStatus } from '../../broker/front-end.ts';
@@ -13,7 +12,7 @@ import { CHANNEL_NUMBER, type OwnStatus, runningState, SingleChannelClient } fro
 import type * as api from '../../plugin-api/index.ts';
 import type { PluginConnection } from './connection.ts';
 import { PluginConsumer } from './consumer.ts';
-import { argumentsOf, encoded, invalid, objectOf, shortText } from './values.ts';
+import { admitted, argumentsOf, bodyOf, encoded, invalid, objectOf, shortText } from './values.ts';
 
 /** Limits for calls that have not resolved yet, in case the plugin does not wait for them. */
 const CALLS_MAX = 10_000;
@@ -147,18 +146,15 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
     const exchange = shortText('exchange', objectOf('message', outgoing).exchange);
     const routingKey = shortText('routingKey', outgoing.routingKey);
     const properties = encoded('properties and headers', outgoing);
-    const body = this.bodyOf(outgoing);
-    const [bytes, tail] = hasParts(body.length) ? [properties, [body]] : [Buffer.concat([properties, body]), []];
-    const at = properties.length;
-    const finish = this.count(at + body.length);
+    const body = bodyOf(outgoing, this.connection.node.settings.maxMessageBytes);
+    const finish = this.count(properties.length + body.length);
     try {
       // The confirm is wrapped, so that the next call does not wait for it.
       const { confirm } = await this.inTurn(async () => {
         await this.whenFree();
         const route = this.confirmed.publisher.route(exchange, routingKey);
         if (route instanceof Refusal) throw route;
-        const message = this.validator.admit(route.address, bytes, 0, at, at, bytes.length, tail, body.length, false);
-        if (message instanceof Refusal) throw message;
+        const message = admitted(this.validator, route.address, properties, body);
         counters.publish++;
         counters.publishToConfirm++;
         return { confirm: this.confirmed.publish(route, message) };
@@ -175,14 +171,6 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
     } finally {
       finish();
     }
-  }
-
-  /** Returns a copy of the body. @throws Refusal */
-  private bodyOf({ body }: api.OutgoingMessage): Buffer {
-    const { maxMessageBytes } = this.connection.node.settings;
-    if (typeof body !== 'string' && !(body instanceof Uint8Array)) throw invalid('body', 'a string or bytes');
-    if (Buffer.byteLength(body) <= maxMessageBytes) return Buffer.from(body);
-    throw new Refusal('precondition-failed', `body: expected at most ${maxMessageBytes} bytes (max_message_size)`);
   }
 
   /** Waits for the end of alarms and back-pressure. @throws Refusal if the connection has ended */

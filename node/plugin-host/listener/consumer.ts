@@ -2,21 +2,17 @@
  * One consumer of a third party's listener. Deliveries wait for the next turn, so that the plugin is never called from
  * inside a queue, nor before `consume` has resolved.
  */
-import { EMPTY_TABLE } from '../../../proto/amqp091/field-table.ts';
-import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { fieldsOf } from '../../broker/exchange/plugin-route.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
 import { QueueSubscription } from '../../network/consuming/queue-subscription.ts';
 import type { Delivery, DeliveryHandler } from '../../plugin-api/index.ts';
 import type { PluginChannel } from './channel.ts';
-import { invalid } from './values.ts';
+import { contentOf, outcomeOf } from './values.ts';
 
 /** The queue is paused while more than this waits for the plugin. */
 const WAITING_BYTES_MAX = 1024 * 1024;
-const OUTCOMES = ['accept', 'requeue', 'reject'];
 
 export class PluginConsumer extends QueueSubscription {
   private readonly owner: PluginChannel;
@@ -51,12 +47,12 @@ export class PluginConsumer extends QueueSubscription {
     counters.deliver++;
     if (isRedelivered) counters.redeliver++;
     if (session.isTraced) session.traceDelivery(CHANNEL_NUMBER, this.queue.definition.name, message, isRedelivered);
-    const settle: Delivery['settle'] = (outcome) => {
-      if (!OUTCOMES.includes(outcome)) this.owner.connection.rethrow(invalid('outcome', 'accept, requeue or reject'));
+    const settle: Delivery['settle'] = (name) => {
+      const outcome = outcomeOf(name, this.owner.connection.rethrow);
       if (this.unsettled.get(position) !== settle) return;
       this.unsettled.delete(position);
-      if (outcome === 'accept') counters.ack++;
-      this.settle(epoch, position, SettleOutcome[outcome]);
+      if (outcome === SettleOutcome.accept) counters.ack++;
+      this.settle(epoch, position, outcome);
     };
     this.unsettled.set(position, settle);
     message.own();
@@ -98,17 +94,4 @@ export class PluginConsumer extends QueueSubscription {
     connection.socket.uncork();
     this.updateFlow();
   }
-}
-
-function contentOf(message: Message): Omit<Delivery, 'isRedelivered' | 'settle'> {
-  const { address, bytes } = message;
-  const { headers, ...properties } = decodeProperties(bytes, message.propertiesStart, message.propertiesEnd);
-  const body = Buffer.concat([bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail]);
-  return {
-    exchange: address.exchange,
-    routingKey: address.routingKey,
-    body,
-    properties,
-    headers: fieldsOf(headers ?? EMPTY_TABLE),
-  };
 }

@@ -1,10 +1,16 @@
-/** Checks and converts the values that a plugin passes to its channel. They may come from a client, unchecked. */
+/** Checks and converts the values that a plugin exchanges with a channel or a task. They may come from a client, unchecked. */
 import { EMPTY_TABLE, type FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
+import type { Address } from '../../../proto/entry/address.ts';
+import { hasParts } from '../../../proto/entry/entry-codec.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { fieldsOf } from '../../broker/exchange/plugin-route.ts';
+import type { MessageValidator } from '../../broker/message-validator.ts';
+import { SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import type { Fields, OutgoingMessage } from '../../plugin-api/index.ts';
+import type { Delivery, Fields, OutgoingMessage } from '../../plugin-api/index.ts';
 
 /** As in AMQP 0-9-1, whose clients must be able to read every name. */
 const TEXT_BYTES_MAX = 255;
@@ -50,4 +56,41 @@ export function encoded(
   } catch (refusal) {
     throw invalid(what, `values that AMQP can carry (${errorText(refusal)})`);
   }
+}
+
+/** Returns a copy of the body. @throws Refusal */
+export function bodyOf({ body }: Pick<OutgoingMessage, 'body'>, maxMessageBytes: number): Buffer {
+  if (typeof body !== 'string' && !(body instanceof Uint8Array)) throw invalid('body', 'a string or bytes');
+  if (Buffer.byteLength(body) <= maxMessageBytes) return Buffer.from(body);
+  throw new Refusal('precondition-failed', `body: expected at most ${maxMessageBytes} bytes (max_message_size)`);
+}
+
+/** @throws Refusal */
+export function admitted(validator: MessageValidator, address: Address, properties: Buffer, body: Buffer): Message {
+  const [bytes, tail] = hasParts(body.length) ? [properties, [body]] : [Buffer.concat([properties, body]), []];
+  const at = properties.length;
+  const message = validator.admit(address, bytes, 0, at, at, bytes.length, tail, body.length, false);
+  if (message instanceof Refusal) throw message;
+  return message;
+}
+
+/** @throws Refusal, or what `rethrow` makes of it */
+export function outcomeOf(name: string, rethrow?: (refusal: Refusal) => never): SettleOutcome {
+  if (name === 'accept' || name === 'requeue' || name === 'reject') return SettleOutcome[name];
+  const refusal = invalid('outcome', 'accept, requeue or reject');
+  rethrow?.(refusal);
+  throw refusal;
+}
+
+export function contentOf(message: Message): Omit<Delivery, 'isRedelivered' | 'settle'> {
+  const { address, bytes } = message;
+  const { headers, ...properties } = decodeProperties(bytes, message.propertiesStart, message.propertiesEnd);
+  const body = Buffer.concat([bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail]);
+  return {
+    exchange: address.exchange,
+    routingKey: address.routingKey,
+    body,
+    properties,
+    headers: fieldsOf(headers ?? EMPTY_TABLE),
+  };
 }

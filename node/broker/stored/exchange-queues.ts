@@ -1,0 +1,101 @@
+/**
+ * The internal queues in which exchanges of plugins store messages, and the routing of the messages that their tasks
+ * publish. The metadata deletes these queues together with their exchange (docs/decisions/0041-tasks.md).
+ */
+import { hasFeature } from '../../../cluster/metadata/features.ts';
+import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import type { MessageTime } from '../../../proto/base/clock.ts';
+import { SERIALS, wrap } from '../../../proto/entry/envelope.ts';
+import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import type { StoreOptions } from '../../plugin-api/exchange.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import type { Release, Stores } from '../exchange/matches.ts';
+import type { InternalQueues } from '../internal-queues.ts';
+import type { QueueOwner } from '../queue/context.ts';
+import { Refusal } from '../refusal.ts';
+import type { SessionContext } from '../session-context.ts';
+import type { QueueDestination } from '../vhost.ts';
+import { Inlet } from './inlet.ts';
+
+const QUEUE_NAME = /^[a-z0-9-]{1,32}$/;
+const QUEUES_PER_EXCHANGE_MAX = 64;
+
+const ARGUMENTS: FieldTable = [
+  // Tells a new leader that its predecessor may have rejected a publish (`LedQueue.hasTaken`).
+  ['x-overflow', { t: 'S', v: 'reject-publish' }],
+  // A new run of the task gets nothing until the messages of the former one are back in their places.
+  ['x-single-active-consumer', { t: 't', v: true }],
+  ['x-committed-delivery', { t: 't', v: true }],
+];
+
+export class ExchangeQueues implements Stores {
+  readonly context: SessionContext;
+  readonly owner: QueueOwner;
+  private readonly internal: InternalQueues;
+  private readonly time: MessageTime;
+  /** The paths of the messages that a task has published to another exchange with queues. */
+  private readonly paths = new WeakMap<Message, readonly string[]>();
+  private lastSerial: number | null = null;
+  private lastInletId = 0;
+
+  constructor(context: SessionContext, internal: InternalQueues, owner: QueueOwner, time: MessageTime) {
+    this.context = context;
+    this.internal = internal;
+    this.owner = owner;
+    this.time = time;
+  }
+
+  destinationOf(exchange: Exchange, queue: string, options: StoreOptions): QueueDestination {
+    if (!(options?.bytesMax >= 1)) throw new Error('store: expected a positive number as bytesMax');
+    exchange.inlets ??= new Map();
+    const inlet = this.inletIn(exchange.inlets, exchange, queue);
+    inlet.options = options;
+    return inlet.destination;
+  }
+
+  /** Returns the inlet of a queue, and adds it to `inlets` at its first use. @throws Error for an invalid name */
+  inletIn(inlets: Map<string, Inlet>, exchange: Exchange, queue: string): Inlet {
+    let inlet = inlets.get(queue);
+    if (inlet !== undefined) return inlet;
+    if (!QUEUE_NAME.test(queue)) throw new Error(`queue '${queue}': expected up to 32 of a-z, 0-9 and '-'`);
+    if (inlets.size >= QUEUES_PER_EXCHANGE_MAX) throw new Error(`expected at most ${QUEUES_PER_EXCHANGE_MAX} queues`);
+    inlet = new Inlet(this, exchange, `exchange.${queue}.${exchange.definition.name}`, --this.lastInletId);
+    inlets.set(queue, inlet);
+    return inlet;
+  }
+
+  /** @throws Refusal */
+  async declare({ definition }: Exchange, name: string): Promise<void> {
+    if (!hasFeature(this.context.metadata.view, 'plugin_tasks')) {
+      throw new Refusal('unavailable', 'it needs the feature plugin_tasks: upgrade all nodes');
+    }
+    await this.internal.declare(definition.vhost, name, ARGUMENTS, definition.name);
+  }
+
+  /** Returns an envelope with a new id. A repeated idempotent publish is still stored only once. */
+  wrap(message: Message, queueBytesMax: number): Message {
+    const nowMs = this.time.nowMs();
+    this.lastSerial = ((this.lastSerial ?? this.context.random(6).readUIntBE(0, 6)) + 1) % SERIALS;
+    const path = this.paths.get(message) ?? NO_KEYS;
+    const label = { serial: this.lastSerial, storedAtMs: nowMs, queuedAtMs: nowMs, path };
+    const envelope = wrap(message, label, queueBytesMax);
+    envelope.publisherId = message.publisherId;
+    envelope.sequence = message.sequence;
+    envelope.isRepeated = message.isRepeated;
+    return envelope;
+  }
+
+  /** Routes a message of the exchange's task. Returns its queues, valid until the next routing, or null after a fault. */
+  route(exchange: Exchange, message: Message, release: Release): readonly QueueDestination[] | null {
+    const { topology, router } = this.context;
+    const vhost = topology.vhosts.get(exchange.definition.vhost);
+    if (vhost === undefined) return [];
+    const { address, extraRoutingKeys } = message;
+    const matches = router.route(vhost, exchange, address.routingKey, extraRoutingKeys, message, null, release);
+    if (matches.fault !== null) return null;
+    if (matches.exchanges.length > 1) this.paths.set(message, [...release.path, exchange.definition.name]);
+    for (const reply of matches.replies) reply.deliver(message);
+    exchange.counters.publishOut += matches.queues.length - matches.storedCount;
+    return matches.queues;
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Long-running work that runs on exactly one node of the cluster: the task of an exchange (`ExchangeType.run`), or one
+ * that the settings ask for (`host.task`). If its node fails, another node with the plugin runs it again.
+ *
+ * A run ends when `signal` is aborted. The node then cancels its timers, destroys its sockets and requeues its unsettled
+ * messages. From then on, its calls have no effect, and their promises never settle.
+ */
+import type { Socket } from 'node:net';
+import type { Binding, Exchange, Fields, Properties } from './exchange.ts';
+import type { DeliveryHandler, OutgoingMessage, PublishOutcome } from './listener.ts';
+import type { Json } from './operation.ts';
+
+export interface TaskName {
+  /** A lower-case word for lists and metrics. For the task of an exchange, it is the exchange type. */
+  readonly kind: string;
+  readonly vhost: string;
+  /** The exchange or the queue that the task serves. */
+  readonly name: string;
+}
+
+export interface TaskPlan extends TaskName {
+  /** Starts a run. The task is listed as `starting` until the result resolves. A rejection is like `task.fail`. */
+  run(task: Task): Promise<void> | void;
+}
+
+/** One run of a task. If one of its callbacks throws or rejects, the run fails. */
+export interface Task extends TaskName {
+  /** Aborted when the run fails, the task moves or is deleted, its policy changes, or the plugin stops. */
+  readonly signal: AbortSignal;
+  /** Ends this run with an error for operators. The next run begins after a pause, which grows from 0.25 s to 30 s. */
+  fail(error: unknown): void;
+  /** Shows a problem as the last error, without ending the run. */
+  warn(text: string): void;
+  /** Adds to a counter. It starts at 0 when the task comes to this node. @param name lower-case words with underscores */
+  count(name: string, by?: number): void;
+  /** Adds a value that is read for each list of tasks. It is left out if `read` fails or takes more than a second. */
+  gauge(name: string, read: () => Promise<number> | number): void;
+  /** Returns the time on which all nodes agree, close to Unix time. Setting a clock does not change it. */
+  nowMs(): number;
+  /** Calls `run` once. Returns a function that cancels the call. */
+  after(delayMs: number, run: () => Promise<void> | void): () => void;
+  /** Resolves when no other node can be running the task. Wait for it before each effect on another system. */
+  whenOwner(): Promise<void>;
+  /** Opens a TCP connection within 10 s. @throws Error if that fails, or the address is not allowed */
+  connect(address: OutboundAddress): Promise<Socket>;
+  /** Consumes a queue of the vhost. The run fails if the queue is missing, deleted or unavailable. */
+  consume(queue: string, options: { readonly prefetch: number }, onDelivery: DeliveryHandler): void;
+  /** Answers `host.askTask`, within 5 s. If `answer` throws, the caller gets its message, and the run continues. */
+  onRequest(answer: (request: Json) => Promise<Json> | Json): void;
+}
+
+export interface OutboundAddress {
+  readonly host: string;
+  readonly port: number;
+  /** True if a client has chosen the host or the port. The host must then be in `warren.outbound.allow`. */
+  readonly isFromClient: boolean;
+}
+
+export interface ExchangeTask extends Task {
+  readonly exchange: Exchange;
+  /** Returns the bindings of the exchange, oldest first. The result is the same array until they change. */
+  bindings(): readonly TaskBinding[];
+  /** Calls `listener` soon after the bindings have changed. */
+  onBindings(listener: () => Promise<void> | void): void;
+  /** Returns a queue of the exchange. @param name up to 32 lower-case letters, digits and hyphens */
+  queue(name: string): ExchangeQueue;
+  /**
+   * Routes a message from the exchange, in the order of the calls. A new message waits during an alarm. The run fails
+   * above 100,000 unfinished calls or 256 MiB.
+   *
+   * A stored message keeps its exchange, routing key and bytes. Each queue accepts it only once, also from a later run,
+   * within 60 minutes and 100,000 such messages. So it is safe to repeat the call after `rejected`.
+   */
+  publish(
+    message: StoredMessage | Omit<OutgoingMessage, 'exchange'>,
+    options?: ReleaseOptions,
+  ): Promise<PublishOutcome>;
+}
+
+export interface TaskBinding extends Binding {
+  /** Greater for a later binding. It is the same on every node, and is never used again. */
+  readonly order: number;
+}
+
+export interface ReleaseOptions {
+  /** The bindings that get the message; with none, the alternate exchange. Default: those that `match` takes. */
+  readonly bindings?: readonly TaskBinding[];
+  /** Replaces headers of a stored message. An integer keeps the type of the one that it replaces, if it fits. */
+  readonly headers?: Fields;
+  /** A queue accepts a stored message once for each value of this integer. Default: 0. */
+  readonly copy?: number;
+}
+
+/** A hidden, durable, replicated queue. Its first message creates it, and it is deleted with its exchange. */
+export interface ExchangeQueue {
+  /**
+   * Passes on the messages in their order, beginning with those that earlier runs have not settled. After a failover, a
+   * message can come twice, with the same id. Deliveries pause at either limit of unsettled messages.
+   * @param limits a `prefetch` of 0 is no limit
+   */
+  consume(
+    limits: { readonly prefetch: number; readonly bytesMax: number },
+    onDelivery: (delivery: StoredDelivery) => Promise<void> | void,
+  ): void;
+  /**
+   * Appends a stored message with the same id, or a new one with this body, in the order of the calls. Resolves when it is
+   * durable. The limit of `route.store` does not apply. The run fails if the queue is unavailable.
+   */
+  add(message: StoredMessage | Uint8Array): Promise<void>;
+  /** Returns the number of messages, including unsettled ones. */
+  count(): Promise<number>;
+  /** Deletes the messages that have not been delivered. Returns their number. */
+  purge(): Promise<number>;
+  /**
+   * Reads a page of the messages that have not been delivered. Their bodies are cut to 1 KiB.
+   * @param from a `position`, or `next` of the previous page; 0 for the first page
+   * @param removedIds deletes these messages if they are in the page
+   */
+  browse(from: number, removedIds?: readonly string[]): Promise<StoredPage>;
+}
+
+export interface StoredPage {
+  /** May be empty although more messages follow. */
+  readonly messages: readonly StoredMessage[];
+  readonly next: number | null;
+}
+
+/** A message in a queue of an exchange. Headers and properties are decoded when they are first read. */
+export interface StoredMessage extends Required<OutgoingMessage> {
+  /** Unique for each call of `route.store`. */
+  readonly id: string;
+  /** A part of the id: consecutive on each node, from a random start. Below 2^46. */
+  readonly serial: number;
+  /** The times of `route.store` and of the arrival in this queue, by `task.nowMs`. */
+  readonly storedAtMs: number;
+  readonly queuedAtMs: number;
+  /** Greater for a later message of this queue. */
+  readonly position: number;
+  readonly extraRoutingKeys: readonly string[];
+  readonly properties: Properties;
+  /** Do not change it. */
+  readonly body: Buffer;
+  readonly bodyBytes: number;
+  /** The size that counts towards `bytesMax` of `consume`. */
+  readonly memoryBytes: number;
+}
+
+export interface StoredDelivery extends StoredMessage {
+  /** Removes the message from its queue. Only the first call has an effect. */
+  settle(): void;
+}

@@ -1,0 +1,31 @@
+/** Executes the effects of a task in their order, and holds them back while a condition is false. */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Task } from '../../plugin-api/index.ts';
+
+/** Pause between two checks of a false condition. A lease is often missing for only a few milliseconds. */
+const RETRY_MS = 5;
+
+export class Line {
+  private readonly run: Pick<Task, 'after' | 'signal'>;
+  private readonly waiting = new RingQueue<{ readonly isOpen: () => boolean; readonly effect: () => void }>();
+
+  constructor(run: Line['run']) {
+    this.run = run;
+  }
+
+  add(isOpen: () => boolean, effect: () => void): void {
+    if (this.waiting.length === 0 && isOpen()) effect();
+    else if (!this.run.signal.aborted) {
+      if (this.waiting.length === 0) this.run.after(RETRY_MS, this.resume);
+      this.waiting.push({ isOpen, effect });
+    }
+  }
+
+  private readonly resume = (): void => {
+    for (let next = this.waiting.peek(); next?.isOpen() === true; next = this.waiting.peek()) {
+      next.effect();
+      this.waiting.shift();
+    }
+    if (this.waiting.length > 0) this.run.after(RETRY_MS, this.resume);
+  };
+}

@@ -1,0 +1,133 @@
+/** A task during one epoch of this node's ownership: starts its runs, restarts them, and keeps its status. */
+import type { TaskRecord } from '../../../cluster/metadata/definitions.ts';
+import type { TaskState } from '../../admin/task-operations.ts';
+import type { Exchange } from '../../broker/exchange/exchange.ts';
+import type * as api from '../../plugin-api/index.ts';
+import { thrownText } from '../plugin-run.ts';
+import type { TaskContext } from './context.ts';
+import { ExchangeRun } from './exchange-run.ts';
+import { type RunOwner, TaskRun } from './task-run.ts';
+
+/** The wait after a takeover, as a share of the node time-out. A lease lasts half of it; the rest is for clock drift. */
+const TAKEOVER_SHARE = 0.6;
+/** A run without the lease ends after this time. An election interrupts the lease for less. */
+const WAITING_MS_MAX = 10_000;
+const PAUSE_MS_MIN = 250;
+const PAUSE_MS_MAX = 30_000;
+/** After a run of this length, the pauses begin again with the shortest one. */
+const HEALTHY_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
+const ERROR_CHARACTERS_MAX = 1000;
+
+export type Plan = api.TaskName &
+  (
+    | { readonly exchange: null; run(task: api.Task): unknown }
+    | { readonly exchange: Exchange; run(task: api.ExchangeTask): unknown }
+  );
+
+export class OwnedTask implements RunOwner {
+  readonly record: TaskRecord;
+  readonly counters = new Map([['failures', 0]]);
+  /** Until this time, a former owner may still act. */
+  readonly safeAtMs: number;
+  /** Null while the task does not run. */
+  run: TaskRun | null = null;
+  lastError: { readonly text: string; readonly atMs: number } | null = null;
+  /** True once the node has decided to give up the task. */
+  isReleased = false;
+  private readonly context: TaskContext;
+  private plan: Plan | null = null;
+  private policy: unknown = null;
+  private phase: 'starting' | 'running' | 'failed' = 'starting';
+  private pauseMs = PAUSE_MS_MIN;
+  private startAtMs = 0;
+  private runningSinceMs = 0;
+  private leaseSeenAtMs = 0;
+  private loggedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: TaskContext, record: TaskRecord) {
+    this.context = context;
+    this.record = record;
+    const mustWait = record.isTakenOver && context.metadata.view.size('nodes') > 1;
+    this.safeAtMs = this.nowMs + (mustWait ? context.nodeTimeoutMs * TAKEOVER_SHARE : 0);
+  }
+
+  get state(): TaskState {
+    return this.nowMs < this.safeAtMs || this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs
+      ? 'waiting'
+      : this.phase;
+  }
+
+  get isCurrent(): boolean {
+    return this.context.metadata.view.get('tasks', this.record.key)?.epoch === this.record.epoch;
+  }
+
+  private get nowMs(): number {
+    return this.context.broker.clock.monotonicMs();
+  }
+
+  mayAct(): boolean {
+    return this.context.isLeaseCurrent() && this.isCurrent;
+  }
+
+  /** Starts or ends a run as needed. @param plan null if the task must not run on this node */
+  follow(plan: Plan | null): void {
+    const { nowMs } = this;
+    if (plan !== this.plan || plan?.exchange?.policy !== this.policy) {
+      this.end();
+      this.plan = plan;
+      this.policy = plan?.exchange?.policy;
+      this.pauseMs = PAUSE_MS_MIN;
+      this.startAtMs = this.safeAtMs;
+    }
+    if (this.mayAct()) {
+      this.leaseSeenAtMs = nowMs;
+      if (plan !== null && this.run === null && nowMs >= this.startAtMs) this.start(plan);
+    } else if (nowMs - this.leaseSeenAtMs > WAITING_MS_MAX) this.end();
+  }
+
+  onProblem(problem: unknown, isFailure: boolean): void {
+    const { nowMs, plan } = this;
+    const { broker, log } = this.context;
+    const text = thrownText(problem)
+      .slice(0, ERROR_CHARACTERS_MAX)
+      .replace(/\p{Cc}+/gu, ' ');
+    this.lastError = { text, atMs: broker.clock.wallMs() };
+    if (plan !== null && plan.exchange?.isGone !== true && nowMs - this.loggedAtMs >= LOG_INTERVAL_MS) {
+      this.loggedAtMs = nowMs;
+      log.warn(`${taskText(plan)}${isFailure ? ' has failed' : ''}: ${text}`);
+    }
+    if (!isFailure) return;
+    if (this.phase === 'running' && nowMs - this.runningSinceMs >= HEALTHY_MS) this.pauseMs = PAUSE_MS_MIN;
+    this.counters.set('failures', (this.counters.get('failures') ?? 0) + 1);
+    this.run = null;
+    this.phase = 'failed';
+    this.startAtMs = nowMs + this.pauseMs;
+    this.pauseMs = Math.min(this.pauseMs * 2, PAUSE_MS_MAX);
+  }
+
+  private start(plan: Plan): void {
+    if (plan.exchange === null) this.begin(new TaskRun(this.context, plan, this), plan);
+    else this.begin(new ExchangeRun(this.context, plan, this, plan.exchange), plan);
+  }
+
+  private begin<Run extends TaskRun>(run: Run, plan: { run(task: NoInfer<Run>): unknown }): void {
+    this.run = run;
+    run.guard(async () => {
+      await plan.run(run);
+      if (run.isOver) return;
+      this.phase = 'running';
+      this.runningSinceMs = this.nowMs;
+    });
+  }
+
+  private end(): void {
+    this.run?.end();
+    this.run = null;
+    this.phase = 'starting';
+  }
+}
+
+export function taskText({ kind, name, vhost }: api.TaskName): string {
+  return `task ${kind} '${name}' in vhost '${vhost}'`;
+}

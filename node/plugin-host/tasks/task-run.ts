@@ -1,0 +1,145 @@
+/** One run of a task on its owner. It contains the faults of the plugin, and permits effects only while it may act. */
+import { setMaxListeners } from 'node:events';
+import type { Socket } from 'node:net';
+import { resourceText } from '../../broker/refusal.ts';
+import type * as api from '../../plugin-api/index.ts';
+import { contentOf } from '../listener/values.ts';
+import type { TaskContext } from './context.ts';
+import { Line } from './line.ts';
+import { TaskConsumer } from './task-consumer.ts';
+
+const FIGURE_NAME = /^[a-z][a-z0-9_]{0,63}$/;
+const FIGURES_MAX = 32;
+/** Limit of the unsettled messages from a queue of clients. */
+const CONSUMED_BYTES_MAX = 32 * 1024 * 1024;
+
+export interface RunOwner {
+  readonly counters: Map<string, number>;
+  /** True if no other node can be running the task. */
+  mayAct(): boolean;
+  onProblem(problem: unknown, isFailure: boolean): void;
+}
+
+export class TaskRun implements api.Task {
+  readonly kind: string;
+  readonly vhost: string;
+  readonly name: string;
+  readonly context: TaskContext;
+  readonly gauges = new Map<string, () => Promise<number> | number>();
+  answer: ((request: api.Json) => Promise<api.Json> | api.Json) | null = null;
+  private readonly owner: RunOwner;
+  private readonly ending = new AbortController();
+  readonly signal: AbortSignal = this.ending.signal;
+  private readonly stops = new Set<() => void>();
+  private readonly line = new Line(this);
+  isOver = false;
+
+  constructor(context: TaskContext, { kind, vhost, name }: api.TaskName, owner: RunOwner) {
+    this.context = context;
+    this.kind = kind;
+    this.vhost = vhost;
+    this.name = name;
+    this.owner = owner;
+    setMaxListeners(0, this.signal);
+  }
+
+  readonly mayAct = (): boolean => !this.isOver && this.owner.mayAct();
+
+  /** Executes an effect after the earlier ones, when the run may act. */
+  act(effect: () => void): void {
+    this.line.add(this.mayAct, effect);
+  }
+
+  /** Calls code of the plugin, unless the run is over. */
+  guard(code: () => unknown): void {
+    if (this.isOver) return;
+    try {
+      const result = code();
+      if (result instanceof Promise) result.catch(this.fail);
+    } catch (fault) {
+      this.fail(fault);
+    }
+  }
+
+  /** Returns a promise that settles like `promise`, unless the run is over by then. */
+  whileRunning<Result>(promise: Promise<Result>): Promise<Result> {
+    return promise.finally(() => (this.isOver ? new Promise(() => {}) : null));
+  }
+
+  onEnd(stop: () => void): void {
+    this.stops.add(stop);
+  }
+
+  end(): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    for (const stop of this.stops) stop();
+    this.stops.clear();
+    this.ending.abort();
+  }
+
+  readonly fail = (error: unknown): void => {
+    if (this.isOver) return;
+    this.end();
+    this.owner.onProblem(error, true);
+  };
+
+  warn(text: string): void {
+    if (!this.isOver) this.owner.onProblem(text, false);
+  }
+
+  count(name: string, by = 1): void {
+    const { counters } = this.owner;
+    if (!(by >= 0 && by < Infinity)) throw new Error(`counter ${name}: expected a number that is not negative`);
+    counters.set(checkedName(counters, name), (counters.get(name) ?? 0) + by);
+  }
+
+  gauge(name: string, read: () => Promise<number> | number): void {
+    this.gauges.set(checkedName(this.gauges, name), read);
+  }
+
+  nowMs(): number {
+    return this.context.time.nowMs();
+  }
+
+  after(delayMs: number, run: () => Promise<void> | void): () => void {
+    const timer = this.context.timers.after(delayMs, () => {
+      this.stops.delete(cancel);
+      this.guard(run);
+    });
+    const cancel = (): void => {
+      this.stops.delete(cancel);
+      timer.cancel();
+    };
+    this.stops.add(cancel);
+    return cancel;
+  }
+
+  whenOwner(): Promise<void> {
+    return new Promise((resolve) => this.act(resolve));
+  }
+
+  async connect(address: api.OutboundAddress): Promise<Socket> {
+    await this.whenOwner();
+    return this.whileRunning(this.context.connect(address, this.signal));
+  }
+
+  consume(queue: string, { prefetch }: { readonly prefetch: number }, onDelivery: api.DeliveryHandler): void {
+    const destination = this.context.broker.topology.vhosts.get(this.vhost)?.queues.get(queue);
+    const what = resourceText('queue', queue, this.vhost);
+    if (destination === undefined) throw new Error(`no ${what}`);
+    if (destination.queue.definition.isExclusive) throw new Error(`${what} is exclusive`);
+    new TaskConsumer(this, { prefetch, bytesMax: CONSUMED_BYTES_MAX }, ({ message, isRedelivered, settle }) =>
+      onDelivery({ ...contentOf(message), isRedelivered, settle }),
+    ).subscribe(destination);
+  }
+
+  onRequest(answer: NonNullable<TaskRun['answer']>): void {
+    this.answer = answer;
+  }
+}
+
+function checkedName(figures: ReadonlyMap<string, unknown>, name: string): string {
+  if (figures.has(name) || (FIGURE_NAME.test(name) && figures.size < FIGURES_MAX)) return name;
+  throw new Error(`'${name}': expected up to ${FIGURES_MAX} names of lower-case words with underscores`);
+}

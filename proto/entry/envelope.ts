@@ -1,0 +1,98 @@
+/**
+ * The form in which a queue of an exchange holds a message (feature `plugin_tasks`). The envelope has the same address
+ * and body. Its only property is a table with one byte array, so the queue does not act on the original properties:
+ *
+ *   [serial u48][storedAt u48][queuedAt u48][queueBytesMax u48][expiration f64][priority i16][persistent u8][deaths u8]
+ *   [pathBytes u32][path: JSON, or nothing] original properties
+ *
+ * Numbers are big endian. Pure.
+ */
+import { Message, NO_KEYS } from './message.ts';
+
+export const SERIALS = 2 ** 46;
+
+/** Property flags, size of the table, an empty field name, the type tag, size of the array. */
+const TABLE_HEAD_BYTES = 12;
+const HEADERS_FLAG = 0x2000;
+const BYTE_ARRAY_TAG = 0x78;
+const LIMIT_AT = TABLE_HEAD_BYTES + 18;
+const PATH_AT = TABLE_HEAD_BYTES + 40;
+
+export interface Label {
+  /** Below `SERIALS`. Together with `storedAtMs`, it identifies the message. */
+  readonly serial: number;
+  readonly storedAtMs: number;
+  readonly queuedAtMs: number;
+  /** The exchanges whose tasks have already published the message. */
+  readonly path: readonly string[];
+}
+
+/** @param queueBytesMax the leader of the queue refuses the envelope if the queue is larger; 0 for no limit */
+export function wrap(message: Message, label: Label, queueBytesMax: number): Message {
+  const path = label.path.length === 0 ? '' : JSON.stringify(label.path);
+  const start = PATH_AT + Buffer.byteLength(path);
+  const end = start + message.propertiesEnd - message.propertiesStart;
+  const bytes = Buffer.allocUnsafe(end + message.bodyEnd - message.bodyStart);
+  let at = bytes.writeUInt16BE(HEADERS_FLAG);
+  at = bytes.writeUInt32BE(end - at - 4, at);
+  at = bytes.writeUInt16BE(BYTE_ARRAY_TAG, at);
+  at = bytes.writeUInt32BE(end - at - 4, at);
+  at = bytes.writeUIntBE(label.serial, at, 6);
+  at = bytes.writeUIntBE(label.storedAtMs, at, 6);
+  at = bytes.writeUIntBE(label.queuedAtMs, at, 6);
+  at = bytes.writeUIntBE(Math.min(queueBytesMax, 2 ** 47), at, 6);
+  at = bytes.writeDoubleBE(message.expirationMs, at);
+  at = bytes.writeInt16BE(message.priority, at);
+  at = bytes.writeUInt8(Number(message.isPersistent), at);
+  at = bytes.writeUInt8(message.deaths, at);
+  at = bytes.writeUInt32BE(start - PATH_AT, at);
+  if (path !== '') bytes.write(path, at);
+  message.bytes.copy(bytes, start, message.propertiesStart, message.propertiesEnd);
+  message.bytes.copy(bytes, end, message.bodyStart, message.bodyEnd);
+  const { address, extraRoutingKeys: keys, bodyTail, bodyBytes } = message;
+  return new Message(address, keys, true, -1, -1, bytes, 0, end, end, bytes.length, bodyTail, bodyBytes, false);
+}
+
+export function queueBytesMaxOf({ bytes, propertiesStart }: Message): number {
+  return bytes.readUIntBE(propertiesStart + LIMIT_AT, 6);
+}
+
+export function labelOf(envelope: Message): Label {
+  const { bytes, propertiesStart } = envelope;
+  const at = propertiesStart + TABLE_HEAD_BYTES;
+  const pathStart = propertiesStart + PATH_AT;
+  const pathEnd = pathEndOf(envelope);
+  return {
+    serial: bytes.readUIntBE(at, 6),
+    storedAtMs: bytes.readUIntBE(at + 6, 6),
+    queuedAtMs: bytes.readUIntBE(at + 12, 6),
+    path: pathEnd === pathStart ? NO_KEYS : JSON.parse(bytes.toString('utf8', pathStart, pathEnd)),
+  };
+}
+
+/** Returns the original message as a new object, which shares the bytes of the envelope. */
+export function unwrap(envelope: Message): Message {
+  const { bytes } = envelope;
+  const at = envelope.propertiesStart + LIMIT_AT + 6;
+  const message = new Message(
+    envelope.address,
+    envelope.extraRoutingKeys,
+    bytes[at + 10] === 1,
+    bytes.readInt16BE(at + 8),
+    bytes.readDoubleBE(at),
+    bytes,
+    pathEndOf(envelope),
+    envelope.propertiesEnd,
+    envelope.bodyStart,
+    envelope.bodyEnd,
+    envelope.bodyTail,
+    envelope.bodyBytes,
+    false,
+  );
+  message.deaths = bytes.readUInt8(at + 11);
+  return message;
+}
+
+function pathEndOf({ bytes, propertiesStart }: Message): number {
+  return propertiesStart + PATH_AT + bytes.readUInt32BE(propertiesStart + PATH_AT - 4);
+}
