@@ -4,10 +4,12 @@
  */
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import { headersOf } from '../../../proto/amqp091/properties.ts';
 import type { MessageTime } from '../../../proto/base/clock.ts';
 import { SERIALS, wrap } from '../../../proto/entry/envelope.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { StoreOptions } from '../../plugin-api/exchange.ts';
+import { isAutomaticCycle } from '../dead-letter/death-headers.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Release, Stores } from '../exchange/matches.ts';
 import type { InternalQueues } from '../internal-queues.ts';
@@ -96,6 +98,9 @@ export class ExchangeQueues implements Stores {
     if (matches.exchanges.length > 1) this.paths.set(message, [...release.path, exchange.definition.name]);
     for (const reply of matches.replies) reply.deliver(message);
     exchange.counters.publishOut += matches.queues.length - matches.storedCount;
-    return matches.queues;
+    if (message.deaths === 0 || release.isChanged) return matches.queues;
+    // The check of a dead letter for a cycle has seen only the queue of the exchange.
+    const headers = headersOf(message.bytes, message.propertiesStart, message.propertiesEnd) ?? [];
+    return matches.queues.filter(({ queue }) => !isAutomaticCycle(queue.definition.name, headers, message.deaths));
   }
 }
