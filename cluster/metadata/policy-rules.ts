@@ -14,6 +14,8 @@ type Definition = Readonly<Record<string, unknown>>;
 /** Returns null for a valid value, otherwise the error message. */
 type Check = (value: unknown) => string | null;
 
+export type PolicyKeys = ReadonlyMap<string, Check>;
+
 export const POLICY_SUBJECTS: readonly string[] = [
   'queues',
   'classic_queues',
@@ -54,7 +56,7 @@ const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'];
 /** The names of leader locators. RabbitMQ accepts only some of them for each key; here all keys accept all names. */
 const LOCATORS = ['client-local', 'balanced', 'random', 'min-masters', 'least-leaders'];
 
-const KEYS: ReadonlyMap<string, Check> = new Map<string, Check>([
+const KEYS: PolicyKeys = new Map<string, Check>([
   ['alternate-exchange', text('alternate exchange name')],
   ['consumer-timeout', notNegative('consumer timeout')],
   ['dead-letter-exchange', text('dead letter exchange name')],
@@ -106,10 +108,15 @@ const OPERATOR_KEYS: ReadonlySet<string> = new Set([
   'ha-sync-mode',
 ]);
 
+export function isCorePolicyKey(key: string): boolean {
+  return KEYS.has(key);
+}
+
 /** Returns the error message for an invalid policy, or null. Does not check the name and the vhost. */
 export function whatIsWrongWithPolicy(
   policy: { readonly pattern: string; readonly applyTo: string; readonly definition: unknown },
   isOperator: boolean,
+  pluginKeys: PolicyKeys = new Map(),
 ): string | null {
   const compiled = compilePattern(policy.pattern);
   if (compiled.type === 'error') {
@@ -121,19 +128,21 @@ export function whatIsWrongWithPolicy(
   }
   const { definition } = policy;
   if (!isObject(definition)) return `a policy is an object of settings, ${termOf(definition)} given`;
-  return whatIsWrongWithDefinition(definition, isOperator);
+  return whatIsWrongWithDefinition(definition, isOperator, pluginKeys);
 }
 
-function whatIsWrongWithDefinition(definition: Definition, isOperator: boolean): string | null {
+function whatIsWrongWithDefinition(definition: Definition, isOperator: boolean, pluginKeys: PolicyKeys): string | null {
   const entries = Object.entries(definition);
   if (entries.length === 0) return 'no policy provided';
-  const unknown = entries.filter(([key]) => !KEYS.has(key) || (isOperator && !OPERATOR_KEYS.has(key)));
+  const unknown = entries.filter(([key]) =>
+    isOperator ? !OPERATOR_KEYS.has(key) : !KEYS.has(key) && !pluginKeys.has(key),
+  );
   if (unknown.length > 0) {
     const listed = unknown.map(([key, value]) => `{${termOf(key)},${termOf(value)}}`);
     return `[${listed.join(',')}] are not recognised policy settings`;
   }
   for (const [key, value] of entries) {
-    const wrong = KEYS.get(key)?.(value) ?? null;
+    const wrong = (KEYS.get(key) ?? pluginKeys.get(key))?.(value) ?? null;
     if (wrong !== null) return wrong;
   }
   return whatIsWrongWithMirroring(definition);

@@ -79,9 +79,9 @@ export class MetadataWarnings implements MetadataListener {
     if (isChanged) this.tell();
   }
 
-  /** Call it when an exchange type is added or removed. */
-  checkExchanges(): void {
-    for (const row of this.view.rows('exchanges')) this.check('exchanges', keyOfRow('exchanges', row), row);
+  /** Call it when an exchange type or a policy key is added or removed. */
+  checkAgain(table: CheckedTable): void {
+    for (const row of this.view.rows(table)) this.check(table, keyOfRow(table, row), row);
     this.tell();
   }
 

@@ -12,7 +12,7 @@ import type {
   QueueDefinition,
   UserDefinition,
 } from '../../cluster/metadata/definitions.ts';
-import { whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
+import { type PolicyKeys, whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import { fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { hashMistake } from '../access/password-hash.ts';
@@ -34,8 +34,8 @@ export const definitionChecks: {
 } = {
   exchanges: exchangeProblem,
   queues: queueProblem,
-  policies: (policy) => policyProblem(policy, false),
-  operatorPolicies: (policy) => policyProblem(policy, true),
+  policies: (policy, types) => policyProblem(policy, false, types.policyKeys),
+  operatorPolicies: (policy, types) => policyProblem(policy, true, types.policyKeys),
   users: userProblem,
   permissions: permissionProblem,
   topicPermissions: (permission) => permissionProblem({ ...permission, configure: '' }),
@@ -74,12 +74,12 @@ const FOREIGN_POLICY_KEYS: ReadonlySet<string> = new Set([
   'stream-max-segment-size-bytes',
 ]);
 
-export function policyProblem(policy: PolicyDefinition, isOperator: boolean): string | null {
+export function policyProblem(policy: PolicyDefinition, isOperator: boolean, pluginKeys: PolicyKeys): string | null {
   const entries = Object.entries(policy.definition);
   const own = entries.filter(([key]) => !FOREIGN_POLICY_KEYS.has(key));
   // If the policy has only foreign keys, add a valid one, so that the pattern and apply-to are still checked.
   const definition = own.length === 0 && entries.length > 0 ? { 'max-length': 1 } : Object.fromEntries(own);
-  const wrong = whatIsWrongWithPolicy({ ...policy, definition }, isOperator);
+  const wrong = whatIsWrongWithPolicy({ ...policy, definition }, isOperator, pluginKeys);
   return wrong === null ? null : `Validation failed: ${wrong}`;
 }
 

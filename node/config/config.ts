@@ -117,8 +117,9 @@ export function resolveConfig(
 }
 
 /** Returns the keys of the settings that were set in any of the sources. */
-export function keysSet({ all }: ResolvedConfig): readonly string[] {
-  return [...all].flatMap(([{ key }, { isSet }]) => (isSet ? key : []));
+export function keysSet({ all, values }: ResolvedConfig): readonly string[] {
+  const declared = [...all].flatMap(([{ key }, { isSet }]) => (isSet ? key : []));
+  return [...declared, ...values.pluginEntries.entries.map(({ key }) => key)];
 }
 
 /** Returns the settings of the core and of the plugins. */

@@ -81,8 +81,8 @@ export function configurationDoc(plugins: readonly PluginSettings[]): string {
   const lines = [introduction];
   // A plugin may list a setting of the core. Its section then replaces the earlier one.
   const titleBySetting = new Map<Setting<unknown>, string>();
-  for (const { title, declared } of [...coreSections, ...plugins]) {
-    for (const setting of declared.flatMap((group) => Object.values(group))) {
+  for (const { title, declared, documented = [] } of [...coreSections, ...plugins]) {
+    for (const setting of [...declared.flatMap((group) => Object.values(group)), ...documented]) {
       titleBySetting.delete(setting);
       titleBySetting.set(setting, title);
     }

@@ -6,7 +6,7 @@ import type { Listener } from './listener.ts';
 import type { Log } from './log.ts';
 import type { Metric } from './metric.ts';
 import type { Json, Operation, OperationFields } from './operation.ts';
-import type { SettingFields, Settings } from './settings.ts';
+import type { ClassicSettings, PolicyFields, SettingFields, Settings } from './settings.ts';
 import type { TaskName, TaskPlan } from './task.ts';
 
 export type * from './auth-backend.ts';
@@ -31,6 +31,13 @@ export interface Plugin<Declared extends SettingFields = SettingFields> {
   readonly requires?: readonly string[];
   /** The keys that operators can set below `plugins.NAME.`. */
   readonly settings?: Declared;
+  /**
+   * Translates a `{key, value}` of the plugin's section in a classic file. Without a result, a declared key keeps its name,
+   * and another one causes a warning. An error is a mistake in the file. Only for plugins that ship with Warren, because
+   * the others are loaded after the files.
+   * @param value lists and tuples are arrays; binaries, and atoms other than true and false, are strings
+   */
+  classic?(key: string, value: Json): ClassicSettings | null | undefined;
   /** Registers what the plugin adds, within 10 s. The host removes all of it when the plugin stops. */
   start(host: Host<Declared>): Promise<void> | void;
 }
@@ -43,6 +50,10 @@ export interface Host<Declared extends SettingFields = SettingFields> {
   onStop(stop: () => Promise<void> | void): void;
   /** Adds an exchange type. @throws Error if it is invalid, or its name is taken */
   exchangeType(type: ExchangeType): void;
+  /** Adds keys that policies can have, for `Exchange.policy`. @throws Error if one is invalid, or exists */
+  policyKeys(fields: PolicyFields): void;
+  /** Returns a refusal for `checkExchange` if a client may not name this host. `task.connect` also checks its addresses. */
+  outboundProblem(hostName: string): string | null;
   /** Adds a task. It runs on one of the nodes that add it. @throws Error if it is invalid, or exists */
   task(plan: TaskPlan): void;
   /** Sends a request to `onRequest` of a task, on whichever node it runs. @throws Error with a text for operators */

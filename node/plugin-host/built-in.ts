@@ -2,7 +2,7 @@
  * The interface of a folder of `node/plugins`. It extends the public one, because protocols and management are on the
  * data plane or show everything.
  *
- * A built-in plugin always starts, so its `plugin.ts` loads other code on demand. The parts that an operator can switch
+ * A built-in plugin is always loaded, so its `plugin.ts` loads other code on demand. The parts that an operator can switch
  * have the names of RabbitMQ's plugins.
  */
 import type { BackendFactories } from '../access/backends/registry.ts';
@@ -23,10 +23,15 @@ import type { PortService } from '../network/ports/service.ts';
 import type { Host, Metric, Plugin } from '../plugin-api/index.ts';
 import type { Embedding } from './embedding.ts';
 
-export interface BuiltIn extends Pick<Plugin, 'name' | 'description' | 'requires'>, Partial<Pick<Plugin, 'start'>> {
-  /** The names that operators can enable. `name` itself is listed, as always on, if the plugin has a description. */
+export interface BuiltIn
+  extends Pick<Plugin, 'name' | 'description' | 'requires' | 'settings' | 'classic'>,
+    Partial<Pick<Plugin, 'start'>> {
+  /** The names that operators can enable. `name` itself is listed if the plugin has a description. */
   readonly switches?: Readonly<Record<string, PluginEntry>>;
-  readonly settings?: PluginSettings;
+  /** True if `start` is called only while `name` is enabled. Without a plugins file, one of its `settings` enables it. */
+  readonly isOptional?: boolean;
+  /** Settings with keys outside `plugins.`. A plugin has either these or `settings`. */
+  readonly config?: PluginSettings;
   /** Called by `startNode`, before the settings are checked. */
   embed?(node: Embedding): void;
   /** Returns an addition to the line that says that the node is ready. @param ports those of `NodePorts` */
@@ -45,7 +50,7 @@ export interface PluginEntry {
   readonly requires?: readonly string[];
   /** True if it is enabled when there is no plugins file. */
   readonly isDefault?: true;
-  /** Without a plugins file, a setting whose key begins with this word enables it. */
+  /** Without a plugins file, a setting whose key begins with these words enables it. */
   readonly settingGroup?: string;
 }
 

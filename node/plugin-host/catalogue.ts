@@ -54,8 +54,10 @@ export class Catalogue {
 
   constructor(builtIns: readonly BuiltIn[]) {
     this.builtIns = builtIns;
-    for (const { name, description, requires = [], switches = {} } of builtIns) {
-      if (description !== undefined) this.available.set(name, alwaysOn(description, ...requires));
+    for (const { name, description, requires = [], switches = {}, isOptional } of builtIns) {
+      if (isOptional)
+        this.available.set(name, { description: description ?? '', requires, settingGroup: `plugins.${name}` });
+      else if (description !== undefined) this.available.set(name, alwaysOn(description, ...requires));
       for (const [switched, entry] of Object.entries(switches)) this.available.set(switched, entry);
     }
   }
@@ -74,6 +76,13 @@ export class Catalogue {
     return (this.available.has(name) && !this.thirdParties.has(name)) || this.builtIns.some((it) => it.name === name);
   }
 
+  /** Returns the built-in plugins whose `start` is called if these names are enabled. */
+  started(enabled: readonly string[]): readonly BuiltIn[] {
+    return this.builtIns.filter(
+      ({ name, start, isOptional }) => start !== undefined && (!isOptional || enabled.includes(name)),
+    );
+  }
+
   /** Also true for a plugin that is not installed, unless it has a name of RabbitMQ. */
   isThirdParty(name: string): boolean {
     return this.thirdParties.has(name) || !(this.isBuiltIn(name) || name.startsWith('rabbitmq_'));
@@ -86,8 +95,10 @@ export class Catalogue {
 
   /** Returns the plugins that these settings ask for. */
   ofSettings(keys: Iterable<string>): readonly string[] {
-    const groups = [...keys].map((key) => key.split('.')[0]);
-    return [...this.available].flatMap(([name, { settingGroup }]) => (groups.includes(settingGroup) ? name : []));
+    const groups = [...keys].map((key) => key.split('.', key.startsWith('plugins.') ? 2 : 1).join('.'));
+    return [...this.available].flatMap(([name, { settingGroup }]) =>
+      groups.some((group) => group === settingGroup) ? name : [],
+    );
   }
 
   isKnown(name: string): boolean {

@@ -1,6 +1,6 @@
 /** Checks an operation that a plugin declares. The plugin may be plain JavaScript, so no type is taken for granted. */
 import { isObject } from '../../proto/base/json.ts';
-import { fieldMistake, NAME, NAME_RULE } from '../admin/declared/input.ts';
+import { fieldMistake, NAME, NAME_RULE, VALUE_TYPES } from '../admin/declared/input.ts';
 import { allCommands } from '../cli/all-commands.ts';
 import { isCommonFlag } from '../cli/options.ts';
 import { isKnownName } from '../cli/run.ts';
@@ -8,7 +8,7 @@ import type { Operation, OperationField } from '../plugin-api/operation.ts';
 import type { BuiltIn } from './built-in.ts';
 
 const TAGS = ['administrator', 'monitoring', 'policymaker', 'management'];
-const TYPES = ['string', 'integer', 'boolean', 'json', 'vhost'];
+const TYPES = [...VALUE_TYPES, 'vhost'];
 
 /** Returns an error text, or null if the declaration is valid. */
 export async function operationMistake(operation: Operation, builtIns: readonly BuiltIn[]): Promise<string | null> {

@@ -1,27 +1,41 @@
 /** Reads the keys `plugins.NAME.*` of one plugin: those that it declares, and those of its ports. */
 import { errorText } from '../../proto/base/error-text.ts';
 import { isObject } from '../../proto/base/json.ts';
-import { fieldMistake, inputOfTexts } from '../admin/declared/input.ts';
+import { fieldMistake, inputOfTexts, VALUE_TYPES } from '../admin/declared/input.ts';
 import type { Entry, Problem } from '../config/setting.ts';
 import { tcpPortSettings } from '../config/settings/ports.ts';
 import type { PluginEntries } from '../config/settings/third-parties.ts';
 import { type PortPlan, tcpPlans } from '../network/ports/port-plans.ts';
-import type { Log, SettingFields, Settings } from '../plugin-api/index.ts';
+import type { Log, OperationField, SettingFields, Settings } from '../plugin-api/index.ts';
 
-const TYPES = ['string', 'integer', 'boolean', 'json'];
+const TYPES = [...VALUE_TYPES, 'map'];
 const PORT_KEY = /^(listeners\.|tcp_listen_options\.|proxy_protocol$)/;
 
 /** @throws Error for an invalid declaration, an unknown key or an invalid value. It never quotes a value. */
 export function ownSettings(all: PluginEntries, plugin: string, fields: SettingFields = {}): Settings<SettingFields> {
   if (!isObject(fields)) throw new Error('settings: expected an object');
-  for (const [key, field] of Object.entries<SettingFields[string]>(fields)) {
+  const texts = new Map(entriesOf(all, plugin).flatMap(([key, { text }]) => (PORT_KEY.test(key) ? [] : [[key, text]])));
+  const plain: Record<string, OperationField> = {};
+  for (const [key, declared] of Object.entries<SettingFields[string]>(fields)) {
+    const { type, isSecret, ...rest } = { ...declared };
+    const field = { ...rest, type: type === 'map' ? 'json' : type };
     const mistake = PORT_KEY.test(key) ? 'the key belongs to the ports of a plugin' : fieldMistake(key, field, TYPES);
     if (mistake !== null) throw new Error(`setting ${key}: ${mistake}`);
-    if (!field.isSecret) all.shownKeys.add(`plugins.${plugin}.${key}`);
+    plain[key] = field;
+    const own = [...texts].filter(([name]) => (type === 'map' ? name.startsWith(`${key}.`) : name === key));
+    if (!isSecret) for (const [name] of own) all.shownKeys.add(`plugins.${plugin}.${name}`);
+    if (type !== 'map') continue;
+    if (texts.has(key)) throw new Error(`plugins.${plugin}.${key}: expected keys of the form ${key}.NAME`);
+    for (const [name] of own) texts.delete(name);
+    const map = Object.fromEntries(own.map(([name, text]) => [name.slice(key.length + 1), text]));
+    if (own.length > 0) texts.set(key, JSON.stringify(map));
+    plain[key] = { default: {}, ...field };
   }
-  const texts = entriesOf(all, plugin).flatMap(([key, { text }]) => (PORT_KEY.test(key) ? [] : [[key, text] as const]));
   try {
-    return inputOfTexts(fields, texts);
+    const values = inputOfTexts(plain, texts);
+    // Without a prototype, a name from a client is safe to look up.
+    for (const key in plain) if (fields[key]?.type === 'map') Object.setPrototypeOf(values[key], null);
+    return values;
   } catch (refusal) {
     throw new Error(`plugins.${plugin}.${errorText(refusal)}`);
   }

@@ -1,4 +1,5 @@
 /** Runs the plugins of a node in three steps: `start` before the broker loads, `serve` after it, and then `ports`. */
+
 import { invariant } from '../../proto/base/invariant.ts';
 import { BackendRegistry } from '../access/backends/registry.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
@@ -20,8 +21,9 @@ import { CheckedMetrics } from './checked-metrics.ts';
 import { DeclaredOperations } from './declared-operations.ts';
 import { Listeners } from './listener/listeners.ts';
 import { ownSettings, refusePorts, warnOfUnusedSettings } from './own-settings.ts';
-import { PluginRun, type RunContext } from './plugin-run.ts';
+import type { PluginRun, RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
+import { policyChecks } from './policy-keys.ts';
 import { Switches } from './switches.ts';
 import { Tasks } from './tasks/tasks.ts';
 import { ThirdParties } from './third-parties.ts';
@@ -69,11 +71,9 @@ export class PluginHost {
       },
     };
     stops.add(() => failures.clear());
-    for (const plugin of this.builtIns)
-      await plugin.start?.(this.hostOf(stops.own(new PluginRun(plugin.name, context))));
-    await this.declared.checked;
     const hosts = {
-      of: (run: PluginRun, plugin: Plugin) => this.hostOf(run, ownSettings(this.entries, run.name, plugin.settings)),
+      of: (run: PluginRun, plugin: Pick<Plugin, 'settings'>) =>
+        this.hostOf(run, ownSettings(this.entries, run.name, plugin.settings)),
       checked: (run: PluginRun) => {
         if (!this.listeners.has(run.name)) refusePorts(this.entries, run.name);
         return this.declared.checked;
@@ -81,7 +81,11 @@ export class PluginHost {
     };
     const thirdParties = stops.own(new ThirdParties(this.plugins, context, hosts));
     await thirdParties.start();
-    warnOfUnusedSettings(this.entries, this.plugins.thirdParties(), this.log);
+    warnOfUnusedSettings(
+      this.entries,
+      [...this.builtIns.filter(({ start }) => start !== undefined), ...this.plugins.thirdParties()],
+      this.log,
+    );
     // A plugin that is only installed does not excuse what looks like a misspelt built-in name.
     this.backends.mayArrive = (name, builtInNames) =>
       thirdParties.idle().some((plugin) => failures.has(plugin) || nearest(name, builtInNames) === null);
@@ -121,6 +125,8 @@ export class PluginHost {
       onStop: (stop) => plugin.onStop(stop),
       operation: (operation) => this.declared.add(operation as Operation, plugin), // the transports check the input
       exchangeType: (type) => stops.add(this.exchangeTypes.add(type, (error) => plugin.fail(error.message))),
+      policyKeys: (fields) => stops.add(this.exchangeTypes.addPolicyKeys(policyChecks(fields))),
+      outboundProblem: (hostName) => `host '${hostName}' is not in warren.outbound.allow`,
       task: (plan) => stops.add(this.tasks.add(plan)),
       askTask: (task, request) => this.tasks.ask(task, request),
       listener: (listener) => stops.add(this.listeners.add(plugin.name, listener)),

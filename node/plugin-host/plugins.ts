@@ -4,9 +4,11 @@
  * The *configured* plugins are the names that the operator gave. The *enabled* plugins also include their dependencies,
  * and exclude the plugins that Warren does not support.
  */
+
 import { errorText } from '../../proto/base/error-text.ts';
 import type { PluginAction, PluginOperations, ThirdPartyPlugin } from '../admin/operations.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
+import type { BuiltIn } from './built-in.ts';
 import type { Catalogue } from './catalogue.ts';
 import { Installed } from './installed.ts';
 
@@ -21,9 +23,9 @@ export interface PluginStore {
 /** Starts or stops a part of the node. A rejection cancels the change. */
 type PluginListener = () => Promise<void> | void;
 
-/** Runs the code of third parties. */
+/** Runs the plugins of the public interface. */
 export interface PluginRunner {
-  /** Starts and stops plugins to match `wantedThirdParties`. A failed plugin starts again only if it is in `retried`. */
+  /** Starts and stops plugins to match `wanted`. A failed plugin starts again only if it is in `retried`. */
   follow(retried: readonly string[]): Promise<void>;
   fail(name: string, reason: string): void;
 }
@@ -76,9 +78,15 @@ export class Plugins implements PluginOperations {
     return this.installed.list().filter(({ name }) => !this.catalogue.isBuiltIn(name));
   }
 
-  /** Returns the plugins of third parties that should run, including missing ones. */
-  wantedThirdParties(): readonly string[] {
-    return this.catalogue.withDependencies(this.applied).filter((name) => this.catalogue.isThirdParty(name));
+  /** Returns the plugins that should run, including missing ones. The built-in ones come first. */
+  wanted(): readonly string[] {
+    const others = this.catalogue.withDependencies(this.applied).filter((name) => this.catalogue.isThirdParty(name));
+    return [...this.catalogue.started(this.names).map(({ name }) => name), ...others];
+  }
+
+  /** Returns a built-in plugin if it is wanted. */
+  builtIn(name: string): BuiltIn | null {
+    return this.catalogue.started(this.names).find((plugin) => plugin.name === name) ?? null;
   }
 
   /** Takes note of the plugins that were installed or loaded since the last call. */

@@ -1,6 +1,7 @@
 /**
- * Starts and stops the plugins of third parties as they are enabled and disabled. The fault of such a plugin never
- * stops the node: the plugin is listed as failed until it is enabled again, it is disabled, or the broker restarts.
+ * Starts and stops the plugins of the public interface, built in or of third parties, as they are enabled and disabled.
+ * The fault of such a plugin never stops the node: the plugin is listed as failed until it is enabled again, it is
+ * disabled, or the broker restarts.
  */
 import { errorText } from '../../proto/base/error-text.ts';
 import { isObject } from '../../proto/base/json.ts';
@@ -10,7 +11,7 @@ import type { PluginRunner, Plugins } from './plugins.ts';
 
 interface Hosts {
   /** @throws Error if the settings of the plugin are invalid */
-  of(run: PluginRun, plugin: Plugin): Host;
+  of(run: PluginRun, plugin: Pick<Plugin, 'settings'>): Host;
   /**
    * Resolves when all registrations so far are in effect, or have failed their plugins.
    * @throws Error if the plugin has settings for something that it has not registered
@@ -46,7 +47,7 @@ export class ThirdParties implements PluginRunner {
 
   follow(retried: readonly string[]): Promise<void> {
     this.changing = this.changing.then(async () => {
-      const wanted = this.plugins.runner === this ? this.plugins.wantedThirdParties() : [];
+      const wanted = this.plugins.runner === this ? this.plugins.wanted() : [];
       for (const [name, run] of [...this.runs].reverse()) {
         if (wanted.includes(name) && !(run.isOver && retried.includes(name))) continue;
         await run.stop();
@@ -80,15 +81,17 @@ export class ThirdParties implements PluginRunner {
     const { installed } = this.plugins;
     const note = installed.imported.has(name) ? ' (changed code is loaded when the process restarts)' : '';
     try {
-      const plugin = await installed.load(name, (what, code) => run.call(what, code));
-      this.plugins.refresh(); // enables the plugins that it requires
+      const builtIn = this.plugins.builtIn(name);
+      const plugin = builtIn ?? (await installed.load(name, (what, code) => run.call(what, code)));
+      if (builtIn === null) this.plugins.refresh(); // enables the plugins that it requires
       for (const required of plugin.requires ?? []) await this.require(run, required, [...waiting, name]);
       this.runs.delete(name);
       this.runs.set(name, run);
       // With `bind`, no function of the broker is in the stack of a promise that `start` rejects and does not return.
-      if (!run.isOver) await run.call('start', plugin.start.bind(plugin, guarded(this.hosts.of(run, plugin), run)));
+      if (!run.isOver && plugin.start !== undefined)
+        await run.call('start', plugin.start.bind(plugin, guarded(this.hosts.of(run, plugin), run)));
       await this.hosts.checked(run);
-      if (!run.isOver) this.context.log.info(`plugin ${name} has started`);
+      if (!run.isOver && (builtIn === null || builtIn.isOptional)) this.context.log.info(`plugin ${name} has started`);
     } catch (error) {
       run.fail(errorText(error) + note, error); // a fault of the plugin
     }
@@ -97,7 +100,7 @@ export class ThirdParties implements PluginRunner {
 
   private async require(run: PluginRun, name: string, waiting: readonly string[]): Promise<void> {
     if (waiting.includes(name)) throw new Error(`its requirements form a circle: ${[...waiting, name].join(', ')}`);
-    if (this.plugins.catalogue.isThirdParty(name)) {
+    if (this.plugins.catalogue.isThirdParty(name) || this.plugins.builtIn(name) !== null) {
       const required = await this.run(name, waiting);
       const fail = (): void => run.fail(`it requires ${name}, which has failed`);
       if (required.isOver) fail();
@@ -109,7 +112,7 @@ export class ThirdParties implements PluginRunner {
 /** Returns a host that ignores registrations after the end of the run, for example from a `start` that took too long. */
 function guarded(host: Host, run: PluginRun): Host {
   const members = Object.entries(host).flatMap(([name, member]) => {
-    if (typeof member !== 'function' || name === 'onStop' || name === 'askTask') return [];
+    if (typeof member !== 'function' || ['onStop', 'askTask', 'outboundProblem'].includes(name)) return [];
     const register = (...values: unknown[]): void => {
       try {
         if (!run.isOver) member(...values);

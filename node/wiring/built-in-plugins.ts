@@ -1,5 +1,7 @@
 /** The plugins that ship with Warren, in the order of their start. No other file of the core imports one. */
+
 import type { BuiltIn } from '../plugin-host/built-in.ts';
+import { configOf } from '../plugin-host/built-in-settings.ts';
 import { consistentHash } from '../plugins/consistent-hash/plugin.ts';
 import { events } from '../plugins/events/plugin.ts';
 import { httpAuth } from '../plugins/http-auth/plugin.ts';
@@ -36,4 +38,4 @@ export const builtInPlugins: readonly BuiltIn[] = [
   httpConsume,
 ];
 
-export const pluginSettings = builtInPlugins.flatMap(({ settings }) => settings ?? []);
+export const pluginSettings = builtInPlugins.flatMap((plugin) => configOf(plugin) ?? []);

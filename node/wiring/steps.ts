@@ -92,7 +92,7 @@ export async function loadBroker(
   for (const _ of broker.load()) await new Promise<void>((resolve) => setImmediate(resolve));
   const metadataWarnings = new MetadataWarnings(metadata.view, exchangeTypes, node.warnings);
   metadata.subscribe(metadataWarnings);
-  stops.add(exchangeTypes.subscribe(() => metadataWarnings.checkExchanges()));
+  stops.add(exchangeTypes.subscribe((type) => metadataWarnings.checkAgain(type === null ? 'policies' : 'exchanges')));
   for (const _ of metadataWarnings.load()) await new Promise<void>((resolve) => setImmediate(resolve));
   if (broker.leaderships !== null) node.replicate(broker.leaderships);
   stops.own(brokerClock).start(broker);

@@ -3,6 +3,8 @@ import { JsonError, type JsonObject, parseLimitedJson } from '../../../proto/bas
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Json, OperationField, OperationFields, OperationInput } from '../../plugin-api/operation.ts';
 
+/** The types of fields, apart from those that only operations or only settings have. */
+export const VALUE_TYPES = ['string', 'integer', 'boolean', 'json'];
 export const NAME = /^(?=.{1,64}$)[a-z][a-z0-9]*(_[a-z0-9]+)*$/;
 export const NAME_RULE = 'expected up to 64 lower-case letters and digits, with underscores between words';
 

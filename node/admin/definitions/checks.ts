@@ -2,6 +2,7 @@
  * Validates one imported object with the checks of declarations and of warrenctl's commands, and returns their
  * messages. Checks that involve several objects are in `plan.ts`.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import {
@@ -11,6 +12,7 @@ import {
   rowKey,
 } from '../../../cluster/metadata/definitions.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
+import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
@@ -82,7 +84,7 @@ export function bindingProblems(
  * Checks an object that an import replaces. An object that equals the stored one is always accepted, because an earlier
  * release may have allowed it.
  */
-export function settingProblems(command: Command, view: MetadataView): Problems {
+export function settingProblems(command: Command, view: MetadataView, pluginKeys: PolicyKeys): Problems {
   switch (command.type) {
     case 'put-vhost':
       return command.vhost.name === '' ? ['virtual host name cannot be empty'] : [];
@@ -91,7 +93,7 @@ export function settingProblems(command: Command, view: MetadataView): Problems 
     case 'put-policy': {
       const { policy, isOperator } = command;
       const stored = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
-      return isDeepStrictEqual(stored, policy) ? [] : [policyProblem(policy, isOperator)];
+      return isDeepStrictEqual(stored, policy) ? [] : [policyProblem(policy, isOperator, pluginKeys)];
     }
     case 'put-user': {
       const { user } = command;

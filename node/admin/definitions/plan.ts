@@ -92,7 +92,7 @@ class Planner {
     else if (command.type === 'declare-queue') this.addQueue(item, command);
     else if (command.type === 'declare-binding') this.addBinding(item, command.binding);
     else if (command.type === 'put-parameter') this.addParameter(item, command);
-    else this.accept(item, settingProblems(command, this.view));
+    else this.accept(item, settingProblems(command, this.view, this.types.policyKeys));
   }
 
   private addExchange(item: DefinitionItem, exchange: ExchangeDefinition): void {

@@ -62,7 +62,7 @@ export interface ExplainParts {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly view: MetadataView;
-  readonly topology: Pick<Topology, 'vhosts'>;
+  readonly topology: Pick<Topology, 'vhosts' | 'exchangeTypes'>;
   readonly connections: ConnectionRegistry;
   readonly rows: LocalRows;
   readonly policies: PolicyNames;
@@ -186,7 +186,12 @@ export class NodeExplainOperations implements ExplainOperations {
     ] as const) {
       if (policy === null) continue;
       const objects = await policyStateOf(policy, isOperator, view, this.parts.policies);
-      findings.push(...explainPolicy({ ...objects, definitionProblem: policyProblem(policy, isOperator) }));
+      findings.push(
+        ...explainPolicy({
+          ...objects,
+          definitionProblem: policyProblem(policy, isOperator, this.parts.topology.exchangeTypes.policyKeys),
+        }),
+      );
     }
     return explanationOf(`policy '${name}' in vhost '${vhostName}'`, findings);
   }

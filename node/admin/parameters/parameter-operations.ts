@@ -6,6 +6,7 @@
  */
 
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
+import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
@@ -46,9 +47,9 @@ export class ParameterOperations {
   private readonly policies: PolicyOperations;
   private readonly vhosts: VhostOperations;
 
-  constructor(metadata: MetadataClient) {
+  constructor(metadata: MetadataClient, pluginKeys: PolicyKeys) {
     this.metadata = metadata;
-    this.policies = new PolicyOperations(metadata);
+    this.policies = new PolicyOperations(metadata, pluginKeys);
     this.vhosts = new VhostOperations(metadata);
   }
 

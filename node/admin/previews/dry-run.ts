@@ -39,7 +39,7 @@ export async function dryRun(change: PreviewedChange, objects: ObjectOperations,
     }
   }
   await change({
-    policies: new PolicyOperations(copy),
+    policies: new PolicyOperations(copy, objects.exchangeTypes.policyKeys),
     users: new UserOperations(copy, rules),
     vhosts: new VhostOperations(copy),
   });

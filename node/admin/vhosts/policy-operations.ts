@@ -3,7 +3,7 @@
  */
 
 import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
-import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
+import { type PolicyKeys, whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
@@ -22,9 +22,11 @@ export interface NewPolicy {
 
 export class PolicyOperations {
   private readonly metadata: MetadataClient;
+  private readonly pluginKeys: PolicyKeys;
 
-  constructor(metadata: MetadataClient) {
+  constructor(metadata: MetadataClient, pluginKeys: PolicyKeys) {
     this.metadata = metadata;
+    this.pluginKeys = pluginKeys;
   }
 
   /** Creates or replaces a policy. @throws AdminRefusal no-vhost, bad-policy (with RabbitMQ's text) */
@@ -34,7 +36,7 @@ export class PolicyOperations {
   ): Promise<void> {
     this.checkVhost(vhost);
     const definition = parseOperatorJson(json, 'bad-policy');
-    const wrong = whatIsWrongWithPolicy({ pattern, applyTo, definition }, isOperator);
+    const wrong = whatIsWrongWithPolicy({ pattern, applyTo, definition }, isOperator, this.pluginKeys);
     if (wrong !== null) throw validationFailed(wrong);
     // Safe: the validation has checked that the definition is an object.
     const policy = { vhost, name, pattern, applyTo, priority, definition } as PolicyDefinition;

@@ -119,7 +119,11 @@ class Translation implements Source {
   }
 
   addApplication(name: string, all: readonly ErlangTerm[], line: number): void {
-    const { rules = {}, optionalRules, entriesOf } = this.applications.get(name) ?? {};
+    const { rules = {}, optionalRules, entriesOf, itemRule } = this.applications.get(name) ?? {};
+    if (itemRule !== undefined) {
+      for (const item of all) itemRule(item, name, this);
+      return;
+    }
     if (entriesOf !== undefined) {
       for (const item of all) for (const [key, text] of entriesOf(item)) this.add(key, text, item);
       return;
@@ -128,6 +132,7 @@ class Translation implements Source {
     const items = applyRules(optionalRules ?? {}, name, rest, {
       add: (key, text, term) => void this.entries.push({ ...this.entryOf(key, text, term), isOptional: true }),
       ignore: (path, term) => this.ignore(path, term),
+      refuse: (term, text) => this.refuse(term, text),
     });
     if (name !== 'rabbit' && (items.length < all.length || optionalRules !== undefined)) {
       for (const item of items) this.ignore(`${name}.${pairOf(item)?.name ?? '?'}`, item);
@@ -253,7 +258,7 @@ class Translation implements Source {
     return { key, text, layer: Layer.file, origin: this.originOf(term.line) };
   }
 
-  private refuse(term: ErlangTerm, text: string): void {
+  refuse(term: ErlangTerm, text: string): void {
     this.problems.push({ origin: this.originOf(term.line), text });
   }
 }

@@ -11,6 +11,8 @@ export interface ClassicOutput {
   add(key: string, text: string, term: ErlangTerm): void;
   /** @param path the classic name: `rabbit.ssl_options.verify_fun` */
   ignore(path: string, term: ErlangTerm): void;
+  /** Reports a mistake, which prevents the start. */
+  refuse(term: ErlangTerm, text: string): void;
 }
 
 export type Rule = (term: ErlangTerm, path: string, output: ClassicOutput) => void;
@@ -23,6 +25,8 @@ export interface ClassicApplication {
   readonly rules?: Rules;
   /** For settings whose form differs between versions of RabbitMQ. An unusable value is only a warning. */
   readonly optionalRules?: Rules;
+  /** Replaces the rules, and gets every item with the name of the application. */
+  readonly itemRule?: Rule;
   /** Replaces the rules, and translates every `{key, value}`. */
   readonly entriesOf?: (setting: ErlangTerm) => readonly KeyAndText[];
 }

@@ -13,7 +13,7 @@ const EVENT_PLUGIN = 'rabbitmq_event_exchange';
 
 export const events: BuiltIn = {
   name: 'events',
-  settings,
+  config: settings,
   switches: { [EVENT_PLUGIN]: { description: 'Publishes events to amq.rabbitmq.event' } },
   async serve(node, host) {
     await serveEvents(node, host);

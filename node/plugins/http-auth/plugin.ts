@@ -6,6 +6,6 @@ import { settings } from './settings.ts';
 export const httpAuth: BuiltIn = {
   name: 'rabbitmq_auth_backend_http',
   description: 'Authentication by an HTTP server',
-  settings,
+  config: settings,
   backends: { http: async (context) => new (await import('./backend.ts')).HttpBackend(context) },
 };

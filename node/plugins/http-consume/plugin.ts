@@ -8,7 +8,7 @@ import { httpConsumeSettings, settings } from './settings.ts';
 
 export const httpConsume: BuiltIn = {
   name: 'http_consume',
-  settings,
+  config: settings,
   serve({ config, log, nodeId, metadata: { view }, questions, broker, frontEnds }, host) {
     const isListening = (): boolean => frontEnds.isListening;
     const values = { ...config.values, ...config.read(httpConsumeSettings) };

@@ -6,7 +6,7 @@ import { HTTP_PUBLISH, type HttpPublishSettings, httpPublishSettings, settings }
 
 export const httpPublish: BuiltIn = {
   name: 'http_publish',
-  settings,
+  config: settings,
   embed(node) {
     node.setDefault(`${HTTP_PUBLISH}.ip`, node.host);
     if (node.options['httpPublish'] === true) node.setDefault(`${HTTP_PUBLISH}.port`, '0');

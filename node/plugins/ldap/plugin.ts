@@ -6,6 +6,6 @@ import { settings } from './settings.ts';
 export const ldap: BuiltIn = {
   name: 'rabbitmq_auth_backend_ldap',
   description: 'Authentication by LDAP',
-  settings,
+  config: settings,
   backends: { ldap: async (context) => (await import('./ldap.ts')).createLdap(context) },
 };

@@ -8,7 +8,7 @@ import { type ManagementSettings, managementSettings, settings } from './setting
 
 export const management: BuiltIn = {
   name: 'management',
-  settings,
+  config: settings,
   switches: {
     rabbitmq_management: {
       description: 'HTTP API on port 15672',

@@ -17,7 +17,7 @@ import { mqttPorts, mqttSettings, settings, WEB_MQTT_PORTS, webMqttPorts } from 
 
 export const mqtt: BuiltIn = {
   name: 'mqtt',
-  settings,
+  config: settings,
   switches: {
     rabbitmq_mqtt: { description: 'MQTT on port 1883', settingGroup: 'mqtt' },
     rabbitmq_web_mqtt: {

@@ -10,7 +10,7 @@ export { oauth2Settings } from './settings.ts';
 export const oauth2: BuiltIn = {
   name: 'rabbitmq_auth_backend_oauth2',
   description: 'Authentication by OAuth 2 tokens',
-  settings,
+  config: settings,
   backends: { oauth2: async (context) => (await import('./oauth2.ts')).createOauth2(context) },
   commands: async () => (await import('./commands.ts')).signingKeyCommands,
   serve({ access }, host) {

@@ -9,7 +9,7 @@ import { settings, telemetrySettings } from './settings.ts';
 
 export const openTelemetry: BuiltIn = {
   name: 'opentelemetry',
-  settings,
+  config: settings,
   async serve({ config, clock, name, broker, warnings }, host) {
     const values = config.read(telemetrySettings);
     if (values.otelEndpoint === null) return;

@@ -8,7 +8,7 @@ import { type PrometheusSettings, prometheusSettings, settings } from './setting
 
 export const prometheus: BuiltIn = {
   name: 'prometheus',
-  settings,
+  config: settings,
   switches: {
     rabbitmq_prometheus: {
       description: 'Metrics on port 15692',

@@ -16,7 +16,7 @@ import {
 
 export const stomp: BuiltIn = {
   name: 'stomp',
-  settings,
+  config: settings,
   switches: {
     rabbitmq_stomp: { description: 'STOMP on port 61613', settingGroup: 'stomp' },
     rabbitmq_web_stomp: {

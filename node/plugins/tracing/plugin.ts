@@ -8,7 +8,7 @@ import { TRACING_PLUGIN } from './trace.ts';
 
 export const tracing: BuiltIn = {
   name: 'tracing',
-  settings,
+  config: settings,
   switches: {
     [TRACING_PLUGIN]: { description: 'Writes traced messages to files', requires: ['rabbitmq_management'] },
   },
