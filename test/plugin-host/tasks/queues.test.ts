@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { held, startHolding } from './support.ts';
@@ -109,6 +110,7 @@ test('deliveries pause at their limit, and the waiting messages can be read and 
 
 test('an exchange is deleted with its queues and its task, and a new one begins empty', async (t) => {
   const { declare, taskOf, channel, send, admin } = await startHolding(t);
+  const view = admin.records as MetadataView; // no list shows internal queues
   const first = await declare('x');
   await send('x', 'old');
   await channel.deleteExchange('x');
@@ -118,10 +120,10 @@ test('an exchange is deleted with its queues and its task, and a new one begins 
   assert.deepEqual(texts(await held(await taskOf('x'), 1)), ['new']);
   await channel.deleteExchange('x');
   assert.deepEqual(
-    Array.from(admin.records.rows('queues'), ({ name }) => name),
+    Array.from(view.rows('queues'), ({ name }) => name),
     ['x'],
   );
-  await waitFor(() => admin.records.size('tasks') === 0);
+  await waitFor(() => view.size('tasks') === 0);
 });
 
 test('a message is nacked if its queue cannot be created', async (t) => {
