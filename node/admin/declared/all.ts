@@ -3,6 +3,7 @@ import type { Operation } from '../../plugin-api/operation.ts';
 import type { BrokerOperations } from '../operations.ts';
 import { accessOperations } from './access.ts';
 import type { CoreOperation } from './declaration.ts';
+import { listTasks } from './tasks.ts';
 import { vhostOperations } from './vhosts.ts';
 
 /** warrenctl calls it to learn the commands of plugins. */
@@ -19,7 +20,12 @@ export const listOperations: CoreOperation = {
     ),
 };
 
-export const coreOperations: readonly CoreOperation[] = [...accessOperations, ...vhostOperations, listOperations];
+export const coreOperations: readonly CoreOperation[] = [
+  ...accessOperations,
+  ...vhostOperations,
+  listOperations,
+  listTasks,
+];
 
 /** Returns the operations that RunOperation and `/api/operations` offer. */
 export function genericOperations(broker: BrokerOperations): readonly Operation[] {

@@ -15,6 +15,7 @@ import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
 import { ownPermissionsRoute } from './own-permissions.ts';
 import { referenceRoutes } from './reference.ts';
+import { taskRoutes } from './tasks.ts';
 import { warningRoutes } from './warnings.ts';
 
 /** @param added the routes of other plugins */
@@ -35,6 +36,7 @@ export function apiRoutes(added: readonly Route[]): readonly Route[] {
     ...inspectionRoutes,
     ...healthRoutes,
     ...warningRoutes,
+    ...taskRoutes,
     ...objectRoutes,
   ];
   return routes;

@@ -1,0 +1,20 @@
+/** The list of tasks for warrenctl. `/api/tasks` has the same rows, for the virtual hosts of its user. */
+import type { JsonObject } from '../../../proto/base/json.ts';
+import type { TaskStatus } from '../task-operations.ts';
+import { type CoreOperation, VHOST } from './declaration.ts';
+
+export const listTasks: CoreOperation = {
+  name: 'list_tasks',
+  group: 'Plugins',
+  summary: 'Lists the tasks of plugins with their state, node, last error and counters',
+  tag: 'administrator',
+  isChange: false,
+  fields: { vhost: VHOST, global: { type: 'boolean', summary: 'Lists the tasks of all virtual hosts' } },
+  run: async ({ vhost, global }, { tasks }) => (await tasks.list(global ? {} : { vhost: String(vhost) })).map(taskJson),
+};
+
+export function taskJson(task: TaskStatus): JsonObject {
+  const { vhost, name, kind, state, node, counters, gauges, lastError, lastErrorAtMs } = task;
+  const time = lastErrorAtMs === null ? null : new Date(lastErrorAtMs).toISOString();
+  return { vhost, name, kind, state, node, counters, gauges, last_error: lastError, last_error_at: time };
+}
