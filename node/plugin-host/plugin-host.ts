@@ -20,6 +20,7 @@ import type { Additions, BuiltIn, BuiltInHost, ClientProtocol } from './built-in
 import { CheckedMetrics } from './checked-metrics.ts';
 import { DeclaredOperations } from './declared-operations.ts';
 import { Listeners } from './listener/listeners.ts';
+import { OutboundRules } from './outbound-rules.ts';
 import { ownSettings, refusePorts, warnOfUnusedSettings } from './own-settings.ts';
 import type { PluginRun, RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
@@ -35,6 +36,7 @@ export class PluginHost {
   readonly exchangeTypes = new ExchangeTypes();
   readonly backends: BackendRegistry;
   private readonly tasks = new Tasks();
+  private readonly outbound: OutboundRules;
   private readonly entries: PluginEntries;
   private readonly listeners: Listeners;
   private readonly metrics: CheckedMetrics;
@@ -50,6 +52,7 @@ export class PluginHost {
     this.declared = new DeclaredOperations(builtIns);
     this.ports = new Switches(plugins);
     this.backends = new BackendRegistry(builtIns);
+    this.outbound = new OutboundRules(config.values.outboundAllow);
     this.entries = config.values.pluginEntries;
     this.listeners = new Listeners(this.ports, this.entries);
     this.metrics = new CheckedMetrics(this.added.metrics, log);
@@ -93,7 +96,7 @@ export class PluginHost {
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
     operations.pluginOperations = this.declared.byName;
-    operations.tasks = this.tasks.start(parts, stops);
+    operations.tasks = this.tasks.start(parts, this.outbound, stops);
     this.listeners.node = parts;
     const http = new HttpServices(parts, operations);
     const node = { ...parts, operations, added: this.added };
@@ -126,7 +129,7 @@ export class PluginHost {
       operation: (operation) => this.declared.add(operation as Operation, plugin), // the transports check the input
       exchangeType: (type) => stops.add(this.exchangeTypes.add(type, (error) => plugin.fail(error.message))),
       policyKeys: (fields) => stops.add(this.exchangeTypes.addPolicyKeys(policyChecks(fields))),
-      outboundProblem: (hostName) => `host '${hostName}' is not in warren.outbound.allow`,
+      outboundProblem: (hostName) => this.outbound.hostProblem(hostName, true),
       task: (plan) => stops.add(this.tasks.add(plan)),
       askTask: (task, request) => this.tasks.ask(task, request),
       listener: (listener) => stops.add(this.listeners.add(plugin.name, listener)),

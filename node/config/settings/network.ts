@@ -2,7 +2,7 @@
  * Declares the settings of listeners and of the AMQP 0-9-1 handshake. The defaults are those of RabbitMQ
  * 3.13.
  */
-import { isIP } from 'node:net';
+import { parseSubnet, type Subnet } from '../hosts.ts';
 import { family, scalar } from '../setting.ts';
 import {
   addListener,
@@ -16,20 +16,6 @@ import {
   port,
   type ValueType,
 } from '../values.ts';
-
-export interface Subnet {
-  readonly address: string;
-  readonly prefixBits: number;
-}
-
-/** Parses `10.0.0.7`, `10.0.0.0/24` or `fd00::/8`. */
-function parseSubnet(text: string): Subnet | null {
-  const [, address = '', bits] = /^([0-9a-f.:]+)(?:\/(\d+))?$/i.exec(text) ?? [];
-  const version = isIP(address);
-  const bitsMax = version === 4 ? 32 : 128;
-  const prefixBits = bits === undefined ? bitsMax : Number(bits);
-  return version === 0 || prefixBits > bitsMax ? null : { address, prefixBits };
-}
 
 /** Parses a frame size. As in RabbitMQ, `KB` and `MB` are powers of 1024 here. */
 function frameSize(bytesMax: number): ValueType<number> {

@@ -2,6 +2,7 @@
  * Declares the settings of the node itself: name, data, cookie. Keys that begin with `warren.` are
  * our own, the others are RabbitMQ's.
  */
+import { hostList } from '../hosts.ts';
 import { scalar } from '../setting.ts';
 import { boolean, byteSize, filledText, integer, nodeName, secret, type ValueType } from '../values.ts';
 import { pluginEntries } from './third-parties.ts';
@@ -46,6 +47,13 @@ export const nodeSettings = {
     doc: 'Directories with the plugins of third parties, separated as in PATH.',
   }),
   pluginEntries,
+  outboundAllow: scalar({
+    key: 'warren.outbound.allow',
+    type: hostList,
+    default: [],
+    defaultText: 'none',
+    doc: 'The hosts that clients may name in the arguments of an exchange, for [outgoing connections](../operating/plugins.md#outgoing-connections).',
+  }),
   pidFile: scalar({
     key: 'warren.pid_file',
     type: filledText,

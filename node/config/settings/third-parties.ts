@@ -22,7 +22,7 @@ export class PluginEntries {
 export const pluginEntries: Setting<PluginEntries> = {
   ...textMap(
     'plugins',
-    'Settings of [plugins](../operating/plugins.md) of third parties: `plugins.NAME.KEY = value`. An unknown key or an invalid value fails that plugin, not the node. A value is shown only if its plugin declares it as not secret.',
+    'Settings of [plugins](../operating/plugins.md): `plugins.NAME.KEY = value`. An unknown key or an invalid value fails that plugin, not the node. A value is shown only if its plugin declares it as not secret.',
   ),
   default: new PluginEntries([]),
   matches: (key) => /^plugins\.[^.]+\.[^.]/.test(key),

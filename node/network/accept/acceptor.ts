@@ -7,7 +7,7 @@
  */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Subnet } from '../../config/settings/network.ts';
+import type { Subnet } from '../../config/hosts.ts';
 import type { ConnectionEnds } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import type { ServerTls } from '../tls/server-tls.ts';

@@ -3,8 +3,9 @@ import type { NodeParts } from '../../admin/node-parts.ts';
 import type { TaskOperations } from '../../admin/task-operations.ts';
 import type { Stop, Stops } from '../../base/stops.ts';
 import { SystemTimers } from '../../base/timers.ts';
-import type { Json, TaskName, TaskPlan } from '../../plugin-api/index.ts';
-import { connect } from './outbound.ts';
+import type { Json, OutboundAddress, TaskName, TaskPlan } from '../../plugin-api/index.ts';
+import type { OutboundRules } from '../outbound-rules.ts';
+import type { Outbound } from './outbound.ts';
 import { type Plan, taskText } from './owned-task.ts';
 import { TaskOwner, taskKey } from './task-owner.ts';
 import { TaskReports } from './task-reports.ts';
@@ -37,10 +38,17 @@ export class Tasks {
     };
   }
 
-  start(node: NodeParts, stops: Stops): TaskOperations {
+  start(node: NodeParts, rules: OutboundRules, stops: Stops): TaskOperations {
     const { clusterNodeTimeoutMs: nodeTimeoutMs, maxMessageBytes } = node.config.values;
     const isLeaseCurrent = (): boolean => node.peers?.isLeaseCurrent() ?? true;
-    const context = { ...node, timers: new SystemTimers(), nodeTimeoutMs, maxMessageBytes, isLeaseCurrent, connect };
+    const timers = new SystemTimers();
+    let outbound: Outbound | null = null;
+    const connect = async (address: OutboundAddress, signal: AbortSignal) => {
+      const { Outbound, networkOf } = await import('./outbound.ts');
+      outbound ??= new Outbound(rules, networkOf(node), timers);
+      return outbound.connect(address, signal);
+    };
+    const context = { ...node, timers, nodeTimeoutMs, maxMessageBytes, isLeaseCurrent, connect };
     this.owner = stops.own(new TaskOwner(context, this.plans));
     this.reports = new TaskReports(this.owner);
     return this.reports;
