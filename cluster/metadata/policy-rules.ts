@@ -7,8 +7,10 @@
  * Source: tests with RabbitMQ 3.10.8 (messages), 3.13 (keys of operator policies, `apply-to` of single queue
  * types). `ha-min-in-sync` exists only in Warren.
  */
+
 import { isObject } from '../../proto/base/json.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
+import { HIDDEN, hideSecretMembers, isSecretKey } from '../../proto/base/secret-keys.ts';
 
 type Definition = Readonly<Record<string, unknown>>;
 /** Returns null for a valid value, otherwise the error message. */
@@ -138,7 +140,7 @@ function whatIsWrongWithDefinition(definition: Definition, isOperator: boolean, 
     isOperator ? !OPERATOR_KEYS.has(key) : !KEYS.has(key) && !pluginKeys.has(key),
   );
   if (unknown.length > 0) {
-    const listed = unknown.map(([key, value]) => `{${termOf(key)},${termOf(value)}}`);
+    const listed = unknown.map(([key, value]) => `{${termOf(key)},${termOf(isSecretKey(key) ? HIDDEN : value)}}`);
     return `[${listed.join(',')}] are not recognised policy settings`;
   }
   for (const [key, value] of entries) {
@@ -180,10 +182,12 @@ function given(value: unknown): string {
 
 /** Formats a JSON value as RabbitMQ's messages do. */
 function termOf(value: unknown): string {
-  if (typeof value === 'string') return `<<"${value}">>`;
+  if (typeof value === 'string') return `<<"${hideSecretMembers(value)}">>`;
   if (Array.isArray(value)) return `[${value.map(termOf).join(',')}]`;
   if (isObject(value)) {
-    const entries = Object.entries(value).map(([key, each]) => `${termOf(key)} => ${termOf(each)}`);
+    const entries = Object.entries(value).map(
+      ([key, each]) => `${termOf(key)} => ${termOf(isSecretKey(key) ? HIDDEN : each)}`,
+    );
     return `#{${entries.join(',')}}`;
   }
   return String(value);

@@ -12,7 +12,7 @@ import type {
   QueueDefinition,
   UserDefinition,
 } from '../../cluster/metadata/definitions.ts';
-import { type PolicyKeys, whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
+import { isCorePolicyKey, type PolicyKeys, whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import { fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { hashMistake } from '../access/password-hash.ts';
@@ -73,6 +73,11 @@ const FOREIGN_POLICY_KEYS: ReadonlySet<string> = new Set([
   'stream-filter-size-bytes',
   'stream-max-segment-size-bytes',
 ]);
+
+/** Returns whether a key of a valid policy belongs to a plugin. Such keys apply to exchanges. */
+export function isPluginPolicyKey(key: string): boolean {
+  return !isCorePolicyKey(key) && !FOREIGN_POLICY_KEYS.has(key);
+}
 
 export function policyProblem(policy: PolicyDefinition, isOperator: boolean, pluginKeys: PolicyKeys): string | null {
   const entries = Object.entries(policy.definition);

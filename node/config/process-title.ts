@@ -2,6 +2,7 @@
  * Removes secrets from a command line, for error messages and for the process title that `ps` shows to every user of the
  * machine. The original line is visible until Node.js has started, so files and standard input remain the safe way.
  */
+import { hideSecretMembers } from '../../proto/base/secret-keys.ts';
 import { HIDDEN, hideUrlSecrets, isSecretName } from './secret.ts';
 
 /** Commands of warrenctl whose arguments may contain a password. */
@@ -24,7 +25,7 @@ export function withoutSecrets(words: readonly string[]): string {
     const previous = words[index - 1] ?? '';
     if (/^--[\w-]+$/.test(previous) && isSecretName(previous)) return HIDDEN;
     const name = /^((?:--set=)?[^=]+)=/.exec(word)?.[1] ?? '';
-    return isSecretName(name.trim()) ? `${name}=${HIDDEN}` : hideUrlSecrets(word);
+    return isSecretName(name.trim()) ? `${name}=${HIDDEN}` : hideUrlSecrets(hideSecretMembers(word));
   });
   return shown.join(' ');
 }

@@ -4,9 +4,11 @@
  *
  * Texts of unknown origin, such as errors of libraries, go through `hideCredentials`.
  */
-import { inspect } from 'node:util';
 
-export const HIDDEN = '***';
+import { inspect } from 'node:util';
+import { HIDDEN } from '../../proto/base/secret-keys.ts';
+
+export { HIDDEN };
 
 export class Secret {
   readonly #text: string;

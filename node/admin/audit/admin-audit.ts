@@ -3,6 +3,7 @@
  * their hashes and definitions are left out. They are recognised by their field names in admin.proto.
  */
 
+import { hideSecretMembers } from '../../../proto/base/secret-keys.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Fields } from '../admin-codec.ts';
 
@@ -13,7 +14,7 @@ export function describeCall(method: string, request: Fields): string {
   for (const [name, value] of Object.entries(request)) {
     if (secretFields.test(name) || value === '' || value === 0 || value === false) continue;
     if (Array.isArray(value) && value.length === 0) continue;
-    parts.push(`${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
+    parts.push(`${name}=${typeof value === 'string' ? hideSecretMembers(value) : JSON.stringify(value)}`);
   }
   return parts.join(' ');
 }

@@ -1,4 +1,5 @@
 /** Operations on virtual hosts and their policies, parameters and queues. The texts are those of rabbitmqctl. */
+import { hideSecretMembers } from '../../../proto/base/secret-keys.ts';
 import { type CoreOperation, change, previewable, TEXT, VHOST } from './declaration.ts';
 
 const PRIORITY = { type: 'integer', default: 0, min: -999_999_999, max: 999_999_999 } as const;
@@ -120,7 +121,7 @@ function setPolicy(isOperator: boolean, summary: string): CoreOperation {
     },
     usage: '[--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>',
     banner: ({ vhost, name, pattern, definition, priority }) =>
-      `Setting ${what} "${name}" for pattern "${pattern}" to "${definition}" with priority "${priority}" for vhost "${vhost}" ...`,
+      `Setting ${what} "${name}" for pattern "${pattern}" to "${hideSecretMembers(definition)}" with priority "${priority}" for vhost "${vhost}" ...`,
     method: isOperator ? 'SetOperatorPolicy' : 'SetPolicy',
     run: (policy, { policies }) => policies.set({ ...policy, applyTo: policy.applyTo || 'all' }, isOperator),
   });

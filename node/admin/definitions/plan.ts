@@ -18,7 +18,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { DestinationType } from '../../broker/exchange/exchange.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import { hasHiddenCredentials, withStoredCredentials } from '../parameters/stored-parameters.ts';
+import { hasHiddenCredentials, isStored } from '../parameters/stored-parameters.ts';
 import {
   bindingProblems,
   exchangeDifference,
@@ -157,7 +157,7 @@ class Planner {
   }
 
   private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {
-    if (withStoredCredentials(this.view, parameter) !== parameter) return;
+    if (isStored(this.view, parameter)) return;
     if (hasHiddenCredentials(parameter)) this.skip(item, 'a URI has *** instead of its credentials');
     else this.accept(item, []);
   }

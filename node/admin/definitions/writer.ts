@@ -20,7 +20,7 @@ import {
   type GlobalParameter,
   globalParameters,
   vhostParameters,
-  withoutCredentials,
+  withoutUriCredentials,
 } from '../parameters/stored-parameters.ts';
 import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
 import { namedVhostLimits } from '../vhosts/limits.ts';
@@ -39,7 +39,7 @@ export function* writeDefinitions(
   view: MetadataView,
   { vhost, hidesCredentials = false }: ExportOptions = {},
 ): Generator<string> {
-  const parameterJson = (row: GlobalParameter): PlainObject => (hidesCredentials ? withoutCredentials(row) : row);
+  const parameterJson = (row: GlobalParameter): PlainObject => (hidesCredentials ? withoutUriCredentials(row) : row);
   const section = <Row>(name: string, rows: Iterable<Row>, format: (row: Row) => PlainObject | null) =>
     sectionPieces(name, [...rows], vhost === undefined ? format : (row) => onlyIn(vhost, format(row)));
   const clusterSections = () => [

@@ -2,9 +2,11 @@
  * The fixes that findings offer. Each one consists of ordinary requests to the HTTP API, so it has the same permission
  * checks and audit log as a manual change. Pure.
  */
+
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count } from '../../base/words.ts';
+import { hiddenMembers } from '../hidden-values.ts';
 import { propertiesKey } from '../objects/properties-key.ts';
 import { policyJson } from '../records.ts';
 import type { Fix, FixRequest } from './finding-types.ts';
@@ -28,7 +30,7 @@ export function closeConnection({ connection, user }: ConsumerState, consumers: 
 
 export function raiseLimit({ policy, isOperator, key, raised }: LimitPolicy, unit: string): Fix {
   const { vhost, name, definition, pattern } = policy;
-  const body = { ...policyJson(policy), definition: { ...definition, [key]: raised } };
+  const body = { ...policyJson(policy), definition: { ...hiddenMembers(definition), [key]: raised } };
   return {
     action: 'raise-limit',
     label: `Raise the limit to ${raised} ${unit}`,

@@ -4,11 +4,13 @@
  * If both an argument and a policy set a number, the lower one applies. For other values, the argument takes precedence
  * (behaviour 151).
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { queueArguments } from '../../broker/queue/arguments.ts';
+import { hiddenMembers } from '../hidden-values.ts';
 
 interface SourcedValue {
   readonly value: unknown;
@@ -42,9 +44,10 @@ function policySetting(name: string, { policy, operatorPolicy, definition }: Eff
     ['policy', policy],
     ['operator_policy', operatorPolicy],
   ] as const) {
-    if (from?.definition[name] !== undefined) values.push({ value: from.definition[name], source, policy: from.name });
+    if (from?.definition[name] !== undefined)
+      values.push({ value: hiddenMembers(from.definition)[name], source, policy: from.name });
   }
-  const value = definition[name];
+  const value = hiddenMembers(definition)[name];
   // Two lists of nodes in `ha-params` are joined. The result is attributed to the operator policy.
   const winner = values.find((candidate) => isDeepStrictEqual(candidate.value, value)) ?? values.at(-1)!;
   return { name, ...winner, value, overridden: values.filter((candidate) => candidate !== winner) };

@@ -41,7 +41,7 @@ export function isOperatorComponent(component: string): boolean {
   return component === OPERATOR_POLICY || component === VHOST_LIMITS;
 }
 
-/** Lists never contain the credentials of URIs. */
+/** Lists never contain secrets. */
 export class ParameterOperations {
   private readonly metadata: MetadataClient;
   private readonly policies: PolicyOperations;

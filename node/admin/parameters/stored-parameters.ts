@@ -2,12 +2,14 @@
  * Lists parameters as RabbitMQ does, and hides the credentials in their values. Operator policies, limits of virtual
  * hosts and the cluster name are parameters in RabbitMQ, but have their own places in Warren's metadata.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { type ParameterDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { PlainValue } from '../../../proto/amqp091/plain-table.ts';
-import { HIDDEN, hideCredentials } from '../../config/secret.ts';
+import { HIDDEN } from '../../config/secret.ts';
+import { hiddenValue, restoredValue } from '../hidden-values.ts';
 import { policyValue, storedJson } from '../records.ts';
 import { namedVhostLimits } from '../vhosts/limits.ts';
 
@@ -53,37 +55,28 @@ export function globalParameters(view: MetadataView): readonly GlobalParameter[]
   ];
 }
 
-/** Returns the parameter with `***` instead of the credentials in every URI of its value. */
+/** Returns the parameter with `***` instead of the secrets in its value. */
 export function withoutCredentials<T extends GlobalParameter>(parameter: T): T {
-  return { ...parameter, value: hidden(parameter.value) };
+  return { ...parameter, value: hiddenValue(parameter.value) };
 }
 
-/**
- * Returns the stored parameter if it differs from `parameter` only by the hidden credentials. Otherwise, returns
- * `parameter`. A client can therefore write back what it has read without replacing the credentials with `***`.
- */
+/** Hides only the credentials in URIs, as the export of the HTTP API does. */
+export function withoutUriCredentials({ value, ...key }: GlobalParameter): GlobalParameter {
+  return { ...key, value: hiddenValue(value, () => false) };
+}
+
+/** Returns the parameter with the stored secrets instead of `***`, so that a client can write back what it has read. */
 export function withStoredCredentials(view: MetadataView, parameter: ParameterDefinition): ParameterDefinition {
   const stored = view.get('parameters', rowKey(parameter.component, parameter.vhost, parameter.name));
-  return stored !== null && isDeepStrictEqual(hidden(storedJson(stored.value)), parameter.value) ? stored : parameter;
+  return { ...parameter, value: restoredValue(parameter.value, stored?.value) };
+}
+
+/** Returns whether the parameter equals the stored one, apart from hidden secrets. */
+export function isStored(view: MetadataView, { component, vhost, name, value }: ParameterDefinition): boolean {
+  const stored = view.get('parameters', rowKey(component, vhost, name));
+  return stored !== null && isDeepStrictEqual(restoredValue(value, stored.value), stored.value);
 }
 
 export function hasHiddenCredentials({ value }: ParameterDefinition): boolean {
   return JSON.stringify(value).includes(`://${HIDDEN}@`);
-}
-
-function hidden(value: PlainValue): PlainValue {
-  if (typeof value === 'string') return value.includes('://') ? hiddenInUri(value) : value;
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(hidden);
-  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, hidden(member)]));
-}
-
-/**
- * Hides the credentials in a URI. The query of an AMQP URI may contain the password of a TLS key, and the user's
- * password may contain unescaped characters such as `/`.
- */
-function hiddenInUri(text: string): string {
-  return hideCredentials(
-    text.replace(/([?&]password=)[^&]*/gi, `$1${HIDDEN}`).replace(/^(amqps?:\/\/).*@/is, `$1${HIDDEN}@`),
-  );
 }

@@ -1,7 +1,9 @@
 /** Types and helpers that all previews share. Sorts the affected objects and limits their number. */
+
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Slices } from '../../base/slices.ts';
 import { count } from '../../base/words.ts';
+import { hiddenMembers } from '../hidden-values.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import { compareTexts } from '../objects/order.ts';
 import type { Effect, Preview, PreviewedObject, SettingChange } from './preview.ts';
@@ -27,9 +29,11 @@ export function effect(severity: Effect['severity'], code: string, sentence: str
 }
 
 export function differences(before: Settings, after: Settings): SettingChange[] {
+  const shown = (settings: Settings, key: string) =>
+    settings[key] === undefined ? null : displayed(hiddenMembers({ [key]: settings[key] })[key]);
   return Object.keys({ ...before, ...after })
-    .map((setting) => ({ setting, from: displayed(before[setting]), to: displayed(after[setting]) }))
-    .filter(({ from, to }) => from !== to);
+    .filter((setting) => displayed(before[setting]) !== displayed(after[setting]))
+    .map((setting) => ({ setting, from: shown(before, setting), to: shown(after, setting) }));
 }
 
 export function withEffect(objects: readonly PreviewedObject[], code: string): readonly PreviewedObject[] {

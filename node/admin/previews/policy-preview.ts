@@ -3,10 +3,12 @@
  * to which the policy applies before or after the change. It also lists objects that match the policy but get another
  * one with higher precedence.
  */
+
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
+import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
 import { alternateExchangeOf } from '../../broker/policies.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
 import {
@@ -110,7 +112,10 @@ async function compareObjects(
     await slices.pause();
     const match = matchOf({ kind: 'exchange', name: exchange.name });
     if (match === null) continue;
-    const settings = (policy: Settings): Settings => ({ 'alternate-exchange': alternateExchangeOf(exchange, policy) });
+    const settings = (policy: Settings): Settings => ({
+      'alternate-exchange': alternateExchangeOf(exchange, policy),
+      ...Object.fromEntries(Object.entries(policy).filter(([key]) => isPluginPolicyKey(key))),
+    });
     const changes = differences(settings(match.before), settings(match.after));
     objects.push(combined(match, { changes, effects: [], dropped_messages: 0 }));
   }

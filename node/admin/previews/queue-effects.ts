@@ -2,9 +2,11 @@
  * Computes how a change of the effective policy affects one queue and its messages. Pure.
  * The settings come from `effectiveSettings`, which the queue itself uses, so declared arguments are respected.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { count, duration } from '../../base/words.ts';
+import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
 import { effectiveSettings, type QueueSettings } from '../../broker/queue/arguments.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
@@ -98,7 +100,7 @@ function lossOf(
 /** Returns the values that apply to the queue. */
 function byPolicyKey({ type }: QueueDefinition, policy: Settings, settings: QueueSettings): Settings {
   const applies = (key: string): boolean =>
-    key !== 'alternate-exchange' && (type === 'classic' || !key.startsWith('ha-'));
+    key !== 'alternate-exchange' && !isPluginPolicyKey(key) && (type === 'classic' || !key.startsWith('ha-'));
   return {
     ...Object.fromEntries(Object.entries(policy).filter(([key]) => applies(key))),
     'max-length': settings.maxLength,

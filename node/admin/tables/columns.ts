@@ -3,6 +3,7 @@
  *
  * Source: rabbitmqctl(8), 3.13.
  */
+
 import type {
   BindingDefinition,
   ExchangeDefinition,
@@ -20,6 +21,7 @@ import { exchangeProblem, queueProblem } from '../../broker/definition-problems.
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
 import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
+import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
 import { sourcedSettings } from '../objects/queue-settings.ts';
 import { isMirrored, type QueueReplicas, type ReplicaRow, replicaState } from '../objects/replica-rows.ts';
@@ -108,7 +110,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     arguments: (row) => plainTable(row.definition.arguments),
     policy: (row) => row.policies.policy?.name ?? null,
     operator_policy: (row) => row.policies.operatorPolicy?.name ?? null,
-    effective_policy_definition: (row) => row.policies.definition,
+    effective_policy_definition: (row) => hiddenMembers(row.policies.definition),
     pid: (row) => (row.nodeName === '' ? null : pidOf(row.nodeName, row.definition)),
     owner_pid: (row) => row.definition.owner?.connectionId ?? null,
     exclusive: (row) => row.definition.isExclusive,
@@ -169,7 +171,7 @@ export const exchangeColumns: ColumnSet<ExchangeRow> = {
     durable: ({ definition }) => definition.isDurable,
     auto_delete: ({ definition }) => definition.isAutoDelete,
     internal: ({ definition }) => definition.isInternal,
-    arguments: ({ definition }) => plainTable(definition.arguments),
+    arguments: ({ definition }) => hiddenMembers(plainTable(definition.arguments)),
     policy: (row) => row.policies.policy?.name ?? null,
     user_who_performed_action: ({ definition }) => definition.user,
     problem: ({ definition, types }) => exchangeProblem(definition, types),
@@ -185,7 +187,7 @@ export const policyColumns: ColumnSet<PolicyDefinition> = {
     name: (row) => row.name,
     pattern: (row) => row.pattern,
     'apply-to': (row) => row.applyTo,
-    definition: (row) => JSON.stringify(row.definition),
+    definition: (row) => JSON.stringify(hiddenMembers(row.definition)),
     priority: (row) => row.priority,
   },
 };

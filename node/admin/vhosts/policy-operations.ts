@@ -2,12 +2,16 @@
  * Sets and clears policies and operator policies. Error messages are those of rabbitmqctl.
  */
 
-import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
+import { type PolicyDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type PolicyKeys, whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
 import { parseOperatorJson } from '../operator-json.ts';
+
+const SERVER_KEY = /[-_](host|port|url|uri)$/;
 
 export interface NewPolicy {
   readonly vhost: string;
@@ -35,7 +39,8 @@ export class PolicyOperations {
     isOperator: boolean,
   ): Promise<void> {
     this.checkVhost(vhost);
-    const definition = parseOperatorJson(json, 'bad-policy');
+    const stored = this.metadata.view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(vhost, name));
+    const definition = withStoredSecrets(parseOperatorJson(json, 'bad-policy'), stored?.definition ?? {});
     const wrong = whatIsWrongWithPolicy({ pattern, applyTo, definition }, isOperator, this.pluginKeys);
     if (wrong !== null) throw validationFailed(wrong);
     // Safe: the validation has checked that the definition is an object.
@@ -71,6 +76,25 @@ export function policyFromJson(vhost: string, name: string, value: unknown): New
 
 export function validationFailed(reason: string): AdminRefusal {
   return new AdminRefusal('bad-policy', `Validation failed\n\n${reason}\n`);
+}
+
+/**
+ * Replaces `***` with the stored secrets. The server must stay the same: otherwise, a user who cannot read a password could
+ * have it sent to another server.
+ * @throws AdminRefusal bad-policy
+ */
+function withStoredSecrets(given: unknown, stored: PolicyDefinition['definition']): unknown {
+  const definition = restoredValue(given, stored);
+  if (!isObject(given) || !isObject(definition)) return given;
+  const moved = Object.keys({ ...stored, ...given }).find(
+    (key) => SERVER_KEY.test(key) && definition[key] !== stored[key],
+  );
+  for (const key of Object.keys(given).filter((name) => isMask(name, given[name]))) {
+    if (stored[key] === undefined) throw validationFailed(`${key}: expected the real value instead of ***`);
+    if (moved !== undefined)
+      throw validationFailed(`${key}: expected the real value instead of ***, because ${moved} changes`);
+  }
+  return definition;
 }
 
 function wrongType(field: string, expected: string, value: unknown): AdminRefusal {

@@ -2,6 +2,7 @@
  * Events of objects that are defined in the metadata: vhosts, users, permissions, exchanges, queues, bindings,
  * policies and parameters. In: a changed row. Out: its events. Pure.
  */
+
 import type {
   BindingDefinition,
   Change,
@@ -12,6 +13,7 @@ import type {
   VhostDefinition,
 } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import { hiddenMembers } from '../../admin/hidden-values.ts';
 import { withoutCredentials } from '../../admin/parameters/stored-parameters.ts';
 import { storedJson } from '../../admin/records.ts';
 import { namedUserLimits, namedVhostLimits } from '../../admin/vhosts/limits.ts';
@@ -146,7 +148,14 @@ function bindingEvent(key: string, binding: BindingDefinition): BrokerEvent {
 function policyEvent(before: PolicyDefinition | null, after: PolicyDefinition | null, clearedKey: string): BrokerEvent {
   if (after === null) return event(clearedKey, { name: before?.name ?? '', vhost: before?.vhost ?? '' });
   const { vhost, name, pattern, priority, applyTo, definition } = after;
-  return event('policy.set', { vhost, name, pattern, priority, 'apply-to': applyTo, definition: plain(definition) });
+  return event('policy.set', {
+    vhost,
+    name,
+    pattern,
+    priority,
+    'apply-to': applyTo,
+    definition: plain(hiddenMembers(definition)),
+  });
 }
 
 /** Returns the events of a changed parameter. Global parameters have no vhost. */

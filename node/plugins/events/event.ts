@@ -4,10 +4,12 @@
  *
  * Source: events of RabbitMQ 3.13.7 with this plugin.
  */
+
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import { type FieldTable, type FieldValue, fieldTypeName } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
+import { hiddenFields } from '../../admin/hidden-values.ts';
 import { isReadable } from '../../broker/readable-properties.ts';
 
 /** Maximum size of one header. It keeps an event within a usual frame, and below `TABLE_VALUES_MAX` values. */
@@ -58,7 +60,9 @@ export function plain(value: unknown): FieldValue {
 /** Returns a list with one text per argument: `{<<"x-max-length">>,byte,5}`. */
 export function argumentsOf(table: FieldTable): FieldValue {
   return texts(
-    table.map(([name, value]) => `{${formatField({ t: 'S', v: name })},${fieldTypeName(value)},${formatField(value)}}`),
+    hiddenFields(table).map(
+      ([name, value]) => `{${formatField({ t: 'S', v: name })},${fieldTypeName(value)},${formatField(value)}}`,
+    ),
   );
 }
 

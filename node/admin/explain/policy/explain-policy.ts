@@ -1,8 +1,10 @@
 /**
  * Explains a policy: what it applies to, and why not to the other objects of its vhost. Pure.
  */
+
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { count, names } from '../../../base/words.ts';
+import { hiddenMembers } from '../../hidden-values.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 
 /** A list of objects, shortened to the first names and the total number. */
@@ -49,7 +51,7 @@ function applies(state: PolicyState): Finding {
   const { queues, exchanges, policy, overruled: others, excluded: foreign } = state;
   const evidence = [
     `pattern '${policy.pattern}', apply-to ${policy.applyTo}, priority ${policy.priority}`,
-    `definition ${JSON.stringify(policy.definition)}`,
+    `definition ${JSON.stringify(hiddenMembers(policy.definition))}`,
   ];
   if (queues.count + exchanges.count > 0) {
     const lists = [listOf(queues, 'queue'), listOf(exchanges, 'exchange')].filter((text) => text !== '');

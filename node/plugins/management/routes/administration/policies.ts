@@ -1,7 +1,9 @@
 /** Routes for policies and operator policies. Both have the same form, but need different tags. */
-import { rowKey } from '../../../../../cluster/metadata/definitions.ts';
+
+import { type PolicyDefinition, rowKey } from '../../../../../cluster/metadata/definitions.ts';
 import { POLICY_SUBJECTS } from '../../../../../cluster/metadata/policy-rules.ts';
-import { policyJson } from '../../../../admin/records.ts';
+import { hiddenMembers } from '../../../../admin/hidden-values.ts';
+import { type PlainObject, policyJson } from '../../../../admin/records.ts';
 import { policyFromJson } from '../../../../admin/vhosts/policy-operations.ts';
 import { json, NO_CONTENT, type Route } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
@@ -33,7 +35,7 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
     const found = [...records.rows(table)].filter((row) =>
       vhost === undefined ? user.mayList(row.vhost) : row.vhost === vhost,
     );
-    return unpagedList(found.map(policyJson), sortedByName(query));
+    return unpagedList(found.map(shownPolicy), sortedByName(query));
   };
   return [
     {
@@ -57,7 +59,7 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
       tag,
       summary: `Returns ${one}.`,
       handle: ({ params: { vhost = '', name = '' } }, { records }) =>
-        json(policyJson(existing(records.get(table, rowKey(vhost, name))))),
+        json(shownPolicy(existing(records.get(table, rowKey(vhost, name))))),
     },
     {
       method: 'PUT',
@@ -86,3 +88,7 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
     },
   ];
 });
+
+function shownPolicy(policy: PolicyDefinition): PlainObject {
+  return policyJson({ ...policy, definition: hiddenMembers(policy.definition) });
+}

@@ -1,7 +1,9 @@
 /** Routes that list, declare and delete exchanges. */
+
 import { type ExchangeDefinition, rowKey } from '../../../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../../../proto/amqp091/plain-table.ts';
 import type { JsonObject } from '../../../../../proto/base/json.ts';
+import { hiddenMembers } from '../../../../admin/hidden-values.ts';
 import { byVhostAndName } from '../../../../admin/objects/order.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { Slices } from '../../../../base/slices.ts';
@@ -121,7 +123,7 @@ async function exchangeObjects(
       durable: exchange.isDurable,
       auto_delete: exchange.isAutoDelete,
       internal: exchange.isInternal,
-      arguments: plainTable(exchange.arguments),
+      arguments: hiddenMembers(plainTable(exchange.arguments)),
       user_who_performed_action: exchange.user,
       ...(policy === null ? {} : { policy }),
       ...counters[i],

@@ -2,8 +2,10 @@
  * Sets or deletes an object after a preview. The preview on the screen may be a few seconds old, so Apply requests a new
  * one, and asks for confirmation if messages would be lost.
  */
+
 import type { ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
+import { HIDDEN, isSecretKey } from '../../../../../../proto/base/secret-keys.ts';
 import type { Preview } from '../../../../../admin/previews/preview.ts';
 import { ApiError, api, messageOf } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
@@ -119,9 +121,11 @@ async function review(change: Change, verb: string): Promise<Review> {
 
 /** Returns the path of the preview. Unlike `withQuery`, it keeps empty values, because an empty pattern is valid. */
 function previewPath({ target, body }: Change): string {
+  // A new password stays out of the URL, because proxies log it.
+  const withoutSecret = (key: string, value: unknown) => (isSecretKey(key) && value !== HIDDEN ? 'new' : value);
   const fields = Object.entries(body).map(([name, value]) => [
     name,
-    typeof value === 'string' ? value : JSON.stringify(value),
+    typeof value === 'string' ? value : JSON.stringify(value, withoutSecret),
   ]);
   return `preview/${target}?${new URLSearchParams(fields)}`;
 }
