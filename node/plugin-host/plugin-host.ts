@@ -25,9 +25,9 @@ import { ownSettings, refusePorts, warnOfUnusedSettings } from './own-settings.t
 import type { PluginRun, RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
 import { policyChecks } from './policy-keys.ts';
+import { PublicPlugins } from './public-plugins.ts';
 import { Switches } from './switches.ts';
 import { Tasks } from './tasks/tasks.ts';
-import { ThirdParties } from './third-parties.ts';
 
 export class PluginHost {
   /** The parts that run while clients can connect. */
@@ -82,8 +82,8 @@ export class PluginHost {
         return this.declared.checked;
       },
     };
-    const thirdParties = stops.own(new ThirdParties(this.plugins, context, hosts));
-    await thirdParties.start();
+    const publicPlugins = stops.own(new PublicPlugins(this.plugins, context, hosts));
+    await publicPlugins.start();
     warnOfUnusedSettings(
       this.entries,
       [...this.builtIns.filter(({ start }) => start !== undefined), ...this.plugins.thirdParties()],
@@ -91,7 +91,7 @@ export class PluginHost {
     );
     // A plugin that is only installed does not excuse what looks like a misspelt built-in name.
     this.backends.mayArrive = (name, builtInNames) =>
-      thirdParties.idle().some((plugin) => failures.has(plugin) || nearest(name, builtInNames) === null);
+      publicPlugins.idle().some((plugin) => failures.has(plugin) || nearest(name, builtInNames) === null);
   }
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {

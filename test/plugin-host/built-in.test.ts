@@ -10,7 +10,7 @@ import { configOf } from '../../node/plugin-host/built-in-settings.ts';
 import { Catalogue } from '../../node/plugin-host/catalogue.ts';
 import { ownSettings } from '../../node/plugin-host/own-settings.ts';
 import { Plugins } from '../../node/plugin-host/plugins.ts';
-import { ThirdParties } from '../../node/plugin-host/third-parties.ts';
+import { PublicPlugins } from '../../node/plugin-host/public-plugins.ts';
 
 const shop: BuiltIn = {
   name: 'shop',
@@ -68,7 +68,7 @@ test('an optional plugin runs only while it is enabled, and a faulty one fails a
     [],
   );
   const log = { debug() {}, info() {}, warn() {}, error() {} };
-  await new ThirdParties(
+  await new PublicPlugins(
     plugins,
     { log, timers: new SystemTimers(), setFailure: (_, reason) => reason !== null && seen.push(reason) },
     { of: (run) => ({ onStop: (stop) => run.onStop(stop) }) as Host, checked: async () => {} },

@@ -19,7 +19,7 @@ interface Hosts {
   checked(run: PluginRun): Promise<void>;
 }
 
-export class ThirdParties implements PluginRunner {
+export class PublicPlugins implements PluginRunner {
   private readonly plugins: Plugins;
   private readonly context: RunContext;
   private readonly hosts: Hosts;
