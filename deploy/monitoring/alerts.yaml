@@ -112,6 +112,21 @@ groups:
           summary: Dead letters on {{ $labels.instance }} reach no queue.
           description: Run warrenctl list_queues name total_dead_letters_lost.
 
+      - alert: WarrenTaskNotRunning
+        expr: sum without (state) (warren_tasks{state!="running"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} reports a task of a plugin that is not running.
+          description: Run warrenctl list_tasks --global.
+
+      - alert: WarrenTaskDropping
+        expr: warren_dropping_tasks > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} drops copies of messages, because the queue of a task is full.
+          description: Run warrenctl explain cluster.
+
       - alert: WarrenLoginsRefused
         expr: rate(rabbitmq_auth_attempts_failed_total[5m]) > 0.5
         for: 10m

@@ -6,7 +6,16 @@ import type { TaskName } from '../plugin-api/index.ts';
  * - waiting: its node must not act yet, because a former owner may still run, or it has no contact with the majority
  * - failed: the last run has failed, and the next one has not yet succeeded in starting
  */
-export type TaskState = 'unassigned' | 'waiting' | 'starting' | 'running' | 'failed';
+export const TASK_STATES = ['unassigned', 'waiting', 'starting', 'running', 'failed'] as const;
+export type TaskState = (typeof TASK_STATES)[number];
+
+/** For this long, an error or a dropped copy is reported as a current problem. */
+export const TASK_RECENT_MS = 5 * 60_000;
+
+export interface TaskQuery extends Partial<TaskName> {
+  /** Leaves `gauges` empty. Reading one can cost requests to other nodes. */
+  readonly skipsGauges?: boolean;
+}
 
 export interface TaskStatus extends TaskName {
   readonly state: TaskState;
@@ -19,11 +28,18 @@ export interface TaskStatus extends TaskName {
   /** Since the task came to its node. The host adds `failures`, and `dropped` if a full queue has refused copies. */
   readonly counters: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;
+  /** True if `dropped` has grown recently. */
+  readonly isDropping: boolean;
+}
+
+export interface LocalTaskStatus extends TaskStatus {
+  /** True if another running node owns the task. It is then `unassigned` here, and has only this node's `dropped`. */
+  readonly isElsewhere: boolean;
 }
 
 export interface TaskOperations {
   /** Lists the tasks of the cluster that have these fields, sorted. */
-  list(filter?: Partial<TaskName>): Promise<readonly TaskStatus[]>;
-  /** Asks no other node. A task that another node owns is `unassigned` here, and has only this node's `dropped`. */
-  listLocal(filter?: Partial<TaskName>): Promise<readonly TaskStatus[]>;
+  list(query?: TaskQuery): Promise<readonly TaskStatus[]>;
+  /** Asks no other node. */
+  listLocal(query?: TaskQuery): Promise<readonly LocalTaskStatus[]>;
 }

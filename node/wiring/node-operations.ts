@@ -99,6 +99,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     peers: questions,
     cluster,
     objects,
+    tasks: (query) => operations.tasks.list(query),
     clock,
     startCommand: config.values.clusterStartCommand,
   });
@@ -106,7 +107,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   questions?.serveAbout('findings', (question) => explain.answer(question));
   questions?.serveAbout('statistics', (question) => statistics.answer(question));
   questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));
-  return {
+  const operations: BrokerOperations = {
     node: { config, name, status },
     cluster,
     objects,
@@ -153,6 +154,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     explain,
     statistics,
   };
+  return operations;
 }
 
 function replicaRows(view: MetadataView, self: string, { replicas, questions }: ClusterPeers): ReplicaRows {

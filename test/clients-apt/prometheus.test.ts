@@ -39,6 +39,9 @@ const hours = [
   ['rabbitmq_global_messages_unroutable_dropped_total', '5x60', '0+1x60'],
   ['warren_queue_dead_letters_lost_total', '5x60', '0+1x60'],
   ['rabbitmq_auth_attempts_failed_total', '0+1x60', '0+60x60'],
+  ['warren_tasks', '2x60', '1x60', 'state="running"'],
+  ['warren_tasks', '0x57 1x2', '1x60', 'state="failed"'],
+  ['warren_dropping_tasks', '0x60', '1x60'],
   ['warren_warnings', '0x60', '1x60'],
 ] as const;
 

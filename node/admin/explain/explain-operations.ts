@@ -31,10 +31,12 @@ import type { ClusterOperations } from '../peers/cluster-operations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 import { oneConnection } from '../peers/report-answers.ts';
 import type { LocalRows, PolicyNames } from '../tables/table-operations.ts';
+import type { TaskOperations } from '../task-operations.ts';
 import { ClusterExplainer } from './cluster/explain-cluster.ts';
 import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
 import { explainConnection } from './connection/explain-connection.ts';
 import type { NodeAlarmState } from './explain-alarms.ts';
+import { explainTask } from './explain-task.ts';
 import {
   type ClusterExplanation,
   type ExplainOperations,
@@ -53,7 +55,7 @@ import { consumerStateColumns, numberColumns, queueStateOf, verdictsOf } from '.
 import { walkDeadLetters } from './route/dead-letter-walk.ts';
 import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
 import { nearBinding } from './route/near-binding.ts';
-import { walkRoute } from './route/route-walk.ts';
+import { storingSteps, walkRoute } from './route/route-walk.ts';
 
 /** Maximum number of binding keys that are compared with an unroutable key. */
 const KNOWN_KEYS_MAX = 1000;
@@ -71,6 +73,7 @@ export interface ExplainParts {
   readonly peers: PeerQuestions | null;
   readonly cluster: Pick<ClusterOperations, 'status'>;
   readonly objects: Pick<ObjectOperations, 'survey'>;
+  readonly tasks: TaskOperations['list'];
   readonly clock: Clock;
   /** The setting `cluster.start_command`. */
   readonly startCommand: string;
@@ -107,6 +110,11 @@ export class NodeExplainOperations implements ExplainOperations {
     const { view, policies } = this.parts;
     const vhost = this.vhost(vhostName);
     const definition = view.get('queues', rowKey(vhostName, name));
+    if (definition?.exchange !== undefined) {
+      // The caller's permissions are not known here, so the routing keys of the exchange stay hidden.
+      const viewer = { vhosts: [vhostName], seesNodes: false, mayRead: async () => false };
+      return this.exchange(vhostName, definition.exchange, viewer);
+    }
     const live = vhost.queues.get(name)?.queue;
     if (definition === null || live === undefined) {
       throw new AdminRefusal('no-queue', `queue '${name}' in vhost '${vhostName}' does not exist`);
@@ -204,6 +212,8 @@ export class NodeExplainOperations implements ExplainOperations {
     const { definition, type } = exchange;
     const message = messageWith(name, routingKey, headers);
     const walk = walkRoute(vhost, exchange, routingKey, message);
+    const storing = new Map(storingSteps(walk).map((step) => [step.exchange, step.type]));
+    const tasks = storing.size === 0 ? [] : await this.parts.tasks({ vhost: vhostName, skipsGauges: true });
     const explanation = explainRoute({
       vhost: vhostName,
       exchange: name,
@@ -211,6 +221,9 @@ export class NodeExplainOperations implements ExplainOperations {
       isInternal: definition.isInternal,
       headers,
       walk,
+      ofTasks: tasks
+        .filter((task) => storing.get(task.name) === task.kind)
+        .flatMap((task) => explainTask(task, this.parts.clock.wallMs())),
       knownKeys: name === '' ? firstOf(vhost.queues.keys()) : this.keysOf(definition),
       near: nearBinding(exchange, routingKey),
       expected:

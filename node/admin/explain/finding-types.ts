@@ -23,7 +23,7 @@ export type Finding = {
 };
 
 export type FoundObject = {
-  readonly kind: 'node' | 'queue' | 'exchange';
+  readonly kind: 'node' | 'queue' | 'exchange' | 'task';
   /** '' for a node. */
   readonly vhost: string;
   readonly name: string;

@@ -24,6 +24,7 @@ export class Inlet extends UnusableQueue {
   options: StoreOptions | null = null;
   /** Copies that a full queue has refused. */
   droppedCount = 0;
+  droppedAtMs = Number.NEGATIVE_INFINITY;
   /** Why the last declaration has failed. */
   refusal: string | null = null;
   private readonly queues: ExchangeQueues;
@@ -78,6 +79,7 @@ export class Inlet extends UnusableQueue {
   private translate(outcome: PublishOutcome): PublishOutcome {
     if (outcome !== PublishOutcome.rejected || this.options?.isCopy !== true) return outcome;
     this.droppedCount++;
+    this.droppedAtMs = this.queues.context.clock.monotonicMs();
     return PublishOutcome.accepted;
   }
 

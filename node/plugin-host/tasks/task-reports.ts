@@ -1,12 +1,21 @@
 /** Lists the tasks of all nodes, and passes requests to the node that runs a task. */
+
+import { isOwnerUp } from '../../../cluster/metadata/apply-task.ts';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { byVhostAndName } from '../../admin/objects/order.ts';
 import { REPORT_TIMEOUT_MS } from '../../admin/peers/peer-questions.ts';
-import type { TaskOperations, TaskStatus } from '../../admin/task-operations.ts';
+import {
+  type LocalTaskStatus,
+  TASK_RECENT_MS,
+  type TaskOperations,
+  type TaskQuery,
+  type TaskStatus,
+} from '../../admin/task-operations.ts';
 import { delay } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import type { Json, TaskName } from '../../plugin-api/index.ts';
 import { thrownText } from '../plugin-run.ts';
-import { type Plan, taskText } from './owned-task.ts';
+import { taskText } from './owned-task.ts';
 import { ledPage, type PageQuestion } from './pages.ts';
 import { type TaskOwner, taskKey } from './task-owner.ts';
 
@@ -26,35 +35,34 @@ export class TaskReports implements TaskOperations {
     // Only this class asks these questions, so their types are known.
     const serve = <Question>(subject: string, answer: (question: Question) => Promise<unknown>): void =>
       questions?.serveAbout(subject, async (question) => JSON.stringify(await answer(question as Question)));
-    serve<Partial<TaskName>>('tasks', async (filter) => ({ tasks: await this.listLocal(filter) }));
+    serve<TaskQuery>('tasks', async (query) => ({ tasks: await this.listLocal(query) }));
     serve<{ key: string; request: Json }>('task-request', ({ key, request }) => this.answer(key, request));
     serve<PageQuestion>('task-page', (question) => ledPage(broker, question));
   }
 
-  async list(filter: Partial<TaskName> = {}): Promise<readonly TaskStatus[]> {
+  async list(query: TaskQuery = {}): Promise<readonly TaskStatus[]> {
     const { metadata, questions, nodeId } = this.tasks.context;
     const lists = [...metadata.view.rows('nodes')].map(async (node) => {
-      if (node.nodeId === nodeId) return this.listLocal(filter);
-      if (node.isUp === false || metadata.view.size('tasks') === 0) return [];
-      const answer = await questions?.ask(node.nodeId, { ...filter, about: 'tasks' });
+      if (node.nodeId === nodeId) return this.listLocal(query);
+      if (node.isUp === false || questions?.isLinked(node.nodeId) !== true) return [];
+      const answer = await questions.ask(node.nodeId, { ...query, about: 'tasks' });
       return (answer?.tasks ?? []) as readonly TaskStatus[];
     });
-    const merged = new Map<string, TaskStatus>();
+    const all = new Map<string, TaskStatus>();
     for (const status of (await Promise.all(lists)).flat()) {
-      const key = taskKey(status);
-      const other = merged.get(key);
-      const best = other === undefined || other.node === null || status.state === 'running' ? status : other;
-      const dropped = (status.counters.dropped ?? 0) + (other?.counters.dropped ?? 0);
-      merged.set(key, dropped === 0 ? best : { ...best, counters: { ...best.counters, dropped } });
+      const other = all.get(taskKey(status));
+      all.set(taskKey(status), other === undefined ? status : merged(status, other));
     }
-    return [...merged].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, status]) => status);
+    return [...all.values()].sort((a, b) => byVhostAndName(a, b) || (a.kind < b.kind ? -1 : 1));
   }
 
-  listLocal(filter: Partial<TaskName> = {}): Promise<readonly TaskStatus[]> {
-    const plans = [...this.tasks.plans].filter(([, plan]) =>
-      (['kind', 'vhost', 'name'] as const).every((field) => (filter[field] ?? plan[field]) === plan[field]),
+  listLocal(query: TaskQuery = {}): Promise<readonly LocalTaskStatus[]> {
+    const tasks = [...new Map([...this.withoutPlugin(), ...this.tasks.plans])].filter(([, task]) =>
+      (['kind', 'vhost', 'name'] as const).every((field) => (query[field] ?? task[field]) === task[field]),
     );
-    return Promise.all(plans.map(([key, plan]) => this.statusOf(key, plan)));
+    return Promise.all(
+      tasks.map(async ([key, task]) => this.statusOf(key, task, query.skipsGauges ? {} : await this.gaugesOf(key))),
+    );
   }
 
   /** See `Host.askTask`. */
@@ -88,15 +96,35 @@ export class TaskReports implements TaskOperations {
     return within(REPORT_TIMEOUT_MS, answer);
   }
 
-  private async statusOf(key: string, { kind, vhost, name, exchange }: Plan): Promise<TaskStatus> {
-    const task = this.tasks.owned.get(key);
-    const readings = [...(task?.run?.gauges ?? [])].map(async ([gauge, read]) => {
+  /** Yields the tasks of exchanges whose type this node lacks. Only its queues show that such an exchange has a task. */
+  private *withoutPlugin(): Iterable<readonly [string, TaskName]> {
+    const { vhosts, exchangeTypes } = this.tasks.context.broker.topology;
+    for (const { name: vhost, exchanges, internalQueues } of vhosts.values()) {
+      for (const { queue } of internalQueues.values()) {
+        const name = queue.definition.exchange;
+        if (name === undefined) continue;
+        const kind = exchanges.get(name)?.definition.type;
+        if (kind === undefined || exchangeTypes.get(kind) !== null) continue;
+        yield [taskKey({ kind, vhost, name }), { kind, vhost, name }];
+      }
+    }
+  }
+
+  private async gaugesOf(key: string): Promise<TaskStatus['gauges']> {
+    const readings = [...(this.tasks.owned.get(key)?.run?.gauges ?? [])].map(async ([gauge, read]) => {
       const value = await within(GAUGE_MS, Promise.resolve().then(read)).catch(() => null); // a fault of the plugin
       return value !== null && Number.isFinite(value) ? [[gauge, value] as const] : [];
     });
-    const gauges = Object.fromEntries((await Promise.all(readings)).flat());
+    return Object.fromEntries((await Promise.all(readings)).flat());
+  }
+
+  private statusOf(key: string, { kind, vhost, name }: TaskName, gauges: TaskStatus['gauges']): LocalTaskStatus {
+    const { metadata, broker } = this.tasks.context;
+    const task = this.tasks.owned.get(key);
+    const record = metadata.view.get('tasks', key);
+    const inlets = [...(this.tasks.plans.get(key)?.exchange?.inlets?.values() ?? [])];
     const counters = Object.fromEntries(task?.counters ?? []);
-    for (const { droppedCount } of exchange?.inlets?.values() ?? []) {
+    for (const { droppedCount } of inlets) {
       if (droppedCount > 0) counters.dropped = (counters.dropped ?? 0) + droppedCount;
     }
     const state = task?.state ?? 'unassigned';
@@ -113,6 +141,8 @@ export class TaskReports implements TaskOperations {
       lastErrorAtMs: error?.atMs ?? null,
       counters,
       gauges,
+      isDropping: inlets.some(({ droppedAtMs }) => broker.clock.monotonicMs() - droppedAtMs < TASK_RECENT_MS),
+      isElsewhere: task === undefined && record !== null && isOwnerUp(metadata.view, record),
     };
   }
 
@@ -123,6 +153,16 @@ export class TaskReports implements TaskOperations {
     if (!isLeaseCurrent()) return 'the node has no contact with the majority of the cluster';
     if (this.tasks.owned.has(key)) return 'its former node may still be running it';
     const owner = view.get('nodes', view.get('tasks', key)?.nodeId ?? '');
-    return owner === null ? 'no node has taken it; drained nodes take none' : `its node ${owner.name} does not answer`;
+    if (owner !== null) return `its node ${owner.name} does not answer`;
+    if (!this.tasks.plans.has(key)) return 'the plugin of its exchange type is disabled or has failed';
+    return 'no node has taken it; drained nodes take none';
   }
+}
+
+/** Combines the answers of two nodes. The owner knows the state, but each node drops the copies of its own publishers. */
+function merged(a: TaskStatus, b: TaskStatus): TaskStatus {
+  const best = b.node === null || a.state === 'running' ? a : b;
+  const dropped = (a.counters.dropped ?? 0) + (b.counters.dropped ?? 0);
+  if (dropped === 0) return best;
+  return { ...best, counters: { ...best.counters, dropped }, isDropping: a.isDropping || b.isDropping };
 }

@@ -13,10 +13,12 @@ import {
   objectFamilies,
   objectMetricsOf,
   QUEUE_WAIT_FAMILY,
+  TASK_FAMILY,
 } from './families/all.ts';
 import { globalMetrics } from './families/global.ts';
 import { loginSourceMetrics } from './families/logins.ts';
 import { healthMetrics, identityMetrics, type NodeReading } from './families/node.ts';
+import { taskMetrics, taskTotals } from './families/tasks.ts';
 import type { ListedMetric } from './object-metric.ts';
 import { QueueWaits, WAIT_METRIC, WINDOW_MS } from './queue-waits.ts';
 import { EVERYTHING, queueRows, type Selection } from './rows.ts';
@@ -61,14 +63,15 @@ export class Scraper {
   }
 
   detailed(families: ReadonlySet<string>, selection: Selection): AsyncIterable<string> {
-    return this.telemetry.measure('detailed', this.slicer.join(this.detailedLines(families, selection)));
+    return this.telemetry.measure('detailed', this.detailedPieces(families, selection));
   }
 
   private async *aggregatedPieces(): AsyncGenerator<string> {
     const totals = await this.slicer.run(this.totals.read());
     const aggregates = allObjectMetrics.map((metric) => metricOf(metric, aggregateOf(metric, totals)));
     const added = this.addedMetrics().filter(({ samples }) => samples.length > 0);
-    const own = await aggregatedText([...this.nodeMetrics(this.readNode(), totals), ...aggregates]);
+    const tasks = taskTotals(await this.sources.operations.tasks.listLocal({ skipsGauges: true }));
+    const own = await aggregatedText([...this.nodeMetrics(this.readNode(), totals), ...aggregates, ...tasks]);
     // prom-client would throw for some valid metrics of plugins, such as samples with different labels.
     yield own + added.flatMap((metric) => [...metricLines(metric)]).join('');
   }
@@ -76,6 +79,18 @@ export class Scraper {
   private async *perObjectPieces(): AsyncGenerator<string> {
     const totals = await this.slicer.run(this.totals.read());
     yield* this.slicer.join(this.perObjectLines(totals));
+    const tasks = await this.sources.operations.tasks.listLocal();
+    for (const metric of [...taskTotals(tasks), ...taskMetrics(tasks)]) yield* this.slicer.join(metricLines(metric));
+  }
+
+  private async *detailedPieces(families: ReadonlySet<string>, selection: Selection): AsyncGenerator<string> {
+    yield* this.slicer.join(this.detailedLines(families, selection));
+    if (!families.has(TASK_FAMILY)) return;
+    const { vhosts } = selection;
+    const tasks = await this.sources.operations.tasks.listLocal();
+    for (const metric of taskMetrics(tasks.filter(({ vhost }) => vhosts.size === 0 || vhosts.has(vhost)))) {
+      yield* this.slicer.join(metricLines({ ...metric, name: detailedName(metric.name) }));
+    }
   }
 
   private *perObjectLines(totals: Totals): Generator<string> {

@@ -2,11 +2,11 @@
  * Explains the cluster, a node or an exchange. These need the answers of all running nodes:
  *
  *   {about: 'findings', vhosts}            -> a `Survey`
- *   {about: 'findings', vhosts, exchange}  -> {keys}: the unroutable keys of this exchange
+ *   {about: 'findings', vhosts, exchange}  -> the node's `ExchangeReport` of this exchange
  *
  * A node of an older release answers null. The findings then say that it was not examined.
  */
-import { rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { Slices } from '../../../base/slices.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
@@ -14,7 +14,9 @@ import type { Vhost } from '../../../broker/vhost.ts';
 import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';
+import type { TaskStatus } from '../../task-operations.ts';
 import type { ExplainParts } from '../explain-operations.ts';
+import { explainTask, isOfExchange } from '../explain-task.ts';
 import {
   type ClusterExplanation,
   type Explanation,
@@ -25,13 +27,13 @@ import {
 } from '../finding.ts';
 import { availability } from '../queue/explain-queue.ts';
 import { leaderNameOf } from '../queue/queue-facts.ts';
-import { exchangeStateOf, unroutableKeysOf } from '../route/exchange-facts.ts';
-import { explainExchange, messageCountOf } from '../route/explain-exchange.ts';
+import { exchangeStateOf } from '../route/exchange-facts.ts';
+import { explainExchange, messageCountOf, storeDown, typeMissing } from '../route/explain-exchange.ts';
 import { explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
-import { type ExchangeKeys, runningIds, type Survey, surveyNode } from './local-survey.ts';
+import { type ExchangeReport, reportExchange, runningIds, type Survey, surveyNode } from './local-survey.ts';
 
-type Keys = Pick<ExchangeKeys, 'keys'>;
+type Keys = Pick<ExchangeReport, 'keys' | 'lackingNodes'>;
 
 export class ClusterExplainer {
   private readonly parts: ExplainParts;
@@ -42,15 +44,17 @@ export class ClusterExplainer {
 
   async cluster(viewer: Viewer | null): Promise<ClusterExplanation> {
     const vhostNames = viewer?.vhosts ?? [...this.parts.topology.vhosts.keys()];
-    const [{ answers, incomplete }, status] = await Promise.all([
+    const [{ answers, incomplete }, status, tasks] = await Promise.all([
       this.askAll<Survey>({ vhosts: vhostNames }),
       viewer === null || viewer.seesNodes ? this.parts.cluster.status() : null,
+      this.parts.tasks({ skipsGauges: true }),
     ]);
     const vhosts = this.vhostsOf(vhostNames);
     const groups = new FindingGroups();
     await this.addNodes(groups, status?.members ?? []);
     await this.addUnavailableQueues(groups, vhosts);
     await this.addExchanges(groups, answers, viewer);
+    for (const task of tasks) if (viewer?.vhosts.includes(task.vhost) ?? true) this.addTask(groups, task);
     for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
     const majority = status === null ? null : explainMajority(status.members);
     const explanation = explanationOf('the cluster', [majority, ...groups.findings(), incomplete]);
@@ -71,21 +75,29 @@ export class ClusterExplainer {
   }
 
   async exchange(vhost: Vhost, exchange: Exchange, viewer: Viewer | null): Promise<Explanation> {
-    const { name } = exchange.definition;
-    const { answers, incomplete } = await this.askAll<Keys>({ vhosts: [vhost.name], exchange: name });
+    const { name, type } = exchange.definition;
+    const [{ answers, incomplete }, tasks] = await Promise.all([
+      this.askAll<Keys>({ vhosts: [vhost.name], exchange: name }),
+      this.parts.tasks({ kind: type, vhost: vhost.name, name, skipsGauges: true }),
+    ]);
+    const lackingNodes = answers.flatMap((answer) => answer.lackingNodes ?? []);
     const keys = answers.flatMap((answer) => answer.keys);
     const state = await exchangeStateOf(vhost, exchange, keys, viewer, new Slices());
-    return explanationOf(`exchange '${name}' in vhost '${vhost.name}'`, [...explainExchange(state), incomplete]);
+    return explanationOf(`exchange '${name}' in vhost '${vhost.name}'`, [
+      typeMissing(type, lackingNodes),
+      this.unavailableStores(vhost).get(name) ?? null,
+      ...tasks.flatMap((task) => explainTask(task, this.parts.clock.wallMs())),
+      ...explainExchange(state),
+      incomplete,
+    ]);
   }
 
   async answer({ vhosts: asked, exchange: name }: Report): Promise<Survey | Keys> {
     const vhosts = this.vhostsOf(Array.isArray(asked) ? asked : []);
     if (typeof name !== 'string') return surveyNode(this.parts, vhosts);
-    const keys = vhosts.flatMap((vhost) => {
-      const exchange = vhost.exchanges.get(name);
-      return exchange === undefined ? [] : unroutableKeysOf(vhost, exchange, this.parts.clock.monotonicMs());
-    });
-    return { keys };
+    const [vhost] = vhosts;
+    const exchange = vhost?.exchanges.get(name);
+    return vhost === undefined || exchange === undefined ? { keys: [] } : reportExchange(this.parts, vhost, exchange);
   }
 
   private async askAll<T extends Survey | Keys>(
@@ -125,34 +137,65 @@ export class ClusterExplainer {
 
   /** Adds the queues without a running leader, which are in no survey. */
   private async addUnavailableQueues(groups: FindingGroups, vhosts: readonly Vhost[]): Promise<void> {
-    const { view, replicas } = this.parts;
     const running = runningIds(this.parts);
     const slices = new Slices();
-    for (const { name: vhost, internalQueues } of vhosts) {
-      const internal = Array.from(internalQueues.values(), ({ queue }) => queue.definition);
-      for await (const batch of slices.batches([...view.queuesOf(vhost), ...internal])) {
-        for (const queue of batch.filter(({ leader }) => !running.has(leader))) {
-          const rows = replicas?.of(queue)?.rows ?? [];
-          const { name } = queue;
-          const finding = availability({ name, leader: leaderNameOf(view, queue), numbers: null, replicas: rows });
-          if (finding !== null) groups.add(finding, { kind: 'queue', vhost, name });
+    for (const vhost of vhosts) {
+      const internal = Array.from(vhost.internalQueues.values(), ({ queue }) => queue.definition);
+      for await (const batch of slices.batches([...this.parts.view.queuesOf(vhost.name), ...internal])) {
+        for (const queue of batch.filter(({ leader, exchange }) => !running.has(leader) && exchange === undefined)) {
+          groups.add(this.unavailable(queue), { kind: 'queue', vhost: vhost.name, name: queue.name });
         }
+      }
+      for (const [name, finding] of this.unavailableStores(vhost)) {
+        groups.add(finding, { kind: 'exchange', vhost: vhost.name, name });
       }
     }
   }
 
+  /** Returns one finding for each exchange that has a queue without a running leader, by the name of the exchange. */
+  private unavailableStores(vhost: Vhost): ReadonlyMap<string, Finding> {
+    const running = runningIds(this.parts);
+    const findings = new Map<string, Finding>();
+    for (const { queue } of vhost.internalQueues.values()) {
+      const { name, exchange, leader } = queue.definition;
+      if (exchange === undefined || running.has(leader)) continue;
+      findings.set(exchange, storeDown(name, this.unavailable(queue.definition)));
+    }
+    return findings;
+  }
+
+  private unavailable(queue: QueueDefinition): Finding {
+    const replicas = this.parts.replicas?.of(queue)?.rows ?? [];
+    return availability({ name: queue.name, leader: leaderNameOf(this.parts.view, queue), replicas });
+  }
+
+  private addTask(groups: FindingGroups, task: TaskStatus): void {
+    const object = { kind: isOfExchange(task) ? 'exchange' : 'task', vhost: task.vhost, name: task.name } as const;
+    for (const finding of explainTask(task, this.parts.clock.wallMs())) {
+      if (finding.severity !== 'note') groups.add(finding, object);
+    }
+  }
+
   private async addExchanges(groups: FindingGroups, surveys: readonly Survey[], viewer: Viewer | null): Promise<void> {
-    const merged = new Map<string, ExchangeKeys>();
-    for (const { vhost, name, keys } of surveys.flatMap((survey) => survey.exchanges)) {
+    const merged = new Map<string, Required<ExchangeReport>>();
+    for (const { vhost, name, keys, lackingNodes = [] } of surveys.flatMap((survey) => survey.exchanges)) {
       const id = rowKey(vhost, name);
-      merged.set(id, { vhost, name, keys: [...(merged.get(id)?.keys ?? []), ...keys] });
+      const known = merged.get(id) ?? { keys: [], lackingNodes: [] };
+      merged.set(id, {
+        vhost,
+        name,
+        keys: [...known.keys, ...keys],
+        lackingNodes: [...known.lackingNodes, ...lackingNodes],
+      });
     }
     const slices = new Slices();
-    for (const { vhost: vhostName, name, keys } of merged.values()) {
+    for (const { vhost: vhostName, name, keys, lackingNodes } of merged.values()) {
       const vhost = this.parts.topology.vhosts.get(vhostName);
       const exchange = vhost?.exchanges.get(name);
       if (vhost === undefined || exchange === undefined) continue;
-      for (const finding of explainExchange(await exchangeStateOf(vhost, exchange, keys, viewer, slices))) {
+      const state = await exchangeStateOf(vhost, exchange, keys, viewer, slices);
+      for (const finding of [typeMissing(state.type, lackingNodes), ...explainExchange(state)]) {
+        if (finding === null || finding.severity === 'note') continue;
         groups.add(finding, { kind: 'exchange', vhost: vhostName, name }, messageCountOf(keys));
       }
     }

@@ -4,6 +4,8 @@
  */
 
 import { Slices } from '../../../base/slices.ts';
+import type { Exchange } from '../../../broker/exchange/exchange.ts';
+import { UnknownExchangeType } from '../../../broker/exchange/unknown-type.ts';
 import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
@@ -28,15 +30,17 @@ const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed', 
 const PAUSE_REPORTED_MS = 5000;
 const PAUSES: ReadonlySet<string> = new Set(['consumer-paused', 'publishers-paused']);
 
-export interface ExchangeKeys {
+export interface ExchangeReport {
   readonly vhost: string;
   readonly name: string;
   readonly keys: readonly UnroutableKey[];
+  /** The nodes that lack the type of the exchange. Absent in the answer of an older release. */
+  readonly lackingNodes?: readonly string[];
 }
 
 export interface Survey {
   readonly groups: readonly FindingGroup[];
-  readonly exchanges: readonly ExchangeKeys[];
+  readonly exchanges: readonly ExchangeReport[];
   /** Age of the oldest message that waits for a consumer; 0 if there is none. */
   readonly longestWaitMs: number;
 }
@@ -44,7 +48,7 @@ export interface Survey {
 export async function surveyNode(parts: ExplainParts, vhosts: readonly Vhost[]): Promise<Survey> {
   const slices = new Slices();
   const groups = new FindingGroups();
-  const exchanges: ExchangeKeys[] = [];
+  const exchanges: ExchangeReport[] = [];
   const running = runningIds(parts);
   let longestWaitMs = 0;
   for (const vhost of vhosts) {
@@ -58,14 +62,23 @@ export async function surveyNode(parts: ExplainParts, vhosts: readonly Vhost[]):
       }
     }
     for (const exchange of [...vhost.exchanges.values()]) {
-      if (exchange.unroutable === null) continue;
-      const keys = unroutableKeysOf(vhost, exchange, parts.clock.monotonicMs());
-      if (keys.length > 0) exchanges.push({ vhost: vhost.name, name: exchange.definition.name, keys });
+      if (exchange.unroutable === null && !(exchange.type instanceof UnknownExchangeType)) continue;
+      const report = reportExchange(parts, vhost, exchange);
+      if (report.keys.length + report.lackingNodes.length > 0) exchanges.push(report);
       await slices.pause();
     }
   }
   const sorted = await slices.sorted(exchanges, (a, b) => messageCountOf(b.keys) - messageCountOf(a.keys));
   return { groups: groups.list(), exchanges: sorted.slice(0, EXCHANGES_MAX), longestWaitMs };
+}
+
+export function reportExchange(parts: ExplainParts, vhost: Vhost, exchange: Exchange): Required<ExchangeReport> {
+  return {
+    vhost: vhost.name,
+    name: exchange.definition.name,
+    keys: unroutableKeysOf(vhost, exchange, parts.clock.monotonicMs()),
+    lackingNodes: exchange.type instanceof UnknownExchangeType ? [parts.nodeName] : [],
+  };
 }
 
 export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<string> {

@@ -4,7 +4,7 @@
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
-import { walkRoute } from '../route/route-walk.ts';
+import { storingSteps, walkRoute } from '../route/route-walk.ts';
 import type { DeadLetterTarget } from './queue-state.ts';
 
 /** Maximum number of queues that are followed in search of a cycle. */
@@ -25,13 +25,13 @@ export function deadLetterTarget(vhost: Vhost, queue: LiveQueue): DeadLetterTarg
   };
 }
 
-/** Returns the queues that get the dead letters. Returns null if that depends on keys or headers that are not known. */
+/** Returns the queues that get the dead letters. Returns null if that depends on a task, or on unknown keys or headers. */
 function queuesAfter(vhost: Vhost, queue: LiveQueue): { readonly queues: readonly string[] } | null {
   const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
   const exchange = deadLetterExchange === null ? undefined : vhost.exchanges.get(deadLetterExchange);
   if (exchange === undefined || !BY_KEY.has(exchange.definition.type)) return null;
   if (deadLetterRoutingKey !== null || exchange.definition.type === 'fanout') {
-    return walkRoute(vhost, exchange, deadLetterRoutingKey ?? '', null);
+    return queuesFor(vhost, exchange, [deadLetterRoutingKey ?? '']);
   }
   return queuesForOwnKeys(vhost, queue, exchange);
 }
@@ -52,9 +52,13 @@ function queuesForOwnKeys(
     if (!['direct', 'topic'].includes(source.definition.type) || WILDCARD.test(definition.routingKey)) return null;
     keys.add(definition.routingKey);
   }
-  const queues = new Set<string>();
-  for (const key of keys) for (const found of walkRoute(vhost, exchange, key, null).queues) queues.add(found);
-  return { queues: [...queues] };
+  return queuesFor(vhost, exchange, [...keys]);
+}
+
+function queuesFor(vhost: Vhost, exchange: Exchange, keys: readonly string[]): { queues: readonly string[] } | null {
+  const walks = keys.map((key) => walkRoute(vhost, exchange, key, null));
+  if (walks.some((walk) => storingSteps(walk).length > 0)) return null;
+  return { queues: [...new Set(walks.flatMap((walk) => walk.queues))] };
 }
 
 /** Returns the shortest path of dead letters from the queue back to it, or null. */

@@ -16,7 +16,7 @@ import type { QueueState, ReplicaState } from './queue-state.ts';
 export function explainQueue(queue: QueueState): Explanation {
   const findings = [
     definition(queue),
-    availability(queue),
+    queue.numbers === null ? availability(queue) : null,
     ...replicas(queue),
     ...explainConsumers(queue),
     ...explainLimits(queue),
@@ -36,13 +36,8 @@ function definition({ definitionProblem }: QueueState): Finding | null {
   return problem('invalid-definition', text, [definitionProblem], advice);
 }
 
-export function availability({
-  name,
-  leader,
-  numbers,
-  replicas,
-}: Pick<QueueState, 'name' | 'leader' | 'numbers' | 'replicas'>): Finding | null {
-  if (numbers !== null) return null;
+/** Explains a queue whose leader is missing or does not answer. */
+export function availability({ name, leader, replicas }: Pick<QueueState, 'name' | 'leader' | 'replicas'>): Finding {
   const holders = replicas.length === 0 ? [] : [`replicas on ${names(replicas.map(({ nodeName }) => nodeName))}`];
   if (leader === null) {
     const synced = replicas.filter(({ isInSync }) => isInSync).map(({ nodeName }) => nodeName);

@@ -41,7 +41,7 @@ export function walkDeadLetters(
     const message = messageWith(exchange, routingKey, headers);
     const walk =
       first === undefined
-        ? { steps: [], queues: [], isRandom: false, fault: null }
+        ? { steps: [], queues: [], isRandom: false, fault: null, isRefused: false }
         : walkRoute(vhost, first, routingKey, message);
     if (walks.push({ queue, exchange, routingKey, walk }) === DEAD_LETTER_WALKS_MAX) break;
     for (const next of walk.queues) if (!reached.has(next)) reached.set(next, { routingKey, headers });

@@ -6,12 +6,15 @@ import type { Vhost } from '../../../broker/vhost.ts';
 import type { Viewer } from '../finding.ts';
 import type { ExchangeState, MissedKey } from './explain-exchange.ts';
 import { nearBinding } from './near-binding.ts';
-import { walkRoute } from './route-walk.ts';
+import { storingSteps, walkRoute } from './route-walk.ts';
 
 /** Returns the recent unroutable keys on this node, except keys that have become routable. */
 export function unroutableKeysOf(vhost: Vhost, exchange: Exchange, monotonicMs: number): readonly UnroutableKey[] {
   const keys = exchange.unroutable?.recent(monotonicMs) ?? [];
-  return keys.filter(({ routingKey }) => walkRoute(vhost, exchange, routingKey, null).queues.length === 0);
+  return keys.filter(({ routingKey }) => {
+    const walk = walkRoute(vhost, exchange, routingKey, null);
+    return walk.queues.length + storingSteps(walk).length === 0;
+  });
 }
 
 /** @param keys from all nodes */

@@ -1,6 +1,6 @@
 /** Explains an exchange: which recent messages reached no queue, and which binding nearly matches them. Pure. */
 
-import { count, duration } from '../../../base/words.ts';
+import { count, duration, names } from '../../../base/words.ts';
 import { UNROUTABLE_RECENT_MS, type UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { bindingFixes } from '../fixes.ts';
@@ -41,6 +41,25 @@ export function explainExchange(exchange: ExchangeState): Finding[] {
 export function alternateMissing(exchange: string, alternate: string): Finding {
   const text = `The alternate exchange '${alternate}' of exchange '${exchange}' does not exist: messages that no binding matches are lost.`;
   return warning('alternate-exchange-missing', text, [], `Declare exchange '${alternate}'.`);
+}
+
+export function typeMissing(type: string, nodes: readonly string[]): Finding | null {
+  if (nodes.length === 0) return null;
+  const text = `No running plugin has the type ${type} on ${names([...nodes].sort())}: messages that reach the exchange there are refused.`;
+  const advice =
+    'Enable the plugin on every node with rabbitmq-plugins enable. If it has failed, warrenctl status shows why. The exchange keeps its bindings and stored messages.';
+  return problem('type-missing', text, [], advice);
+}
+
+/** @param ofQueue says why a queue of the exchange is unavailable */
+export function storeDown(queue: string, ofQueue: Finding): Finding {
+  const text = `The exchange stores messages in the queue '${queue}', which is unavailable.`;
+  return problem(
+    'store-down',
+    text,
+    [ofQueue.sentence, ...ofQueue.evidence],
+    'Start the nodes that have its replicas.',
+  );
 }
 
 export function messageCountOf(keys: readonly UnroutableKey[]): number {

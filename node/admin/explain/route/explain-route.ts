@@ -8,7 +8,7 @@ import { type Explanation, explanationOf, type Finding, note, problem, warning }
 import { bindingFixes } from '../fixes.ts';
 import { alternateMissing } from './explain-exchange.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
-import type { RouteStep, RouteWalk } from './route-walk.ts';
+import { type RouteStep, type RouteWalk, storingSteps } from './route-walk.ts';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {
@@ -26,6 +26,8 @@ export interface RouteState {
   readonly isInternal: boolean;
   readonly headers: Readonly<Record<string, unknown>>;
   readonly walk: RouteWalk;
+  /** The findings about the tasks for which the message is stored. */
+  readonly ofTasks: readonly Finding[];
   /** Binding keys of the exchange, for suggestions. */
   readonly knownKeys: readonly string[];
   /** A binding of the exchange that nearly matches the routing key. */
@@ -48,8 +50,15 @@ export function explainRoute(route: RouteState): Explanation {
   const subject = `a message to ${exchangeText(exchange)} in vhost '${vhost}' with routing key '${routingKey}'`;
   const findings =
     walk.fault === null
-      ? [expected(route), result(route), nearlyBound(route), ...walk.steps.map(alternate)]
-      : [routingFault(walk.fault)];
+      ? [
+          ...storingSteps(walk).map(stored),
+          expected(route),
+          result(route),
+          nearlyBound(route),
+          ...walk.steps.map(alternate),
+          ...route.ofTasks,
+        ]
+      : [routingFault(walk)];
   return { ...explanationOf(subject, [refused(route), internal(route), ...findings]), walk };
 }
 
@@ -75,9 +84,17 @@ function internal({ isInternal, exchange }: RouteState): Finding | null {
   return problem('internal-exchange', text, [], 'Publish to an exchange that is bound to it.');
 }
 
-function routingFault(fault: string): Finding {
-  const advice = 'Enable or repair the plugin of this type, or delete the exchange.';
+function routingFault({ fault, isRefused }: RouteWalk): Finding {
+  const advice = isRefused
+    ? 'Correct the message in its publisher.'
+    : 'Enable or repair the plugin of this type, or delete the exchange.';
   return problem('routing-fault', `This node refuses the message: ${fault}.`, [], advice);
+}
+
+function stored(step: RouteStep): Finding {
+  const what =
+    step.stored === 'copy' ? 'a copy for its task' : 'the message. Its task decides whether and when it continues';
+  return note('stored', `Exchange '${step.exchange}' stores ${what}.`);
 }
 
 function result(route: RouteState): Finding {
@@ -89,6 +106,11 @@ function result(route: RouteState): Finding {
       : `The message goes to ${count(walk.queues.length, 'queue')}: ${names(walk.queues, 20)}.`;
     return note('routed', text, evidence);
   }
+  if (walk.steps.some((step) => step.stored === 'message')) {
+    const text = 'With the current bindings, no queue gets the message from the task. The publisher is not told.';
+    return warning('only-stored', text, evidence, adviceForUnroutable(route));
+  }
+  if (storingSteps(walk).length > 0) return note('only-stored', 'No bound queue gets the message.', evidence);
   const text =
     'The message goes to no queue. It is deleted, or returned to the publisher if it was published with the flag mandatory.';
   return problem('unroutable', text, evidence, adviceForUnroutable(route));

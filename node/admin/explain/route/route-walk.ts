@@ -7,6 +7,7 @@ import type { Binding } from '../../../broker/exchange/binding.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { Matches } from '../../../broker/exchange/matches.ts';
 import type { QueueDestination, Vhost } from '../../../broker/vhost.ts';
+import type { StoreOptions } from '../../../plugin-api/exchange.ts';
 
 /** Maximum number of matching bindings that are listed for each exchange. Further ones are only counted. */
 const RECORDED_MAX = 100;
@@ -28,6 +29,8 @@ export interface RouteStep {
   /** The alternate exchange, if no binding matches and there is one. */
   readonly alternate: string | null;
   readonly isAlternateMissing: boolean;
+  /** What the exchange stores for its task. With `message`, the step shows where the task would publish it. */
+  readonly stored: 'message' | 'copy' | null;
 }
 
 export interface RouteWalk {
@@ -38,6 +41,8 @@ export interface RouteWalk {
   readonly isRandom: boolean;
   /** Why an exchange cannot route the message, or null. With a fault, no queue gets it. */
   readonly fault: string | null;
+  /** True if `fault` is a mistake of the publisher. */
+  readonly isRefused: boolean;
 }
 
 /** Collects the matching bindings, for one exchange at a time. */
@@ -45,10 +50,27 @@ class Recorder extends Matches {
   readonly recorded: StepBinding[] = [];
   readonly queueNames = new Set<string>();
   readonly nextExchanges: Exchange[] = [];
+  stored: RouteStep['stored'] = null;
   private readonly taken = new Set<Binding>();
+  private isSecondPass = false;
 
   override get isExplaining(): boolean {
     return true;
+  }
+
+  override get isFromTask(): boolean {
+    return this.isSecondPass;
+  }
+
+  /** Asks again if the exchange stores the message, as its task does when it publishes the message. */
+  override ask(exchange: Exchange, routingKey: string, extraRoutingKeys: readonly string[]): void {
+    super.ask(exchange, routingKey, extraRoutingKeys);
+    this.isSecondPass = this.stored === 'message';
+    if (this.isSecondPass) this.askTable(exchange.table, routingKey, extraRoutingKeys);
+  }
+
+  override store(_queue: string, { isCopy }: StoreOptions): void {
+    if (this.stored !== 'message') this.stored = isCopy === true ? 'copy' : 'message';
   }
 
   override take(binding: Binding): void {
@@ -83,6 +105,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
   const visited = new Set<Exchange>();
   const waiting: Exchange[] = [first];
   let isRandom = false;
+  let isRefused = false;
   let fault: string | null = null;
   for (let exchange = waiting.shift(); exchange !== undefined; exchange = waiting.shift()) {
     if (visited.has(exchange) || exchange.isGone) continue;
@@ -91,6 +114,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     recorder.begin(exchange, message);
     recorder.ask(exchange, routingKey, message?.extraRoutingKeys ?? []);
     isRandom ||= recorder.isRandom;
+    isRefused ||= fault === null && recorder.isRefused;
     fault ??= recorder.fault;
     for (const name of recorder.queueNames) queues.add(name);
     waiting.push(...recorder.nextExchanges);
@@ -105,7 +129,13 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
       boundCount: exchange.bindingsFrom.size,
       alternate,
       isAlternateMissing: alternate !== null && next === undefined,
+      stored: recorder.stored,
     });
   }
-  return { steps, queues: fault === null ? [...queues] : [], isRandom, fault };
+  return { steps, queues: fault === null ? [...queues] : [], isRandom, fault, isRefused };
+}
+
+/** Returns the steps whose exchange stores the message or a copy. Such a message counts as routed. */
+export function storingSteps({ steps, fault }: RouteWalk): readonly RouteStep[] {
+  return fault === null ? steps.filter(({ stored }) => stored !== null) : [];
 }

@@ -187,7 +187,7 @@ function answerOf({ subject, findings, walk, deadLetters = [] }: Explanation): A
 }
 
 function walkJson(walk: RouteWalk): JsonObject {
-  const steps = walk.steps.map(({ exchange, type, bindings, matchCount, alternate }) => ({
+  const steps = walk.steps.map(({ exchange, type, bindings, matchCount, alternate, stored }) => ({
     exchange,
     type,
     match_count: matchCount,
@@ -197,6 +197,7 @@ function walkJson(walk: RouteWalk): JsonObject {
       routing_key: routingKey,
     })),
     alternate_exchange: alternate,
+    ...(stored === null ? {} : { stored }),
   }));
   return { queues: walk.queues, steps };
 }

@@ -59,12 +59,16 @@ export const LOGIN_SOURCE_FAMILY = 'auth_attempt_detailed_metrics';
 /** Percentiles of the time in each queue. Only `/metrics/detailed` has them. */
 export const QUEUE_WAIT_FAMILY = 'queue_wait_metrics';
 
+/** The state, counters and gauges of each task. The aggregated metrics only count the tasks. */
+export const TASK_FAMILY = 'task_metrics';
+
 export const familyNames: readonly string[] = [
   ...nodeFamilies.keys(),
   ...objectFamilies.keys(),
   ...clusterFamilies.keys(),
   LOGIN_SOURCE_FAMILY,
   QUEUE_WAIT_FAMILY,
+  TASK_FAMILY,
 ];
 
 /** Returns the object metrics of these families. A metric that is in several of them is returned once. */

@@ -79,7 +79,9 @@ function idOf(kind: Kind, name: string, deadKey: DeadKey): string {
   return JSON.stringify(kind === 'queue' ? [name] : [name, deadKey]);
 }
 
-function lookOf({ type, bindings, match_count, alternate_exchange }: RouteStep): Pick<Box, 'note' | 'tone'> {
+function lookOf({ type, bindings, match_count, alternate_exchange, stored }: RouteStep): Pick<Box, 'note' | 'tone'> {
+  if (stored !== undefined)
+    return { note: stored === 'copy' ? 'stores a copy' : 'stores the message', tone: undefined };
   if (bindings.length === 0)
     return { note: `${type}, no match`, tone: alternate_exchange === null ? 'warn' : undefined };
   const isCut = match_count > bindings.length;

@@ -19,6 +19,7 @@ export interface RouteStep {
   readonly exchange: string;
   readonly type: string;
   readonly match_count: number;
+  readonly stored?: 'message' | 'copy';
   /** The first bindings that match. */
   readonly bindings: readonly {
     readonly destination: string;

@@ -11,7 +11,7 @@ export interface ClusterHealth {
   readonly findings: readonly Finding[];
 }
 
-const KINDS = { node: 'Node', queue: 'Queue', exchange: 'Exchange' } as const;
+const KINDS = { node: 'Node', queue: 'Queue', exchange: 'Exchange', task: 'Task' } as const;
 
 export function Health({ summary, findings }: ClusterHealth) {
   const worst = findings.find(({ severity }) => severity !== 'note');
@@ -51,6 +51,7 @@ function Statement({ finding: { object, code, sentence, advice } }: { readonly f
 }
 
 function addressOf({ kind, vhost, name }: FoundObject): string {
+  if (kind === 'task') return '#/tasks';
   return kind === 'node' ? href`nodes/${name}` : href`${kind}s/${vhost}/${name || 'amq.default'}`;
 }
 
