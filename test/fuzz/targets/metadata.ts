@@ -38,6 +38,8 @@ const COMMANDS: readonly Command[] = [
     }),
     nodeId: build.NODE_ID,
   },
+  build.declareQueue({ name: 'amq.warren.exchange.in.x', exchange: 'x' }),
+  { type: 'assign-tasks', nodeId: build.NODE_ID, incarnation: 1, released: [{ key: 'a', epoch: 1 }], claimed: ['b'] },
   { type: 'declare-binding', binding: build.binding({ arguments: QUEUE_ARGUMENTS }) },
   {
     type: 'put-policy',
@@ -180,7 +182,7 @@ export const commands: Target = {
 
 const SNAPSHOTS = [
   encodeSnapshot(stateOf([FOUND])),
-  encodeSnapshot(stateOf([FOUND, ...COMMANDS.slice(0, 13)])),
+  encodeSnapshot(stateOf([FOUND, ...COMMANDS.slice(0, 15)])),
   encodeSnapshot(new MetadataState()),
 ];
 const SNAPSHOT_MATERIAL: Material = {
