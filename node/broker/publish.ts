@@ -153,7 +153,7 @@ export class BrokerPublisher implements Publisher {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.targets.length > 0;
     const matches = this.walk(route, message);
-    return matches.fault !== null || matches.queues.length + matches.replies.length > 0;
+    return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;
   }
 
   mayStore(route: Route, message: Message): boolean {

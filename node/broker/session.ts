@@ -125,7 +125,7 @@ export interface Publisher {
    * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    */
   publish(route: Route, message: Message, token: number): PublishResult;
-  /** Returns false if `publish` would find the message unroutable. For mandatory messages in a transaction. */
+  /** Returns false if `publish` would find the message unroutable, or would only store copies for tasks. */
   wouldRoute(route: Route, message: Message): boolean;
   /** Returns false only if it is certain that no queue of the route stores the message durably. */
   mayStore(route: Route, message: Message): boolean;
