@@ -57,12 +57,12 @@ export class UpgradedNode {
   }
 
   /** @param program the `bin/warren` to run, or null for the one of this checkout */
-  async start(program: string | null): Promise<void> {
+  async start(program: string | null, settings: Readonly<Record<string, string>> = {}): Promise<void> {
     this.running = await WarrenProcess.start({
       ...(program === null ? {} : { program }),
       dataDir: join(this.folder, this.place.name),
       words: ['--node-name', this.place.name, '--cookie-file', join(this.folder, 'cookie')],
-      settings: { ...this.settings, ...(program === null ? NEW_SETTINGS : {}) },
+      settings: { ...this.settings, ...(program === null ? NEW_SETTINGS : {}), ...settings },
     });
   }
 

@@ -14,6 +14,8 @@ const RELEASES = {
   level2: { commit: '404f7f36f5', variable: 'WARREN_UPGRADE_FROM_LEVEL_2' },
   /** A release with feature level 3, which has no plugins of third parties. */
   level3: { commit: '110df8bdad', variable: 'WARREN_UPGRADE_FROM_LEVEL_3' },
+  /** The last one with feature level 4, which has no tasks. */
+  level4: { commit: 'b0ab9bc52f', variable: 'WARREN_UPGRADE_FROM_LEVEL_4' },
 };
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */

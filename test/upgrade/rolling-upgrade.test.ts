@@ -11,6 +11,7 @@ import { connect } from 'amqplib';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Load, POLICIES } from '../chaos/load.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
+import { writeFiles } from '../plugin-host/support.ts';
 import { HttpPublisher, pathOf, publishOnce } from '../plugins/http-publish/support/client.ts';
 import { takeAll } from '../plugins/http-publish/support/node.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
@@ -28,6 +29,10 @@ const PER_SECOND = 50;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 const ORDERS = pathOf('', 'orders');
+const DELAYED = { arguments: { 'x-delayed-type': 'fanout' } };
+const IDLE_PLUGIN = `export default { name: 'idle', api: 1, start(host) {
+  host.task({ kind: 'idle', vhost: '/', name: 'work', run() {} });
+} };`;
 
 /**
  * The program of the first release. Building it in another test file at the same time would distort the measured
@@ -177,15 +182,21 @@ test(
   },
 );
 
-test('exchange types of plugins can be declared after the last upgrade, and x-random works throughout', async (context) => {
+test('exchange types and tasks of plugins work once every node supports them, and x-random throughout', async (context) => {
+  const level4 = oldRelease('level4');
   const nodes = await startOldCluster(context, 3, oldRelease('level3'));
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
-  const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
+  const settings = { 'warren.plugins_dir': writeFiles({ 'idle.js': IDLE_PLUGIN }) };
+  const upgrade = async (node: UpgradedNode): Promise<void> => {
+    await node.stop();
+    await node.start(null, settings);
+    await node.control('plugins', 'enable', 'idle', 'rabbitmq_delayed_message_exchange');
+  };
   const channelTo = async (node: UpgradedNode) => (await amqpClient(node.place.amqp, '/')).channel;
-  const send = async (node: UpgradedNode, exchange: string, key: string): Promise<void> => {
+  const send = async (node: UpgradedNode, exchange: string, key: string, headers = {}): Promise<void> => {
     const channel = await channelTo(node);
-    channel.publish(exchange, key, Buffer.from(key), { persistent: true });
+    channel.publish(exchange, key, Buffer.from(key), { persistent: true, headers });
     await channel.waitForConfirms();
   };
   await eventually('', () => featuresDisabled(last));
@@ -200,18 +211,39 @@ test('exchange types of plugins can be declared after the last upgrade, and x-ra
   const early = await channelTo(first);
   early.on('error', () => {}); // the refusal closes it
   await assert.rejects(early.assertExchange('ring', 'x-consistent-hash'), /needs feature 'plugin_exchanges'/);
+  await assertTasksAreRefused(first);
 
-  for (const node of [second, last]) await upgrade(node);
+  await upgrade(second);
+  await last.stop();
+  await last.start(level4);
+  await eventually('plugin_tasks\tdisabled', () => featuresDisabled(first));
+  await (await channelTo(first)).assertExchange('ring', 'x-consistent-hash');
+  await assertTasksAreRefused(first);
+
+  await upgrade(last);
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
   const channel = await channelTo(last);
-  await channel.assertExchange('ring', 'x-consistent-hash');
   await channel.bindQueue('work', 'ring', '1');
   await send(last, 'ring', 'hashed');
   await send(second, 'any', 'upgraded');
   assert.deepEqual(await takeAll(channel, 'work'), ['mixed', 'mixed', 'hashed', 'upgraded']);
   const definitions = async (node: UpgradedNode) => JSON.parse(await node.control('export_definitions', '-')).bindings;
   assert.deepEqual(await definitions(first), await definitions(last));
+
+  await eventually(true, async () => /\tidle\trunning\t/.test(await first.control('list_tasks')));
+  await channel.assertExchange('later', 'x-delayed-message', DELAYED);
+  await channel.bindQueue('work', 'later', '');
+  await send(last, 'later', 'delayed', { 'x-delay': 50 });
+  await eventually(['delayed'], () => takeAll(channel, 'work'));
 });
+
+/** Older members know neither the command that assigns a task, nor the queues of exchanges. */
+async function assertTasksAreRefused(node: UpgradedNode): Promise<void> {
+  assert.match(await node.control('list_tasks'), /\tidle\tunassigned\t.*plugin_tasks: upgrade all nodes/);
+  const { channel } = await amqpClient(node.place.amqp, '/');
+  channel.on('error', () => {}); // the refusal closes it
+  await assert.rejects(channel.assertExchange('later', 'x-delayed-message', DELAYED), /needs feature 'plugin_tasks'/);
+}
 
 /** HTTP requests are published at once. An Idempotency-Key needs a format that older members cannot read. */
 async function assertOnlyKeysAreRefused(node: UpgradedNode): Promise<void> {
