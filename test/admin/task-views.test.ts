@@ -75,12 +75,15 @@ test('a stored message is explained with its task, and never as unroutable', asy
   const { declare, channel, send, explain, scrape } = await start(t);
   await declare('x', { base: 'direct' });
   await declare('copy', { base: 'direct', isCopy: true, bytesMax: 1 });
+  await declare('unbound');
+  await channel.deleteQueue('unbound');
   await channel.bindExchange('x', 'amq.fanout', '');
   await channel.assertQueue('dying', { deadLetterExchange: 'amq.fanout', deadLetterRoutingKey: 'k' });
   for (const body of ['a', 'b']) await send('copy', body, {}, 'k');
   const cases = {
     'route/%2F/amq.fanout?queue=x': ['note stored', 'note reaches-queue', 'note routed', 'note task'],
-    'route/%2F/x?routing_key=unbound': ['warning only-stored', 'note stored', 'note task'],
+    'route/%2F/x?routing_key=k&queue=x': ['note stored', 'note may-reach-queue', 'note left-to-task', 'note task'],
+    'route/%2F/unbound': ['warning only-stored', 'note stored', 'note task'],
     'route/%2F/x?routing_key=invalid': ['problem routing-fault'],
     'route/%2F/copy?routing_key=unbound': ['problem task-dropping', 'note stored', 'note only-stored', 'note task'],
     'queue/%2F/amq.warren.exchange.in.copy': ['problem task-dropping', 'note task', 'note routing'],

@@ -97,6 +97,10 @@ function stored(step: RouteStep): Finding {
   return note('stored', `Exchange '${step.exchange}' stores ${what}.`);
 }
 
+function isOpenEnded({ steps }: RouteWalk): boolean {
+  return steps.some(({ isLeftToTask }) => isLeftToTask);
+}
+
 function result(route: RouteState): Finding {
   const { walk } = route;
   const evidence = walk.steps.map(describeStep);
@@ -106,6 +110,7 @@ function result(route: RouteState): Finding {
       : `The message goes to ${count(walk.queues.length, 'queue')}: ${names(walk.queues, 20)}.`;
     return note('routed', text, evidence);
   }
+  if (isOpenEnded(walk)) return note('left-to-task', 'The task chooses the queues that get the message.', evidence);
   if (walk.steps.some((step) => step.stored === 'message')) {
     const text = 'With the current bindings, no queue gets the message from the task. The publisher is not told.';
     return warning('only-stored', text, evidence, adviceForUnroutable(route));
@@ -117,7 +122,7 @@ function result(route: RouteState): Finding {
 }
 
 function nearlyBound({ near, walk }: RouteState): Finding | null {
-  if (near === null || walk.steps[0]?.matchCount !== 0) return null;
+  if (near === null || walk.steps[0]?.matchCount !== 0 || walk.steps[0].isLeftToTask) return null;
   const text = `A binding nearly matches: ${describeNear(near)}.`;
   const fixes = bindingFixes(near.binding, near.correctedKey);
   return warning('wrong-binding', text, [], 'Correct the routing key or the binding.', fixes);
@@ -143,10 +148,12 @@ function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteSta
   return `Bind a queue to exchange '${exchange}' with a key that matches.${keys}${hint}`;
 }
 
-function describeStep({ exchange, type, bindings, matchCount, boundCount, alternate: other }: RouteStep): string {
+function describeStep(step: RouteStep): string {
+  const { exchange, type, bindings, matchCount, boundCount, alternate: other } = step;
   const where = `${exchangeText(exchange)} (${type})`;
   if (exchange === '')
     return bindings.length === 0 ? `${where}: no queue has this name` : `${where}: queue '${bindings[0]!.destination}'`;
+  if (step.isLeftToTask) return `${where}: its task chooses among ${count(boundCount, 'binding')}`;
   if (matchCount === 0) {
     const none = `${where}: none of ${count(boundCount, 'binding')} matches`;
     return other === null ? none : `${none}, so the message goes to the alternate exchange '${other}'`;
@@ -178,6 +185,7 @@ function expected(route: RouteState): Finding | null {
   if (bindings.length === 0) {
     return problem('not-bound', `${text} The queue has no bindings.`, [], `Bind it to ${exchangeText(exchange)}.`);
   }
+  if (isOpenEnded(walk)) return note('may-reach-queue', `Queue '${queue}' can get the message only through the task.`);
   const evidence = bindings.slice(0, 20).map((binding) => whyNot(route, binding));
   return problem(
     'misses-queue',

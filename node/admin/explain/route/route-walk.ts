@@ -31,6 +31,8 @@ export interface RouteStep {
   readonly isAlternateMissing: boolean;
   /** What the exchange stores for its task. With `message`, the step shows where the task would publish it. */
   readonly stored: 'message' | 'copy' | null;
+  /** True if the task chooses among the bindings without the table, so that the further route is not known. */
+  readonly isLeftToTask: boolean;
 }
 
 export interface RouteWalk {
@@ -51,6 +53,7 @@ class Recorder extends Matches {
   readonly queueNames = new Set<string>();
   readonly nextExchanges: Exchange[] = [];
   stored: RouteStep['stored'] = null;
+  isStoredAgain = false;
   private readonly taken = new Set<Binding>();
   private isSecondPass = false;
 
@@ -70,6 +73,7 @@ class Recorder extends Matches {
   }
 
   override store(_queue: string, { isCopy }: StoreOptions): void {
+    this.isStoredAgain = this.isSecondPass;
     if (this.stored !== 'message') this.stored = isCopy === true ? 'copy' : 'message';
   }
 
@@ -118,7 +122,8 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     fault ??= recorder.fault;
     for (const name of recorder.queueNames) queues.add(name);
     waiting.push(...recorder.nextExchanges);
-    const alternate = recorder.found === 0 ? exchange.alternateExchange : null;
+    const isLeftToTask = recorder.isStoredAgain && recorder.found === 0 && exchange.bindingsFrom.size > 0;
+    const alternate = recorder.found === 0 && !isLeftToTask ? exchange.alternateExchange : null;
     const next = alternate === null ? undefined : vhost.exchanges.get(alternate);
     if (next !== undefined) waiting.push(next);
     steps.push({
@@ -130,6 +135,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
       alternate,
       isAlternateMissing: alternate !== null && next === undefined,
       stored: recorder.stored,
+      isLeftToTask,
     });
   }
   return { steps, queues: fault === null ? [...queues] : [], isRandom, fault, isRefused };
