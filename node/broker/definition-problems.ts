@@ -42,7 +42,10 @@ export const definitionChecks: {
 };
 
 export function exchangeProblem({ type, arguments: table }: ExchangeDefinition, types: ExchangeTypes): string | null {
-  if (types.get(type) === null) return `type '${type}': expected ${types.names().join(', ')}`;
+  if (types.get(type) === null) {
+    const remedy = type.startsWith('x-') ? ' (to keep the exchange, enable the plugin of its type)' : '';
+    return `type '${type}': expected ${types.names().join(', ')}${remedy}`;
+  }
   const alternate = findField(table, 'alternate-exchange');
   if (alternate === null || alternate.t === 'S') return null;
   return `alternate-exchange: expected a name, found type ${fieldTypeName(alternate)}`;

@@ -46,7 +46,7 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
   const world = new World({ putRows, hasRealQueues: true });
   const warnings = warningsOf(world);
   assert.deepEqual(warnings(), [
-    "a definition cannot be used as it is; delete or replace: exchange 'later' in vhost '/': type 'x-delayed-message': expected direct, fanout, topic, headers",
+    "a definition cannot be used as it is; delete or replace: exchange 'later' in vhost '/': type 'x-delayed-message': expected direct, fanout, topic, headers (to keep the exchange, enable the plugin of its type)",
   ]);
   const session = world.session();
   const publisher = session.createPublisher(new RecordingSink(), 1);
