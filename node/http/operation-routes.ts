@@ -2,14 +2,17 @@
  * Derives routes from the declared operations. Plugins come and go while the server runs, so their operations share
  * the routes `/api/operations/:operation`. These find the route of the operation for each request.
  */
+import { whenDecided } from '../access/access.ts';
 import { coreOperations, genericOperations } from '../admin/declared/all.ts';
 import { callOperation } from '../admin/declared/call.ts';
 import type { CoreOperation } from '../admin/declared/declaration.ts';
 import { checkedInput, expected, inputOfTexts, vhostField } from '../admin/declared/input.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
+import { checkPermission } from '../broker/declare/permissions.ts';
+import { Refusal } from '../broker/refusal.ts';
 import type { Operation, OperationField } from '../plugin-api/operation.ts';
 import { checkTag } from './login.ts';
-import { ApiError, type BodyField, NO_CONTENT, notFound, type Route, type UserTag } from './route.ts';
+import { ApiError, type BodyField, NO_CONTENT, notAuthorised, notFound, type Route, type UserTag } from './route.ts';
 
 const BASE = '/api/operations';
 
@@ -67,13 +70,18 @@ function routeOf(operation: Operation): Route & { readonly tag: UserTag } {
     ...(isChange
       ? { body: Object.fromEntries(others.map(([key, field]) => [key, bodyField(field)])) }
       : { query: Object.fromEntries(others.map(([key, field]) => [key, bodyField(field).text])) }),
-    handle: async ({ params: { vhost = '' }, query, body }, { records }) => {
+    handle: async ({ params: { vhost = '' }, query, body, user }, { records }) => {
       // The server has checked the access to the virtual host of the path, so no other value may replace it.
       const checked = inPath === null ? {} : { [inPath]: vhost };
       const input = isChange
         ? checkedInput(fields, { ...body, ...checked })
         : inputOfTexts(fields, [...query, ...Object.entries<string>(checked)]);
-      const json = await callOperation(operation, input, records);
+      const identity = { user: user.name, vhost, rights: user.rights };
+      const json = await callOperation(operation, input, records, async (...asked) =>
+        whenDecided(() => checkPermission(identity, ...asked)),
+      ).catch((error: unknown) => {
+        throw error instanceof Refusal ? notAuthorised(`ACCESS_REFUSED - ${error.message}`) : error;
+      });
       if (json === 'null') return NO_CONTENT;
       return { status: 200, body: { type: 'text', contentType: 'application/json', pieces: json } };
     },

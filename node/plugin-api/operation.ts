@@ -50,6 +50,8 @@ export interface OperationCall {
   readonly signal: AbortSignal;
   /** Ends the call with a message for the caller. Any other error is a fault, whose text goes only to the log. */
   refuse(reason: string): never;
+  /** Rejects, and so ends the call, unless the user has this permission in the operation's virtual host. */
+  checkPermission(permission: 'configure' | 'write' | 'read', kind: 'exchange' | 'queue', name: string): Promise<void>;
 }
 
 export interface Operation<Fields extends OperationFields = OperationFields> {

@@ -1,6 +1,6 @@
 /**
  * The operations that plugins have declared. Their check is asynchronous, because it loads the commands of warrenctl,
- * which most nodes never need.
+ * which most nodes never need. The operations of built-in plugins are checked by a test instead.
  */
 import { errorText } from '../../proto/base/error-text.ts';
 import type { Operation } from '../plugin-api/index.ts';
@@ -18,14 +18,17 @@ export class DeclaredOperations {
   }
 
   /** Offers an operation until its plugin stops. An invalid declaration fails the plugin. */
-  add(operation: Operation, plugin: Pick<PluginRun, 'stops' | 'fail'>): void {
+  add(operation: Operation, plugin: Pick<PluginRun, 'name' | 'stops' | 'fail'>): void {
     let isStopped = false;
     plugin.stops.add(() => {
       isStopped = true;
       for (const [name, known] of this.byName) if (known === operation) this.byName.delete(name);
     });
     const offer = async (): Promise<void> => {
-      const mistake = await (await import('./operation-checks.ts')).operationMistake(operation, this.builtIns);
+      const isBuiltIn = this.builtIns.some(({ name }) => name === plugin.name);
+      const mistake = isBuiltIn
+        ? null
+        : await (await import('./operation-checks.ts')).operationMistake(operation, this.builtIns);
       if (isStopped) return;
       if (mistake !== null) throw new Error(mistake);
       if (this.byName.has(operation.name)) throw new Error('name: already declared');

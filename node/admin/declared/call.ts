@@ -2,7 +2,8 @@
 import { errorText } from '../../../proto/base/error-text.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
-import type { Operation, OperationInput } from '../../plugin-api/operation.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import type { Operation, OperationCall, OperationInput } from '../../plugin-api/operation.ts';
 import type { StoredRecords } from '../records.ts';
 import { vhostField } from './input.ts';
 
@@ -12,6 +13,7 @@ export const OPERATION_MS_MAX = 30_000;
 export const RESULT_BYTES_MAX = 1024 * 1024;
 
 /**
+ * @param checkPermission rejects with a Refusal, which is passed on. By default, the caller may do everything
  * @returns the result as JSON; `null` if there is none
  * @throws AdminRefusal no-vhost, invalid, unavailable; Error for a fault of the operation
  */
@@ -19,12 +21,16 @@ export async function callOperation(
   operation: Operation,
   input: OperationInput,
   records: StoredRecords,
+  checkPermission: OperationCall['checkPermission'] = async () => {},
 ): Promise<string> {
   const { name, fields } = operation;
   const field = vhostField(fields);
   if (field !== null && records.get('vhosts', String(input[field])) === null) throw noVhost(String(input[field]));
   const timeLimit = new AbortController();
-  const json = await within(OPERATION_MS_MAX, run(operation, input, timeLimit.signal));
+  const json = await within(
+    OPERATION_MS_MAX,
+    run(operation, input, { signal: timeLimit.signal, refuse, checkPermission }),
+  );
   if (json === null) {
     timeLimit.abort();
     throw new AdminRefusal(
@@ -40,11 +46,11 @@ export async function callOperation(
   );
 }
 
-async function run(operation: Operation, input: OperationInput, signal: AbortSignal): Promise<string> {
+async function run(operation: Operation, input: OperationInput, call: OperationCall): Promise<string> {
   try {
-    return JSON.stringify(await operation.run(input, { signal, refuse })) ?? 'null';
+    return JSON.stringify(await operation.run(input, call)) ?? 'null';
   } catch (error) {
-    if (error instanceof AdminRefusal) throw error;
+    if (error instanceof AdminRefusal || (error instanceof Refusal && error.kind === 'access-refused')) throw error;
     // A fault. It is wrapped, so that no transport takes a field such as `statusCode` for its own.
     throw new Error(`the operation ${operation.name} failed: ${errorText(error)}`, { cause: error });
   }

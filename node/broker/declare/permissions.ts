@@ -8,9 +8,11 @@ import { Refusal, type ResourceKind } from '../refusal.ts';
 import type { Identity } from '../session.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from './names.ts';
 
+type Caller = Pick<Identity, 'user' | 'vhost' | 'rights'>;
+
 /** Returns the refusal if the user lacks the permission, otherwise null. */
 export function permissionRefusal(
-  identity: Identity,
+  identity: Caller,
   permission: PermissionKind,
   kind: ResourceKind,
   name: string,
@@ -25,12 +27,7 @@ export function permissionRefusal(
  * Checks that the user has the permission.
  * @throws Refusal access-refused
  */
-export function checkPermission(
-  identity: Identity,
-  permission: PermissionKind,
-  kind: ResourceKind,
-  name: string,
-): void {
+export function checkPermission(identity: Caller, permission: PermissionKind, kind: ResourceKind, name: string): void {
   const refusal = permissionRefusal(identity, permission, kind, name);
   if (refusal !== null) throw refusal;
 }
