@@ -34,7 +34,6 @@ const MISSING_MANAGEMENT_EXTENSIONS = [
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
   'rabbitmq_amqp1_0',
-  'rabbitmq_delayed_message_exchange',
   'rabbitmq_federation',
   'rabbitmq_jms_topic_exchange',
   'rabbitmq_message_deduplication',

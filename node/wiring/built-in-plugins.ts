@@ -3,6 +3,7 @@
 import type { BuiltIn } from '../plugin-host/built-in.ts';
 import { configOf } from '../plugin-host/built-in-settings.ts';
 import { consistentHash } from '../plugins/consistent-hash/plugin.ts';
+import { delayed } from '../plugins/delayed/plugin.ts';
 import { events } from '../plugins/events/plugin.ts';
 import { httpAuth } from '../plugins/http-auth/plugin.ts';
 import { httpConsume } from '../plugins/http-consume/plugin.ts';
@@ -21,6 +22,7 @@ import { tracing } from '../plugins/tracing/plugin.ts';
 
 export const builtInPlugins: readonly BuiltIn[] = [
   consistentHash,
+  delayed,
   modulusHash,
   random,
   localRandom,

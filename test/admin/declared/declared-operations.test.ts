@@ -6,6 +6,8 @@ import { callOperation, OPERATION_MS_MAX, RESULT_BYTES_MAX } from '../../../node
 import { LinkFault } from '../../../node/cli/admin-link.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import type { LogFields, Operation, Plugin } from '../../../node/plugin-api/index.ts';
+import { operationMistake } from '../../../node/plugin-host/operation-checks.ts';
+import { builtInPlugins } from '../../../node/wiring/built-in-plugins.ts';
 import { controlOf } from '../../cli/support/real-node.ts';
 import { run } from '../../cli/support/run-line.ts';
 import { userWithTag } from '../../plugins/management/administration/steps.ts';
@@ -72,7 +74,7 @@ async function start(context: TestContext, others: readonly Plugin[] = []) {
 test('warrenctl learns arguments, options and help from the node, and prints the result in every format', async (context) => {
   const { control } = await start(context);
   const cases: readonly (readonly [line: string, code: number, output: RegExp])[] = [
-    ['list_operations', 0, /^name\tsummary\necho\tReturns its input\nact\tEnds as it is told\n$/],
+    ['list_operations', 0, /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n$/],
     ['echo q', 0, /^vhost\tqueue\tpage_size\tall\twait\tfilter\n\/\tq\t10\tfalse\ttrue\t\n$/],
     [
       '--formatter json echo --all q --page-size 7 --wait false --filter {"a":[1]}',
@@ -193,11 +195,20 @@ test('an invalid declaration or a taken name fails the plugin, and only running 
   for (const [index, [, reason]] of cases.entries()) {
     assert.match(logged.find((line) => line.includes(`plugin wrong_${index} has failed`)) ?? '', reason);
   }
-  assert.match((await control('list_operations -s')).out, /^echo\t.*\nact\t.*\n$/);
+  assert.match((await control('list_operations -s')).out, /^((?!good_).*\n)*echo\t.*\nact\t.*\n$/);
   await control('plugins disable sample');
   assert.equal((await control('echo q')).code, 64);
   await control('plugins enable sample');
   assert.equal((await control('echo q')).code, 0);
+});
+
+test('the operations of built-in plugins pass the checks for third parties', async (context) => {
+  const { api } = await startApiNode(context);
+  const operations: Operation[] = await api.ok('GET', '/api/operations/list_operations?verbose=true');
+  assert.notEqual(operations.length, 0);
+  for (const operation of operations) {
+    assert.equal(await operationMistake({ ...operation, run() {} }, builtInPlugins), null, operation.name);
+  }
 });
 
 test('an unknown command says that the node could not be asked for the commands of its plugins', async () => {

@@ -1,0 +1,86 @@
+/**
+ * Counts, lists and cancels waiting messages, on the node of the task. A request handles one page of one stage and
+ * keeps no state, so the next one may go to another node.
+ */
+import type { ExchangeQueue, Json, StoredMessage } from '../../plugin-api/index.ts';
+import { dueAtMsOf } from './delay.ts';
+import type { Matcher, Scheduler } from './scheduler.ts';
+import { NEAR } from './stages.ts';
+
+const PAYLOAD_BYTES_MAX = 100;
+
+/** A message must match all values that are not null. */
+export type Filter = Readonly<Record<'id' | 'message_id' | 'routing_key', string | null>>;
+export type Place = { readonly stage: number; readonly from: number };
+type ListRequest = Place & { readonly type: 'list'; readonly filter: Filter; readonly limit: number };
+type CancelRequest = Place & { readonly type: 'cancel'; readonly filter: Filter };
+export type Request = { readonly type: 'count' } | ListRequest | CancelRequest;
+
+export type Row = ReturnType<typeof rowOf>;
+/** `next` is null at the end of the stage. */
+export type Listed = { readonly rows: readonly Row[]; readonly next: number | null };
+export type Cancelled = { readonly count: number; readonly next: number | null };
+
+export function answer(scheduler: Scheduler, request: Request): Promise<Json> {
+  if (request.type === 'count') return count(scheduler);
+  return request.type === 'list' ? list(scheduler, request) : cancel(scheduler, request);
+}
+
+export async function count({ queues }: Scheduler): Promise<number> {
+  const counts = await Promise.all(queues.map((queue) => queue.count()));
+  return counts.reduce((sum, each) => sum + each);
+}
+
+export function isEmpty(filter: Filter): boolean {
+  return Object.values(filter).every((value) => value === null);
+}
+
+async function list(scheduler: Scheduler, { stage, from, filter, limit }: ListRequest): Promise<Listed> {
+  const { messages, next } = await scheduler.queues[stage]!.browse(from);
+  const held = scheduler.held(stage).filter(({ position }) => position >= from && position < (next ?? Infinity));
+  const found = [...held, ...messages].filter(matcherOf(filter)).sort((a, b) => a.position - b.position);
+  return { rows: found.slice(0, limit).map((message) => rowOf(message, stage)), next: found[limit]?.position ?? next };
+}
+
+async function cancel(scheduler: Scheduler, { stage, from, filter }: CancelRequest): Promise<Cancelled> {
+  const queue = scheduler.queues[stage]!;
+  const matches = matcherOf(filter);
+  const [droppedCount, { count, next }] = await scheduler.dropDuring(stage, matches, async () =>
+    isEmpty(filter) ? { count: await queue.purge(), next: null } : removeFromPage(queue, from, matches),
+  );
+  // The page is empty, but the answer waits until the settles are durable.
+  if (droppedCount > 0) await queue.browse(Number.MAX_SAFE_INTEGER);
+  scheduler.task.count('cancelled', droppedCount + count);
+  return { count: droppedCount + count, next };
+}
+
+async function removeFromPage(queue: ExchangeQueue, from: number, matches: Matcher): Promise<Cancelled> {
+  const page = await queue.browse(from);
+  const found = page.messages.filter(matches);
+  if (found.length === 0) return { count: 0, next: page.next };
+  const ids = new Set(found.map(({ id }) => id));
+  const { messages, next } = await queue.browse(found[0]!.position, [...ids]);
+  // The second page can end earlier than the first.
+  const isShort = next !== null && next <= found.at(-1)!.position;
+  return { count: messages.filter(({ id }) => ids.has(id)).length, next: isShort ? next : page.next };
+}
+
+function matcherOf({ id, message_id, routing_key }: Filter): Matcher {
+  return (message) =>
+    (routing_key === null || message.routingKey === routing_key) &&
+    (id === null || message.id === id) &&
+    (message_id === null || message.properties.messageId === message_id);
+}
+
+function rowOf(message: StoredMessage, stage: number) {
+  return {
+    id: message.id,
+    due_at: new Date(dueAtMsOf(message)).toISOString(),
+    state: stage > NEAR ? 'retrying' : 'waiting',
+    routing_key: message.routingKey,
+    message_id: message.properties.messageId,
+    payload_bytes: message.bodyBytes,
+    payload: message.body.toString('utf8', 0, PAYLOAD_BYTES_MAX),
+    cursor: `${stage}-${message.position + 1}`,
+  };
+}
