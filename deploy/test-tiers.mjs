@@ -89,6 +89,7 @@ export const longTests = [
   'clustered/web-sessions',
   'discovery/stateful-set',
   'fixtures/data-formats',
+  'plugins/delayed/cluster',
   'plugins/http-consume/cluster',
   'plugins/http-publish/kill',
   'admin/explain/explain-cluster',

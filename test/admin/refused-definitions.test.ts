@@ -15,13 +15,13 @@ const POLICY = { vhost: '/', name: 'cap', pattern: '.*', 'apply-to': 'queues', d
 const cases: readonly (readonly [section: string, item: object, mistake: string])[] = [
   [
     'exchanges',
-    { name: 'later', vhost: '/', type: 'x-delayed-message' },
-    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-delayed-message': expected direct, fanout, topic, headers, x-consistent-hash, x-local-random, x-modulus-hash, x-random",
+    { name: 'later', vhost: '/', type: 'x-unknown' },
+    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-unknown': expected direct, fanout, topic, headers, x-consistent-hash, x-delayed-message, x-local-random, x-modulus-hash, x-random",
   ],
   [
     'exchanges',
     { name: 't', vhost: '/', type: 'Topic' },
-    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-consistent-hash, x-local-random, x-modulus-hash, x-random",
+    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-consistent-hash, x-delayed-message, x-local-random, x-modulus-hash, x-random",
   ],
   [
     'queues',

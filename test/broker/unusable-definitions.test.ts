@@ -38,7 +38,7 @@ function warningsOf(world: World): () => readonly string[] {
 
 test('an exchange of an unknown type refuses clients with the reason, and can be deleted', async () => {
   const putRows = (state: MetadataState): void => {
-    state.put('exchanges', exchange({ name: 'later', type: 'x-delayed-message' }));
+    state.put('exchanges', exchange({ name: 'later', type: 'x-unknown' }));
     state.put('queues', queue({ id: 1, leader: 'node1' }));
     state.put('bindings', binding({ source: 'later' }));
     state.put('bindings', binding({ source: 'amq.fanout', destinationKind: 'exchange', destination: 'later' }));
@@ -46,7 +46,7 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
   const world = new World({ putRows, hasRealQueues: true });
   const warnings = warningsOf(world);
   assert.deepEqual(warnings(), [
-    "a definition cannot be used as it is; delete or replace: exchange 'later' in vhost '/': type 'x-delayed-message': expected direct, fanout, topic, headers (to keep the exchange, enable the plugin of its type)",
+    "a definition cannot be used as it is; delete or replace: exchange 'later' in vhost '/': type 'x-unknown': expected direct, fanout, topic, headers (to keep the exchange, enable the plugin of its type)",
   ]);
   const session = world.session();
   const publisher = session.createPublisher(new RecordingSink(), 1);
@@ -54,7 +54,7 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
   assert.ok(refusal instanceof Refusal);
   assert.equal(
     refusal.message,
-    "cannot route message through exchange 'later' in vhost '/': exchange type 'x-delayed-message' not found",
+    "cannot route message through exchange 'later' in vhost '/': exchange type 'x-unknown' not found",
   );
   const bound = {
     source: 'later',
@@ -63,7 +63,7 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
     routingKey: 'k',
     arguments: [],
   } as const;
-  await assert.rejects(session.bind(bound), /exchange type 'x-delayed-message' not found/);
+  await assert.rejects(session.bind(bound), /exchange type 'x-unknown' not found/);
   const throughOther = publisher.route('amq.fanout', '');
   assert.ok(!(throughOther instanceof Refusal));
   assert.equal(publisher.publish(throughOther, message('amq.fanout', ''), 1), PublishResult.rejected);
@@ -191,7 +191,7 @@ const rows = fc.record({
   exchanges: fc.array(
     fc.record({
       name: fc.constantFrom('x', 'y'),
-      type: fc.constantFrom('direct', 'topic', 'headers', 'Topic', 'x-delayed-message', '', 'toString', 'x-random'),
+      type: fc.constantFrom('direct', 'topic', 'headers', 'Topic', 'x-unknown', '', 'toString', 'x-random'),
       arguments: tables,
     }),
     { maxLength: 2 },

@@ -17,3 +17,13 @@ test('pika: confirms, a returned message and direct reply-to', async (t) => {
     'reply: pong',
   ]);
 });
+
+test('pika: delayed messages with the declarations of MassTransit and Spring AMQP', {
+  skip: process.env['WARREN_ORACLE'] === '1',
+}, async (t) => {
+  assert.deepEqual(await python(t, 'pika_delayed.py', [String(broker.address.port)]).finish(), [
+    'orders_delay: x-delay -200, early: False',
+    'spring: x-delay -300, early: False',
+    'spring: x-delay -300, early: False',
+  ]);
+});

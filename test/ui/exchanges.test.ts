@@ -170,3 +170,35 @@ test('an invalid question about a route gets an error', async () => {
   await open('#/route?exchange=amq.topic&headers={');
   await see('not_json');
 });
+
+test('a delayed exchange is added, and its messages are counted, paged, found and cancelled', async () => {
+  await open('#/exchanges');
+  await click('Add exchange…');
+  await fill('Name', 'later');
+  await dialog.getByLabel('Type', { exact: true }).selectOption('x-delayed-message');
+  await dialog.getByLabel('Routes like').selectOption('topic');
+  await submit('Add exchange');
+  assert.deepEqual((await api.ok('GET', '/api/exchanges/%2F/later')).arguments, { 'x-delayed-type': 'topic' });
+  for (let i = 0; i < 22; i++) {
+    const properties = { message_id: `order-${i}`, headers: { 'x-delay': 3_600_000 } };
+    const message = { properties, routing_key: `key-${i % 2}`, payload: `<b>${i}</b>`, payload_encoding: 'string' };
+    await api.ok('POST', '/api/exchanges/%2F/later/publish', message);
+  }
+  await follow('later');
+  await see('22 messages waiting');
+  await click('Next page');
+  await see('order-21');
+  await page.getByRole('row', { name: '<b>21</b>' }).getByRole('button', { name: 'Cancel message' }).click();
+  await submit('Delete message');
+  await see('21 messages waiting');
+  await click('Find…');
+  await dialog.getByLabel('Routing key').fill('key-1');
+  await submit('Find');
+  await click('Cancel all matches…');
+  await submit('Delete all matches');
+  await see('10 messages cancelled');
+  await click('Show all');
+  await click('Cancel all messages…');
+  await submit('Delete all messages');
+  await see('11 messages cancelled');
+});

@@ -105,10 +105,10 @@ test('a default user beside imported users causes a warning until it is deleted 
 
 test('a new node refuses to start with unusable definitions, and starts after they are corrected', async (t) => {
   const place = await placeOf(t);
-  const exchanges = [{ name: 'later', vhost: '/', type: 'x-delayed-message' }];
+  const exchanges = [{ name: 'later', vhost: '/', type: 'x-unknown' }];
   await assert.rejects(
     place.boot({ ...OWN_ADMIN, exchanges }),
-    /exchanges\[0\] 'later' in vhost '\/': unknown exchange type 'x-delayed-message'/,
+    /exchanges\[0\] 'later' in vhost '\/': unknown exchange type 'x-unknown'/,
   );
   await assert.rejects(place.boot({ ...OWN_ADMIN, exchanges }), /skip_unsupported/, 'also at the second attempt');
   const without = await place.boot(null);

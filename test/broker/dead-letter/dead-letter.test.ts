@@ -154,12 +154,12 @@ test('dead letters to an exchange of an unknown type are dropped, and the operat
   const yard = new Graveyard();
   yard.world.metadata.apply({
     type: 'declare-exchange',
-    exchange: exchange({ name: 'later', type: 'x-delayed-message' }),
+    exchange: exchange({ name: 'later', type: 'x-unknown' }),
   });
   yard.die(await yard.queue('source', 'later'), dying(), 'expired');
   assert.deepEqual(yard.answered, [1]);
   assert.deepEqual(yard.world.notes, [
-    "cannot route message through exchange 'later' in vhost '/': exchange type 'x-delayed-message' not found",
+    "cannot route message through exchange 'later' in vhost '/': exchange type 'x-unknown' not found",
     "dead letters of queue 'source' in vhost '/' are dropped: the type of an exchange that they go through is missing on this node, or has failed",
   ]);
 });

@@ -108,12 +108,15 @@ function exchangeList(path: string, summary: string): Route {
 }
 
 async function exchangeObjects(
-  { objects }: BrokerOperations,
+  { objects, tasks }: BrokerOperations,
   reader: ObjectReader,
   exchanges: readonly ExchangeDefinition[],
   wanted: Wanted,
 ): Promise<readonly JsonObject[]> {
-  const counters = await reader.counters('exchanges', exchanges, ({ vhost, name }) => rowKey(vhost, name), wanted);
+  const [counters, delayed] = await Promise.all([
+    reader.counters('exchanges', exchanges, ({ vhost, name }) => rowKey(vhost, name), wanted),
+    delayedCounts(tasks, exchanges, wanted),
+  ]);
   return exchanges.map((exchange, i) => {
     const policy = objects.policyOf(exchange);
     return {
@@ -127,8 +130,22 @@ async function exchangeObjects(
       user_who_performed_action: exchange.user,
       ...(policy === null ? {} : { policy }),
       ...counters[i],
+      ...delayed.get(rowKey(exchange.vhost, exchange.name)),
     };
   });
+}
+
+/** Returns `messages_delayed` by the key of the exchange. It is absent while the exchange's task does not run. */
+async function delayedCounts(
+  tasks: BrokerOperations['tasks'],
+  exchanges: readonly ExchangeDefinition[],
+  { keys }: Wanted,
+): Promise<ReadonlyMap<string, JsonObject>> {
+  const kind = 'x-delayed-message';
+  const [first, second] = exchanges.filter(({ type }) => type === kind);
+  if (first === undefined || keys?.has('messages_delayed') === false) return new Map();
+  const statuses = await tasks.list(second === undefined ? { kind, vhost: first.vhost, name: first.name } : { kind });
+  return new Map(statuses.map(({ vhost, name, gauges }) => [rowKey(vhost, name), gauges]));
 }
 
 async function declareExchange(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {

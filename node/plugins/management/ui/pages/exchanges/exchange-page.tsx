@@ -14,10 +14,11 @@ import { Explain } from '../../findings/explain.tsx';
 import { refusalOf } from '../../findings/permissions.ts';
 import { plural, shellWord } from '../../format.ts';
 import { type Binding, Bindings } from './bindings.tsx';
+import { DelayedMessages } from './delayed-messages.tsx';
 import { featuresOf, policyLink } from './labels.tsx';
 import { NameLink, titleOf } from './names.tsx';
 import { PublishForm } from './publish-form.tsx';
-import type { Exchange } from './types.ts';
+import { DELAYED_TYPE, type Exchange } from './types.ts';
 
 export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) {
   const call = path`exchanges/${vhost}/${name}`;
@@ -45,6 +46,7 @@ export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) 
           <>
             <Explain path={path`explain/exchange/${vhost}/${name}`} />
             <Charts charts={[exchangeRates(loaded.message_stats)]} hasShortHistory />
+            {loaded.type === DELAYED_TYPE && <DelayedMessages key={call} {...loaded} />}
             <BindingSections {...loaded} />
             <Settings {...loaded} />
           </>
@@ -54,7 +56,7 @@ export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) 
   );
 }
 
-function Actions({ vhost, name, internal }: Exchange) {
+function Actions({ vhost, name, internal, messages_delayed = 0 }: Exchange) {
   const isBuiltIn = name === '' || name.startsWith('amq.');
   return (
     <>
@@ -74,7 +76,7 @@ function Actions({ vhost, name, internal }: Exchange) {
       {!isBuiltIn && (
         <ActionButton
           refusal={refusalOf('configure', vhost, 'exchange', name)}
-          run={() => confirmDeletion(vhost, name)}
+          run={() => confirmDeletion(vhost, name, messages_delayed)}
         >
           Delete…
         </ActionButton>
@@ -126,18 +128,19 @@ function Settings(exchange: Exchange) {
   );
 }
 
-async function confirmDeletion(vhost: string, name: string): Promise<void> {
+async function confirmDeletion(vhost: string, name: string, delayedCount: number): Promise<void> {
   const call = path`exchanges/${vhost}/${name}`;
   const read = (end: string) => api.get<readonly Pick<Binding, 'source'>[]>(`${call}/bindings/${end}?columns=source`);
   const [outgoing, incoming] = await Promise.all([read('source'), read('destination')]);
   const bindings = plural(outgoing.length + incoming.filter(({ source }) => source !== name).length, 'binding');
+  const delayed = delayedCount === 0 ? '' : ` and ${plural(delayedCount, 'delayed message')}`;
   confirmAction({
     title: (
       <>
         Delete exchange <Name text={name} />?
       </>
     ),
-    text: `${bindings} will be deleted with it. Queues keep their messages. Clients that publish to it will get an error.`,
+    text: `${bindings}${delayed} will be deleted with it. Queues keep their messages. Clients that publish to it will get an error.`,
     button: 'Delete exchange',
     run: () => api.delete(call).then(() => navigate('#/exchanges')),
     done: 'Exchange deleted',

@@ -21,7 +21,7 @@ import { inVhost, selectedVhost, vhostNames, vhostOption } from '../../state/pre
 import type { ClusterHealth } from '../overview/health.tsx';
 import { featuresOf, policyLink } from './labels.tsx';
 import { NameLink } from './names.tsx';
-import type { Exchange } from './types.ts';
+import { DELAYED_TYPE, type Exchange } from './types.ts';
 
 const PRESETS: readonly Preset[] = [
   { name: 'alternate-exchange', type: 'string', label: 'Alternate exchange', hint: 'gets unroutable messages' },
@@ -108,6 +108,9 @@ function ExchangeForm() {
   const vhost = useSignal('');
   const name = useSignal('');
   const type = useSignal('direct');
+  const delayedType = useSignal('direct');
+  const isDelayed = type.value === DELAYED_TYPE;
+  const types = overview.data?.exchange_types.map((one) => one.name) ?? [type.value];
   const isDurable = useSignal(true);
   const isAutoDelete = useSignal(false);
   const isInternal = useSignal(false);
@@ -118,7 +121,7 @@ function ExchangeForm() {
       durable: isDurable.value,
       auto_delete: isAutoDelete.value,
       internal: isInternal.value,
-      arguments: values.read(),
+      arguments: { ...(isDelayed && { 'x-delayed-type': delayedType.value }), ...values.read() },
     });
   return (
     <Form
@@ -130,12 +133,16 @@ function ExchangeForm() {
       <TextField label="Name" value={name} isRequired />
       <div class="fields">
         <VhostField value={vhost} />
-        <SelectField
-          label="Type"
-          value={type}
-          options={overview.data?.exchange_types.map((one) => one.name) ?? [type.value]}
-        />
+        <SelectField label="Type" value={type} options={types} />
       </div>
+      {isDelayed && (
+        <SelectField
+          label="Routes like"
+          value={delayedType}
+          options={types.filter((one) => one !== DELAYED_TYPE)}
+          hint="A message first waits for the milliseconds in its header x-delay."
+        />
+      )}
       <CheckField label="Durable" value={isDurable} hint="Survives a restart." />
       <CheckField label="Auto-delete" value={isAutoDelete} hint="Is deleted when its last binding is removed." />
       <CheckField label="Internal" value={isInternal} hint="Gets messages only from other exchanges." />

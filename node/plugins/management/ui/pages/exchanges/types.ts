@@ -1,6 +1,8 @@
 /** Responses of the routes for exchanges, and of the explanation of a route. */
 import type { Kind } from './names.tsx';
 
+export const DELAYED_TYPE = 'x-delayed-message';
+
 export interface Exchange {
   readonly vhost: string;
   readonly name: string;
@@ -9,9 +11,21 @@ export interface Exchange {
   readonly auto_delete: boolean;
   readonly internal: boolean;
   readonly arguments: Readonly<Record<string, unknown>>;
+  readonly messages_delayed?: number;
   readonly policy?: string;
   readonly user_who_performed_action: string;
   readonly message_stats?: Readonly<Partial<Record<`publish_${'in' | 'out'}_details`, { readonly rate: number }>>>;
+}
+
+export interface DelayedMessage {
+  readonly id: string;
+  readonly due_at: string;
+  readonly state: 'waiting' | 'retrying';
+  readonly routing_key: string;
+  readonly message_id: string | null;
+  readonly payload: string;
+  readonly payload_bytes: number;
+  readonly cursor: string;
 }
 
 /** An exchange on the path of a message. */

@@ -1,0 +1,111 @@
+/** The scheduler in simulated time. Its queues deliver everything, and each write takes 20 ms. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import type { ExchangeTask, StoredDelivery } from '../../../node/plugin-api/index.ts';
+import { answer } from '../../../node/plugins/delayed/requests.ts';
+import { Scheduler } from '../../../node/plugins/delayed/scheduler.ts';
+import { STAGES, stageFor } from '../../../node/plugins/delayed/stages.ts';
+import { SeededRandom } from '../../../proto/base/seeded-random.ts';
+import { HOUR_MS } from './support.ts';
+
+function simulate(delays: readonly number[], outcome = 'confirmed') {
+  const state = { nowMs: 0, unsettled: 0, writes: 0, releases: [] as [serial: number, atMs: number][] };
+  const timers = new Set<{ atMs: number; run(): void }>();
+  const consumers = new Map<string, (message: object) => void>();
+  const after = (delayMs: number, run: () => void) => {
+    const timer = { atMs: state.nowMs + delayMs, run };
+    timers.add(timer);
+    return () => timers.delete(timer);
+  };
+  const written = () => new Promise<void>((resolve) => after(20, resolve));
+  const queue = (name: string) => ({
+    consume: (_limits: object, consumer: (message: object) => void) => consumers.set(name, consumer),
+    browse: async () => ({ messages: [], next: null }),
+    async add(message: object) {
+      const queuedAtMs = state.nowMs;
+      await written();
+      state.writes++;
+      state.unsettled++;
+      consumers.get(name)!({ ...message, queuedAtMs, settle: () => state.unsettled-- });
+    },
+  });
+  const publish = ({ serial }: StoredDelivery) => {
+    state.releases.push([serial, state.nowMs]);
+    return written().then(() => outcome);
+  };
+  const task = { nowMs: () => state.nowMs, after, queue, publish, count() {}, warn() {}, fail: assert.ifError };
+  const scheduler = new Scheduler(task as unknown as ExchangeTask);
+  for (const [serial, delayMs] of delays.entries()) {
+    void queue(STAGES[stageFor(delayMs)]!.name).add({
+      id: `${serial}`,
+      serial,
+      storedAtMs: 0,
+      headers: { 'x-delay': delayMs },
+    });
+  }
+  const runUntil = async (endMs: number): Promise<void> => {
+    for (;;) {
+      await turn();
+      const [next] = [...timers].sort((a, b) => a.atMs - b.atMs);
+      state.nowMs = Math.max(state.nowMs, Math.min(next?.atMs ?? endMs, endMs));
+      if (next === undefined || next.atMs > endMs) return;
+      timers.delete(next);
+      next.run();
+    }
+  };
+  return { state, scheduler, runUntil };
+}
+
+test('each message is released once, 10 ms after its delay, and equal delays keep their order', async () => {
+  const random = new SeededRandom(1);
+  const delays = Array.from({ length: 150 }, () => 20 + random.below(2 ** random.below(24))).flatMap((ms) => [ms, ms]);
+  const { state, runUntil } = simulate(delays);
+  await runUntil(3 * HOUR_MS);
+  assert.deepEqual(
+    state.releases,
+    delays.map((ms, serial) => [serial, ms + 10] as const).sort((a, b) => a[1] - b[1]),
+  );
+  assert.equal(state.unsettled, 0);
+});
+
+test('a message is written 6 times for 30 s, and 9 times for an hour', async () => {
+  for (const [delayMs, writes] of [
+    [30_000, 6],
+    [HOUR_MS, 9],
+  ] as const) {
+    const { state, runUntil } = simulate([delayMs]);
+    await runUntil(delayMs);
+    assert.equal(state.writes, writes);
+  }
+});
+
+test('a downtime that ends before the due time does not make a message late', async () => {
+  const yearMs = 365 * 24 * HOUR_MS;
+  const { state, runUntil } = simulate([yearMs]);
+  state.nowMs = yearMs - 60_000;
+  await runUntil(2 * yearMs);
+  assert.deepEqual(state.releases, [[0, yearMs + 10]]);
+});
+
+test('a rejected message is retried after 2 s, after 8 s, and then every 32 s', async () => {
+  const { state, runUntil } = simulate([100], 'rejected');
+  await runUntil(100_000);
+  assert.deepEqual(
+    state.releases.map(([, atMs]) => Math.floor(atMs / 1000)),
+    [0, 2, 10, 42, 74],
+  );
+});
+
+test('a cancellation finds a message that is waiting, moving, or being rejected', async () => {
+  for (const atMs of [1000, 2010, 4010, 4500, 5020, 5040, 47_080, 47_100]) {
+    const { state, scheduler, runUntil } = simulate([5000], 'rejected');
+    await runUntil(atMs);
+    const releaseCount = state.releases.length;
+    const running = runUntil(200_000);
+    const filter = { id: '0', message_id: null, routing_key: null };
+    for (const stage of STAGES.keys()) await answer(scheduler, { type: 'cancel', stage, from: 0, filter });
+    await running;
+    assert.deepEqual([state.unsettled, state.releases.length], [0, releaseCount], `at ${atMs} ms`);
+  }
+});
