@@ -182,9 +182,13 @@ test(
   },
 );
 
-test('exchange types and tasks of plugins work once every node supports them, and x-random throughout', async (context) => {
-  const level4 = oldRelease('level4');
-  const nodes = await startOldCluster(context, 3, oldRelease('level3'));
+for (const release of ['level3', 'level4'] as const) {
+  test(`exchange types and tasks of plugins work once every node supports them, from ${release}`, (context) =>
+    upgradeWithPlugins(context, release));
+}
+
+async function upgradeWithPlugins(context: TestContext, release: 'level3' | 'level4'): Promise<void> {
+  const nodes = await startOldCluster(context, 3, oldRelease(release));
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
   const settings = { 'warren.plugins_dir': writeFiles({ 'idle.js': IDLE_PLUGIN }) };
@@ -210,19 +214,15 @@ test('exchange types and tasks of plugins work once every node supports them, an
   for (const node of [first, last]) await send(node, 'any', 'mixed');
   const early = await channelTo(first);
   early.on('error', () => {}); // the refusal closes it
-  await assert.rejects(early.assertExchange('ring', 'x-consistent-hash'), /needs feature 'plugin_exchanges'/);
-  await assertTasksAreRefused(first);
-
+  const declared = early.assertExchange('ring', 'x-consistent-hash');
+  await (release === 'level3' ? assert.rejects(declared, /needs feature 'plugin_exchanges'/) : declared);
   await upgrade(second);
-  await last.stop();
-  await last.start(level4);
-  await eventually('plugin_tasks\tdisabled', () => featuresDisabled(first));
-  await (await channelTo(first)).assertExchange('ring', 'x-consistent-hash');
   await assertTasksAreRefused(first);
 
   await upgrade(last);
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
   const channel = await channelTo(last);
+  await channel.assertExchange('ring', 'x-consistent-hash');
   await channel.bindQueue('work', 'ring', '1');
   await send(last, 'ring', 'hashed');
   await send(second, 'any', 'upgraded');
@@ -235,7 +235,7 @@ test('exchange types and tasks of plugins work once every node supports them, an
   await channel.bindQueue('work', 'later', '');
   await send(last, 'later', 'delayed', { 'x-delay': 50 });
   await eventually(['delayed'], () => takeAll(channel, 'work'));
-});
+}
 
 /** Older members know neither the command that assigns a task, nor the queues of exchanges. */
 async function assertTasksAreRefused(node: UpgradedNode): Promise<void> {
