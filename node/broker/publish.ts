@@ -149,8 +149,9 @@ export class BrokerPublisher implements Publisher {
     return targets.length === 0 ? this.unroutable(route) : this.writer.write(targets, message, token);
   }
 
-  wouldRoute(route: Route, message: Message): boolean {
+  wouldRoute(route: Route, message: Message | null): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+    if (message === null) return route.isPerMessage || route.targets.length > 0;
     if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.targets.length > 0;
     const matches = this.walk(route, message);
     return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;

@@ -125,8 +125,11 @@ export interface Publisher {
    * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    */
   publish(route: Route, message: Message, token: number): PublishResult;
-  /** Returns false if `publish` would find the message unroutable, or would only store copies for tasks. */
-  wouldRoute(route: Route, message: Message): boolean;
+  /**
+   * Returns false if `publish` would find the message unroutable, or would only store copies for tasks.
+   * @param message null if it is not known yet; the result is then true for a route that depends on it
+   */
+  wouldRoute(route: Route, message: Message | null): boolean;
   /** Returns false only if it is certain that no queue of the route stores the message durably. */
   mayStore(route: Route, message: Message): boolean;
   /** Stops calls of the sink. Pending messages still go to their queues. */

@@ -36,8 +36,9 @@ export interface Plugin<Declared extends SettingFields = SettingFields> {
    * and another one causes a warning. An error is a mistake in the file. Only for plugins that ship with Warren, because
    * the others are loaded after the files.
    * @param value lists and tuples are arrays; binaries, and atoms other than true and false, are strings
+   * @param ignore warns that a part of the value has no effect
    */
-  classic?(key: string, value: Json): ClassicSettings | null | undefined;
+  classic?(key: string, value: Json, ignore: (part: string) => void): ClassicSettings | null | undefined;
   /** Registers what the plugin adds, within 10 s. The host removes all of it when the plugin stops. */
   start(host: Host<Declared>): Promise<void> | void;
 }

@@ -2,7 +2,7 @@
  * A client protocol that a plugin adds with `host.listener`. The plugin reads and writes the bytes. The node opens the
  * ports, checks logins, permissions and limits, and shows the connections to operators.
  *
- * There is no default port. Operators set these keys below `plugins.NAME.`, as for the built-in protocols:
+ * Operators set these keys below `plugins.NAME.`, as for the built-in protocols:
  * `listeners.tcp.*`, `listeners.ssl.*`, `proxy_protocol`, and `tcp_listen_options.backlog`, `keepalive` and `nodelay`.
  */
 import type { Socket } from 'node:net';
@@ -11,6 +11,10 @@ import type { Fields, Properties } from './exchange.ts';
 export interface Listener {
   /** A lower-case word for the lists of listeners and connections, and for metrics. */
   readonly protocol: string;
+  /** Opened on all interfaces unless operators set `listeners.tcp`. */
+  readonly defaultPort?: number;
+  /** Allows `client.startTls`. The ports then open only if `ssl_options` has a usable certificate. */
+  readonly hasStartTls?: boolean;
   /**
    * Serves one connection, after its PROXY header and TLS handshake. If the function throws or rejects, the node logs the
    * error and closes this connection. The plugin must limit the input that it buffers.
@@ -23,6 +27,8 @@ export interface Listener {
 export interface Client {
   /** Behind a proxy, this is the address in the PROXY header. */
   readonly peerAddress: string;
+  /** `implicit` on a port with TLS, and `started` after `startTls`. */
+  readonly tls: 'none' | 'implicit' | 'started';
   /**
    * Aborted when the connection ends, with a text as the reason. If the node closes the connection, an event listener can
    * still write that text to the socket.
@@ -34,6 +40,27 @@ export interface Client {
    * @throws ChannelError
    */
   logIn(credentials: Credentials): Promise<Channel>;
+  /**
+   * Replaces `logIn` if the client names its vhosts later. The first channel must open within `handshake_timeout`.
+   * @throws ChannelError
+   */
+  authenticate(credentials: Omit<Credentials, 'vhost'>): Promise<Login>;
+  /**
+   * Ends this client and discards its unread input. The plugin must not use the socket again. After the TLS handshake,
+   * `serve` is called with a new socket and a new client, which has not logged in.
+   * @throws ChannelError without `hasStartTls`, or if the connection has TLS
+   */
+  startTls(): void;
+  /**
+   * Reports the memory of this client's unfinished messages. Above `warren.unfinished_content_bytes` for all protocols,
+   * the node closes the connection that has the most, which can be this one.
+   */
+  setUnfinishedBytes(bytes: number): void;
+}
+
+export interface Login {
+  /** Returns the one channel for this vhost. Each is listed and limited as a connection. @throws ChannelError */
+  channel(vhost: string): Promise<Channel>;
 }
 
 export interface Credentials {
@@ -52,6 +79,8 @@ export interface Channel {
   declareQueue(name: string, options?: QueueOptions): Promise<string>;
   declareExchange(name: string, type: string, options?: DeclareOptions): Promise<void>;
   bind(binding: QueueBinding): Promise<void>;
+  /** Checks the permissions for a publish. Returns false if it would be unroutable whatever its content is. */
+  mayRoute(exchange: string, routingKey: string): Promise<boolean>;
   /**
    * Resolves when the queues have answered. It waits during an alarm and while a queue applies back-pressure, so read
    * further input only as fast as publishes resolve. Beyond 10,000 unfinished calls or 64 MiB, calls are refused.

@@ -30,7 +30,8 @@ function classicRule(plugin: BuiltIn): Rule {
     const { name } = pair;
     const value = jsonOf(pair.value);
     try {
-      const translated = plugin.classic?.(name, value) ?? sameKey(name, plugin.settings?.[name]?.type, value);
+      const ignore = (part: string): void => output.ignore(`${application}.${name}.${part}`, term);
+      const translated = plugin.classic?.(name, value, ignore) ?? sameKey(name, plugin.settings?.[name]?.type, value);
       if (translated === null) return output.ignore(`${application}.${name}`, term);
       for (const [key, each] of Object.entries(translated)) {
         if (each !== undefined && each !== null) output.add(`plugins.${plugin.name}.${key}`, textOf(each), term);

@@ -41,11 +41,16 @@ export function ownSettings(all: PluginEntries, plugin: string, fields: SettingF
   }
 }
 
-/** @throws Error for an unknown key or an invalid value */
-export function ownPorts(all: PluginEntries, plugin: string, protocol: string): readonly PortPlan[] {
+/** @param defaultPort 0 for none. @throws Error for an unknown key or an invalid value */
+export function ownPorts(
+  all: PluginEntries,
+  plugin: string,
+  protocol: string,
+  defaultPort: number,
+): readonly PortPlan[] {
   const prefix = `plugins.${plugin}`;
   const entries = entriesOf(all, plugin).flatMap(([key, entry]) => (PORT_KEY.test(key) ? entry : []));
-  const declared = Object.entries(tcpPortSettings(prefix, 0, 0));
+  const declared = Object.entries(tcpPortSettings(prefix, defaultPort, 0));
   const problems: Problem[] = [];
   const values = declared.map(([name, setting]) => {
     const own = entries.filter(({ key }) => setting.matches(key));
@@ -58,8 +63,9 @@ export function ownPorts(all: PluginEntries, plugin: string, protocol: string): 
     all.shownKeys.add(key);
   }
   const plans = tcpPlans(protocol, Object.fromEntries(values));
-  // A plugin has no default port.
-  return plans.flatMap((plan) => (plan.address.isExplicit ? { ...plan, key: plan.key.replace(protocol, prefix) } : []));
+  return plans.flatMap((plan) =>
+    plan.address.isExplicit || defaultPort > 0 ? { ...plan, key: plan.key.replace(protocol, prefix) } : [],
+  );
 }
 
 /** For a plugin that has started without a listener. @throws Error if it has a key of a port */

@@ -61,6 +61,6 @@ function reasonOf(error: Error): string {
   return hint === undefined ? reason : `${reason}: ${hint}`;
 }
 
-function keyOf({ remoteAddress, remotePort, localAddress }: Socket): string {
-  return `${remoteAddress} ${remotePort} ${localAddress}`;
+function keyOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

@@ -17,6 +17,8 @@ export interface PortPlan {
   readonly hasProxyProtocol: boolean;
   /** `ssl_options`: the certificates of the AMQP listeners. */
   readonly tls: 'ssl_options' | { readonly prefix: string; readonly settings: TlsSettings } | null;
+  /** The port opens only if the certificates in `ssl_options` are usable. */
+  readonly hasStartTls?: boolean;
   readonly webSocket: WebSocketEndpoint | null;
 }
 

@@ -79,9 +79,10 @@ async function openPort(parts: PortParts, { context, service }: ProtocolPorts, p
   }
 }
 
-async function stepsOf(parts: PortParts, { hasProxyProtocol, tls }: PortPlan): Promise<AcceptSteps> {
+async function stepsOf(parts: PortParts, { hasProxyProtocol, hasStartTls, tls }: PortPlan): Promise<AcceptSteps> {
   const { trustedProxies, handshakeTimeoutMs, tlsHandshakeTimeoutMs } = parts.config.values;
   const proxy = hasProxyProtocol ? { trusted: trustedProxies, timeoutMs: handshakeTimeoutMs } : null;
+  if (hasStartTls) await parts.sharedCertificates();
   if (tls === null) return { proxy, tls };
   const loading = tls === 'ssl_options' ? parts.sharedCertificates() : parts.tls.open(tls.prefix, tls.settings);
   return { proxy, tls: { certificates: await loading, handshakeTimeoutMs: tlsHandshakeTimeoutMs } };

@@ -61,6 +61,13 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
           arguments: argumentsOf(binding.arguments),
         }),
       ),
+    mayRoute: (exchange, routingKey) =>
+      this.call(async () => {
+        const { publisher } = this.confirmed;
+        const route = publisher.route(shortText('exchange', exchange), shortText('routingKey', routingKey));
+        if (route instanceof Refusal) throw route;
+        return publisher.wouldRoute(route, null);
+      }),
     publish: (message) => this.publish(message).catch(this.connection.rethrow),
     consume: (queue, options, onDelivery) =>
       this.call(() => this.consume(queue, objectOf('options', options).prefetch, onDelivery)),

@@ -1,24 +1,32 @@
 /**
  * One connection to the listener of a third party. The plugin has the socket; this file has the login and the end.
  *
- *   accepted --logIn--> has a channel --> ended        (the node or the client can end it in any state)
+ *   accepted --logIn--> has channels --> ended        (the node or the client can end it in any state)
  */
 import type { Socket } from 'node:net';
 import { errorText } from '../../../proto/base/error-text.ts';
-import { whenDecided } from '../../access/access.ts';
+import { type LoginTarget, whenDecided } from '../../access/access.ts';
 import type { TimerHandle } from '../../base/timers.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Accepted } from '../../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { connectionName, SocketTransport } from '../../network/client-socket.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
-import { certificateCredentials, identityOf, LoginRefused, logIn, REFUSED_LOGIN_TEXT } from '../../network/login.ts';
+import { UnfinishedShare } from '../../network/input/unfinished-contents.ts';
+import {
+  type AcceptedLogin,
+  certificateCredentials,
+  identityOf,
+  LoginRefused,
+  logIn,
+  REFUSED_LOGIN_TEXT,
+} from '../../network/login.ts';
 import { printable } from '../../network/stream-connection.ts';
 import { tlsSessionOf } from '../../network/tls/tls-session.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { RefusedCall } from '../suspects.ts';
 import { PluginChannel } from './channel.ts';
-import { objectOf, shortText } from './values.ts';
+import { invalid, objectOf, shortText } from './values.ts';
 
 /** Time for the plugin to publish the last input of a client, and for a client to read the last output. */
 const LINGER_MS = 5000;
@@ -31,7 +39,11 @@ export class PluginConnection implements PendingHandshake {
   readonly transport: SocketTransport;
   private readonly leave: () => void;
   private readonly ending = new AbortController();
-  private channel: PluginChannel | null = null;
+  private readonly unfinished: UnfinishedShare;
+  /** By vhost. */
+  private readonly channels = new Map<string, PluginChannel>();
+  /** The login of all channels. */
+  private login: AcceptedLogin | null = null;
   private isLoggingIn = false;
   /** The time limit of the current state. */
   private timer: TimerHandle | null = null;
@@ -47,14 +59,15 @@ export class PluginConnection implements PendingHandshake {
     this.socket = socket;
     this.transport = new SocketTransport(ends, tlsSessionOf(socket));
     this.leave = leave;
+    this.unfinished = new UnfinishedShare(node.unfinished, { onUnfinishedOverflow: (text) => this.fail(text) });
   }
 
   get signal(): AbortSignal {
     return this.ending.signal;
   }
 
-  /** Passes the socket to the plugin. */
-  start(listener: api.Listener): void {
+  /** Passes the socket to the plugin. @param handshake takes the socket over for STARTTLS, if that is allowed */
+  start(listener: api.Listener, tls: api.Client['tls'], handshake: (() => void) | null): void {
     const { node, socket, signal } = this;
     node.handshakes.begin(this);
     this.setTimer(node.settings.handshakeTimeoutMs, () => this.fail('no login within handshake_timeout'));
@@ -65,8 +78,12 @@ export class PluginConnection implements PendingHandshake {
     this.guardEvents();
     const client: api.Client = {
       peerAddress: this.transport.peerHost,
+      tls,
       signal,
       logIn: (given) => this.logIn(given).catch(this.rethrow),
+      authenticate: (given) => this.authenticate(given).catch(this.rethrow),
+      startTls: () => this.startTls(handshake),
+      setUnfinishedBytes: (bytes) => this.setUnfinishedBytes(bytes),
     };
     const served = this.guard(() => listener.serve(socket, client));
   }
@@ -113,14 +130,20 @@ export class PluginConnection implements PendingHandshake {
     this.close(told);
   }
 
-  /** Ends the channel, tells the plugin the reason, and closes the socket after its remaining output. */
-  close(reason: string): void {
-    if (this.signal.aborted) return;
+  /** Ends the channels, and tells the plugin the reason. Returns false if that has been done before. */
+  private end(reason: string): boolean {
+    if (this.signal.aborted) return false;
     this.ending.abort(reason);
     this.node.handshakes.end(this);
-    this.channel?.end();
+    this.unfinished.remove(this.unfinished.bytes);
+    for (const channel of this.channels.values()) channel.end();
     this.timer?.cancel();
-    if (this.socket.destroyed) return;
+    return true;
+  }
+
+  /** Ends the connection, and closes the socket after its remaining output. */
+  close(reason: string): void {
+    if (!this.end(reason) || this.socket.destroyed) return;
     this.socket.end();
     this.setTimer(LINGER_MS, () => this.socket.destroy());
   }
@@ -140,40 +163,73 @@ export class PluginConnection implements PendingHandshake {
     else {
       // Many clients send and then close without waiting.
       this.setTimer(LINGER_MS, close);
-      void served.then(() => this.channel?.whenExecuted).then(close);
+      void served.then(() => Promise.all([...this.channels.values()].map((it) => it.whenExecuted))).then(close);
     }
   }
 
   private async logIn(given: api.Credentials): Promise<api.Channel> {
-    const { user = '', password, vhost = '/' } = objectOf('credentials', given);
-    const { node, transport, protocol } = this;
-    if (this.isLoggingIn || this.channel !== null) throw new Refusal('not-allowed', 'the client has already logged in');
+    const { vhost = '/' } = objectOf('credentials', given);
+    const login = await this.authenticate(given, { vhost: shortText('vhost', vhost) });
+    return login.channel(vhost);
+  }
+
+  private async authenticate(given: api.Credentials, target?: LoginTarget): Promise<api.Login> {
+    const { user = '', password } = objectOf('credentials', given);
+    const { node, transport } = this;
+    if (this.isLoggingIn || this.login !== null) throw loggedInAlready();
     shortText('user', user);
-    shortText('vhost', vhost);
     const credentials =
       typeof password === 'string'
         ? { mechanism: 'PLAIN', user, password }
         : (certificateCredentials(node, transport) ?? { mechanism: 'PLAIN', user, problem: 'no password was given' });
     this.isLoggingIn = true;
     try {
-      const identity = identityOf(node, transport, await logIn(node, transport, credentials, { vhost }), {
-        protocol,
-        vhost,
-      });
-      return await whenDecided(() => {
-        this.checkOpen();
-        this.channel = new PluginChannel(this, node.broker.openSession(identity), credentials.mechanism);
-        node.handshakes.end(this);
-        if (!this.socket.destroyed) this.timer?.cancel();
-        node.log.info(this.lineOf(`user '${identity.user}' logged in to vhost '${vhost}'`));
-        return this.channel.api;
-      });
-    } catch (refusal) {
-      node.log.warning(this.lineOf(errorText(refusal)));
-      throw refusal instanceof LoginRefused ? new Refusal('access-refused', REFUSED_LOGIN_TEXT) : refusal;
+      const login = await logIn(node, transport, credentials, target).catch(this.refuseLogin);
+      return { channel: (vhost) => this.open(login, credentials.mechanism, vhost).catch(this.refuseLogin) };
     } finally {
       this.isLoggingIn = false;
     }
+  }
+
+  private async open(login: AcceptedLogin, mechanism: string, vhost: string): Promise<api.Channel> {
+    const { node, transport, protocol, channels } = this;
+    shortText('vhost', vhost);
+    return whenDecided(() => {
+      this.checkOpen();
+      if (this.login !== null && this.login !== login) throw loggedInAlready();
+      const existing = channels.get(vhost);
+      if (existing !== undefined) return existing.api;
+      const identity = identityOf(node, transport, login, { protocol, vhost });
+      // Operators address a connection by its name.
+      const connectionName = identity.connectionName + (channels.size === 0 ? '' : ` [${channels.size + 1}]`);
+      const channel = new PluginChannel(this, node.broker.openSession({ ...identity, connectionName }), mechanism);
+      channels.set(vhost, channel);
+      this.login = login;
+      node.handshakes.end(this);
+      if (!this.socket.destroyed) this.timer?.cancel();
+      node.log.info(this.lineOf(`user '${identity.user}' logged in to vhost '${vhost}'`));
+      return channel.api;
+    });
+  }
+
+  private readonly refuseLogin = (refusal: unknown): never => {
+    this.node.log.warning(this.lineOf(errorText(refusal)));
+    return this.rethrow(refusal instanceof LoginRefused ? new Refusal('access-refused', REFUSED_LOGIN_TEXT) : refusal);
+  };
+
+  private startTls(handshake: (() => void) | null): void {
+    const { socket } = this;
+    if (handshake === null) this.rethrow(invalid('startTls', 'hasStartTls, and a connection without TLS'));
+    else if (this.end('TLS has started') && !socket.destroyed) {
+      socket.unpipe().pause().setTimeout(0).removeAllListeners('data');
+      socket.read(); // discards the input from before the handshake, which anybody could have inserted
+      handshake();
+    }
+  }
+
+  private setUnfinishedBytes(bytes: number): void {
+    if (!Number.isSafeInteger(bytes) || bytes < 0) this.rethrow(invalid('bytes', 'an integer that is not negative'));
+    if (!this.signal.aborted) this.unfinished.add(bytes - this.unfinished.bytes);
   }
 
   /** @throws Refusal */
@@ -188,4 +244,8 @@ export class PluginConnection implements PendingHandshake {
   private setTimer(delayMs: number, run: () => void): void {
     this.timer = this.node.timers.after(delayMs, run);
   }
+}
+
+function loggedInAlready(): Refusal {
+  return new Refusal('not-allowed', 'the client has already logged in');
 }

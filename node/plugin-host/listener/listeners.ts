@@ -34,15 +34,23 @@ export class Listeners {
       throw new Error('listener: expected a lower-case word as protocol, and the function serve');
     }
     if (this.plugins.has(plugin)) throw new Error('listener: expected one for each plugin');
-    const plans = ownPorts(this.entries, plugin, protocol);
+    const { defaultPort = 0, hasStartTls = false } = listener;
+    if (!Number.isInteger(defaultPort) || defaultPort < 0 || defaultPort > 65_535) {
+      throw new Error('listener: expected a defaultPort from 1 to 65535');
+    }
+    const plans = ownPorts(this.entries, plugin, protocol, defaultPort).map((plan) => ({ ...plan, hasStartTls }));
     this.plugins.add(plugin);
     const remove = this.ports.addLate(async (stops) => {
       const { node } = this;
       invariant(node !== null, 'the ports open after the core has started');
-      if (plans.length === 0)
+      if (plans.length === 0 && defaultPort === 0)
         node.log.warn(`plugin ${plugin} has no port: set plugins.${plugin}.listeners.tcp.default`);
       const context = { ...node.frontEnds.context, access: node.access.forProtocol(protocol) };
-      const load = async () => (await import('./service.ts')).serveListener(context, plugin, listener);
+      const load = async () => {
+        const handshakeTimeoutMs = node.config.values.tlsHandshakeTimeoutMs;
+        const tls = hasStartTls ? { certificates: await node.sharedCertificates(), handshakeTimeoutMs } : null;
+        return (await import('./service.ts')).serveListener(context, plugin, listener, tls);
+      };
       await openPorts(node, { name: plugin, plans, context, service: stops.own(new OnDemand(load)).get }, stops, false);
     });
     return () => {
