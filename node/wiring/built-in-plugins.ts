@@ -4,6 +4,7 @@ import type { BuiltIn } from '../plugin-host/built-in.ts';
 import { configOf } from '../plugin-host/built-in-settings.ts';
 import { consistentHash } from '../plugins/consistent-hash/plugin.ts';
 import { delayed } from '../plugins/delayed/plugin.ts';
+import { email } from '../plugins/email/plugin.ts';
 import { events } from '../plugins/events/plugin.ts';
 import { httpAuth } from '../plugins/http-auth/plugin.ts';
 import { httpConsume } from '../plugins/http-consume/plugin.ts';
@@ -38,6 +39,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   management,
   prometheus,
   httpConsume,
+  { ...email, isOptional: true },
 ];
 
 export const pluginSettings = builtInPlugins.flatMap((plugin) => configOf(plugin) ?? []);

@@ -1,0 +1,108 @@
+/** The connection of one task to the relay. It is opened when needed, and tells refused mails from faults of the relay. */
+import { readFile } from 'node:fs/promises';
+import SMTPConnection from 'nodemailer/lib/smtp-connection';
+import type { Task } from '../../plugin-api/index.ts';
+import type { EmailSettings, Outbox } from './settings.ts';
+
+export interface MailRefusal {
+  /** `unauthorized` concerns the client or the sender, but may not apply to other recipients. */
+  readonly kind: 'temporary' | 'permanent' | 'unauthorized';
+  readonly reply: string;
+}
+
+/** The relay is closing, accepts no mail, has lost track of the dialogue, or wants TLS or a login. */
+const RELAY_CODES = [421, 503, 521, 530, 534, 535, 538];
+/**
+ * Relays often refuse the client or the sender only after the recipient, and with the same codes as a recipient. The
+ * numbers are the enhanced codes for a bad sender, an exhausted quota and a sender that the login may not use.
+ */
+const UNAUTHORIZED =
+  /\b(relay(ing)? (access|denied|not|prohibited)|(to|not) relay|client host|sender|authenticat\w+|not verified)\b|^\d+.5\.(1\.[78]|4\.5|7\.60) /i;
+
+export class Relay {
+  private readonly task: Task;
+  private readonly outbox: Outbox;
+  private readonly settings: EmailSettings;
+  private connection: SMTPConnection | null = null;
+
+  constructor(task: Task, outbox: Outbox, settings: EmailSettings) {
+    this.task = task;
+    this.outbox = outbox;
+    this.settings = settings;
+    task.signal.addEventListener('abort', () => this.close());
+  }
+
+  /** Returns a connection that has logged in. @throws Error */
+  async open(): Promise<SMTPConnection> {
+    if (this.connection?.destroyed === false) return this.connection;
+    const { relay_port, relay_user: user, relay_password, relay_tls, relay_cacertfile } = this.settings;
+    const mode = relay_tls ?? (user === null ? 'if_available' : 'always');
+    const address = { host: this.outbox.relayHost, port: relay_port ?? (mode === 'implicit' ? 465 : 25) };
+    const tls = relay_cacertfile === null ? {} : { ca: await readFile(relay_cacertfile) };
+    const socket = await this.task.connect({ ...address, isFromClient: false });
+    const connection = new SMTPConnection({
+      ...address,
+      connection: socket.setNoDelay(),
+      name: this.settings.server_name ?? undefined,
+      socketTimeout: this.settings.idle_timeout,
+      secure: mode === 'implicit',
+      requireTLS: mode === 'always',
+      ignoreTLS: mode === 'never',
+      tls,
+    });
+    this.connection = connection;
+    connection.on('error', () => {}); // a fault while idle: the next mail connects again
+    connection.once('end', () => socket.destroy());
+    await call(connection, (done) => connection.connect(done));
+    if (user !== null) await call(connection, (done) => connection.login({ user, pass: relay_password ?? '' }, done));
+    return connection;
+  }
+
+  /** Returns null if the relay has taken the mail. @throws Error for a fault that concerns every mail */
+  async send(to: string, mail: Buffer): Promise<MailRefusal | null> {
+    const connection = await this.open();
+    await this.task.whenOwner();
+    const envelope = { from: this.outbox.sender, to: [to], use8BitMime: true };
+    return call(connection, (done) => connection.send(envelope, mail, done)).then(
+      () => null,
+      async (error: SMTPConnection.SMTPError) => {
+        const refusal = refusalOf(error);
+        if (refusal === null) throw error;
+        await call(connection, (done) => connection.reset(done)).catch(() => this.close());
+        return refusal;
+      },
+    );
+  }
+
+  close(): void {
+    this.connection?.close();
+    this.connection = null;
+  }
+}
+
+/** Returns null if the error does not concern the mail. MAIL FROM never does, because it is the same for all. */
+function refusalOf({ command, responseCode = 0, response }: SMTPConnection.SMTPError): MailRefusal | null {
+  if ((command !== 'RCPT TO' && command !== 'DATA') || responseCode < 400 || RELAY_CODES.includes(responseCode))
+    return null;
+  const reply = `${response}`;
+  const withoutAddresses = reply
+    .split(/\s/)
+    .filter((word) => !word.includes('@'))
+    .join(' ');
+  if (UNAUTHORIZED.test(withoutAddresses)) return { kind: 'unauthorized', reply };
+  return { kind: responseCode < 500 ? 'temporary' : 'permanent', reply };
+}
+
+/** Waits for a call of the library, which reports some faults only as events. */
+function call(connection: SMTPConnection, begin: (done: (error?: Error | null) => void) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const onEnd = (): void => done(new Error('the connection has ended'));
+    const done = (error?: Error | null): void => {
+      connection.off('error', done).off('end', onEnd);
+      if (error) reject(error);
+      else resolve();
+    };
+    connection.on('error', done).on('end', onEnd);
+    begin(done);
+  });
+}
