@@ -90,6 +90,8 @@ export const longTests = [
   'discovery/stateful-set',
   'fixtures/data-formats',
   'plugins/delayed/cluster',
+  'plugins/email/cluster',
+  'plugins/email/outgoing',
   'plugins/http-consume/cluster',
   'plugins/http-publish/kill',
   'admin/explain/explain-cluster',

@@ -35,7 +35,7 @@ USER 1000:1000
 VOLUME /var/lib/warren
 WORKDIR /var/lib/warren
 # Each without and with TLS: AMQP, MQTT, MQTT over WebSocket, STOMP, STOMP over WebSocket, HTTP publishing, HTTP API
-# and metrics. The last port is for other nodes.
-EXPOSE 5672 5671 1883 8883 15675 15676 61613 61614 15674 15673 15680 15681 15672 15671 15692 15691 25672
+# and metrics. The last two ports are for SMTP and for other nodes.
+EXPOSE 5672 5671 1883 8883 15675 15676 61613 61614 15674 15673 15680 15681 15672 15671 15692 15691 2525 25672
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["start-warren"]

@@ -11,6 +11,7 @@
 # MQTT is on 1883 to 1885, and over WebSocket on 15675 to 15677, for the same user.
 # STOMP is on 61613 to 61615, and over WebSocket on 15684 to 15686, because the HTTP API uses 15674.
 # http://localhost:15684/examples/ has a page that uses STOMP and MQTT from a browser.
+# SMTP is on 2525 to 2527. Mail for example.com goes to amq.topic.
 name: warren
 
 x-node: &node
@@ -24,10 +25,11 @@ x-node: &node
     - --set=cluster_formation.classic_config.nodes.3=rabbit@warren3
     # By default, the image accepts a user named guest from other hosts.
     - --set=loopback_users.guest=true
-    # These settings also enable the plugins of MQTT and STOMP.
+    # These settings also enable the plugins of MQTT, STOMP and e-mail.
     - --set=mqtt.allow_anonymous=false
     - --set=web_mqtt.tcp.port=15675
     - --set=web_stomp.tcp.port=15674
+    - --set=plugins.rabbitmq_email.email_domains.example.com=amq.topic
   environment:
     RABBITMQ_ERLANG_COOKIE: ${WARREN_COOKIE:?has to be in .env, see the top of this file}
     RABBITMQ_DEFAULT_USER: warren
@@ -52,6 +54,7 @@ services:
     ports:
       - '127.0.0.1:5672:5672'
       - '127.0.0.1:1883:1883'
+      - '127.0.0.1:2525:2525'
       - '127.0.0.1:15672:15672'
       - '127.0.0.1:15675:15675'
       - '127.0.0.1:15684:15674'
@@ -64,6 +67,7 @@ services:
     ports:
       - '127.0.0.1:5673:5672'
       - '127.0.0.1:1884:1883'
+      - '127.0.0.1:2526:2525'
       - '127.0.0.1:15673:15672'
       - '127.0.0.1:15676:15675'
       - '127.0.0.1:15685:15674'
@@ -76,6 +80,7 @@ services:
     ports:
       - '127.0.0.1:5674:5672'
       - '127.0.0.1:1885:1883'
+      - '127.0.0.1:2527:2525'
       - '127.0.0.1:15674:15672'
       - '127.0.0.1:15677:15675'
       - '127.0.0.1:15686:15674'

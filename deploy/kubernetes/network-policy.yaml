@@ -1,4 +1,4 @@
-# AMQP, MQTT, STOMP and HTTP are open to all clients. The metrics need no login, so only pods can reach them.
+# AMQP, MQTT, STOMP, SMTP and HTTP are open to all clients. The metrics need no login, so only pods can reach them.
 # The port between nodes is for Warren's pods only: anybody who reaches it and knows the cookie can become a member.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -23,6 +23,7 @@ spec:
         - port: stomps
         - port: web-stomp
         - port: web-stomp-tls
+        - port: smtp
         - port: http-publish
         - port: https-publish
         - port: management

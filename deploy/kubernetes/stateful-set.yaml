@@ -75,7 +75,7 @@ spec:
                   optional: true
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
-          # The TLS ports are open only if warren.conf configures them. The MQTT and STOMP ports also need their
+          # The TLS ports are open only if warren.conf configures them. The MQTT, STOMP and SMTP ports also need their
           # plugins.
           ports:
             - name: amqp
@@ -98,6 +98,8 @@ spec:
               containerPort: 15674
             - name: web-stomp-tls
               containerPort: 15673
+            - name: smtp
+              containerPort: 2525
             - name: http-publish
               containerPort: 15680
             - name: https-publish

@@ -22,6 +22,7 @@ spec:
         - port: stomps
         - port: web-stomp
         - port: web-stomp-tls
+        - port: smtp
         - port: http-publish
         - port: https-publish
         - port: management

@@ -38,6 +38,9 @@ spec:
     - name: web-stomp-tls
       port: 15673
       targetPort: web-stomp-tls
+    - name: smtp
+      port: 2525
+      targetPort: smtp
     - name: http-publish
       port: 15680
       targetPort: http-publish

@@ -100,6 +100,8 @@ spec:
               containerPort: 15674
             - name: web-stomp-tls
               containerPort: 15673
+            - name: smtp
+              containerPort: 2525
             - name: http-publish
               containerPort: 15680
             - name: https-publish

@@ -6,6 +6,7 @@ import { argumentTables } from './arguments.ts';
 import { certificates, revocationLists } from './certificates.ts';
 import { classic, commandLines, conf, settings } from './config.ts';
 import { definitions } from './definitions.ts';
+import { mailTexts } from './email.ts';
 import { entries } from './entries.ts';
 import { frames, largeFrames } from './frames.ts';
 import { consumeTokens } from './http-consume.ts';
@@ -41,6 +42,7 @@ export const targets: readonly Target[] = [
   httpUrls,
   httpForms,
   httpBodies,
+  mailTexts,
   entries,
   numbers,
   queueStates,
