@@ -44,7 +44,7 @@ export interface Client {
    * Replaces `logIn` if the client names its vhosts later. The first channel must open within `handshake_timeout`.
    * @throws ChannelError
    */
-  authenticate(credentials: Omit<Credentials, 'vhost'>): Promise<Login>;
+  authenticate(credentials: Omit<Credentials, 'vhost'>): Promise<ClientLogin>;
   /**
    * Ends this client and discards its unread input. The plugin must not use the socket again. After the TLS handshake,
    * `serve` is called with a new socket and a new client, which has not logged in.
@@ -58,7 +58,7 @@ export interface Client {
   setUnfinishedBytes(bytes: number): void;
 }
 
-export interface Login {
+export interface ClientLogin {
   /** Returns the one channel for this vhost. Each is listed and limited as a connection. @throws ChannelError */
   channel(vhost: string): Promise<Channel>;
 }

@@ -12,7 +12,9 @@ test('the example of the manual works as printed, apart from its ports', async (
   const page = readFileSync(join(repositoryRoot, 'docs/plugins/email.md'), 'utf8');
   const [, key, value, script] = /```ini\n(\S+) = (\S+)\n```\s+```sh\n(.*?)```/s.exec(page)!;
   const config = { [key!]: value!, 'plugins.rabbitmq_email.listeners.tcp.default': '127.0.0.1:0' };
-  const { node } = await startHosted(t, { management: true, config });
+  const { node } = await startHosted(t, {
+    config: { ...config, 'management.tcp.ip': '127.0.0.1', 'management.tcp.port': 0 },
+  });
   const ports: Record<string, unknown> = { 15672: node.ports.management, 2525: node.portOf('smtp') };
   const local = script!.replace(/localhost:(\d+)/g, (_, port) => `127.0.0.1:${ports[port]}`);
   const [message] = JSON.parse((await new Program(t, 'sh', ['-ec', local]).finish()).join(''));

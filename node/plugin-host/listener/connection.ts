@@ -173,7 +173,7 @@ export class PluginConnection implements PendingHandshake {
     return login.channel(vhost);
   }
 
-  private async authenticate(given: api.Credentials, target?: LoginTarget): Promise<api.Login> {
+  private async authenticate(given: api.Credentials, target?: LoginTarget): Promise<api.ClientLogin> {
     const { user = '', password } = objectOf('credentials', given);
     const { node, transport } = this;
     if (this.isLoggingIn || this.login !== null) throw loggedInAlready();

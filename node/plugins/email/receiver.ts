@@ -3,7 +3,7 @@
  * recipient, published with the permissions of the client's user. A method resolves to accept its command.
  */
 import { randomUUID } from 'node:crypto';
-import type { Channel, Client, Login } from '../../plugin-api/index.ts';
+import type { Channel, Client, ClientLogin } from '../../plugin-api/index.ts';
 import { headersOf } from './mail-headers.ts';
 import type { EmailSettings, Resource } from './settings.ts';
 import { domainOf } from './syntax.ts';
@@ -46,7 +46,7 @@ export class SmtpRefusal extends Error {
 export class Receiver {
   private readonly inbox: Inbox;
   private readonly client: Client;
-  private login: Login | null = null;
+  private login: ClientLogin | null = null;
   private failedLogins = 0;
   private sender = '';
   /** By routing key. */

@@ -96,7 +96,8 @@ function refusalOf({ command, responseCode = 0, response }: SMTPConnection.SMTPE
 /** Waits for a call of the library, which reports some faults only as events. */
 function call(connection: SMTPConnection, begin: (done: (error?: Error | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
-    const onEnd = (): void => done(new Error('the connection has ended'));
+    // After 421, the event precedes the callback that has the reply.
+    const onEnd = (): void => void setImmediate(done, new Error('the connection has ended'));
     const done = (error?: Error | null): void => {
       connection.off('error', done).off('end', onEnd);
       if (error) reject(error);

@@ -15,7 +15,7 @@ import { addressOf } from '../../../node/plugins/email/syntax.ts';
 import { NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
 import { parseClassicConfig } from '../../support/config.ts';
 
-const NO_ENTRIES = { entries: [], shownKeys: new Set<string>() };
+const NO_ENTRIES = { entries: [], shownKeys: new Set<string>(), toJSON: () => ({}) };
 
 async function composed(body: string, headers = {}, own = {}): Promise<string> {
   const properties = { ...NO_PROPERTIES, timestamp: null, messageId: 'id', ...own };
@@ -134,7 +134,7 @@ test('the classic keys of the original are translated, and the others cause warn
     {email_queues, [{{<<"/">>, <<"a">>}, <<"a.test">>}, {{<<"v">>, <<"b">>}, <<"a.test">>}]},
     {email_filter, [{<<"text">>, undefined}]},
     {client_config, [{relay, "relay.test"}, {ssl, true}, {username, "u"}, {password, "p"}, {retries, 3}]}]}].`;
-  const { entries, problems } = parseClassicConfig(text, 'advanced.config');
+  const { entries, warnings } = parseClassicConfig(text, 'advanced.config');
   assert.deepEqual(
     entries.map(({ key, text }) => `${key.replace('plugins.rabbitmq_email.', '')}=${text}`),
     [
@@ -151,5 +151,5 @@ test('the classic keys of the original are translated, and the others cause warn
       'relay_password=p',
     ],
   );
-  assert.match(JSON.stringify(problems), /server_config.family.*email_filter.*client_config.retries/);
+  assert.match(JSON.stringify(warnings), /server_config.family.*email_filter.*client_config.retries/);
 });

@@ -50,7 +50,15 @@ test('a mail becomes a persistent message, and each refusal has its code and is 
   assert.deepEqual((await client.say(MAIL, ...many, 'DATA', '.')).slice(-4), [250, 452, 354, 250]);
   assert.equal(await countOf(), 100);
   const metrics = await (await fetch(`http://127.0.0.1:${node.ports.prometheus}/metrics`)).text();
-  assert.match(metrics, /^smtp_replies_total\{command="DATA",code="250"\} 4$/m);
+  assert.deepEqual(
+    metrics.match(/^smtp_replies_total.*DATA.*/gm),
+    [
+      [250, 4],
+      [552, 2],
+      [550, 1],
+      [451, 1],
+    ].map(([code, count]) => `smtp_replies_total{code="${code}",command="DATA"} ${count}`),
+  );
 });
 
 test('logins, permissions and connection limits apply in the vhost of each recipient', async (t) => {
