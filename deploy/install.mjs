@@ -33,6 +33,8 @@ const ours = [
 ];
 /** Folders of packages that no program loads. The last one has the source of LevelDB. */
 const notLoaded = /node_modules[\\/](.*[\\/](tests?|bench(marks?)?|examples?|docs|\.github)|classic-level[\\/]deps)$/;
+/** These packages are loaded as ES modules. */
+const commonJsCopy = /(nodemailer|smtp-server)[\\/]dist[\\/]cjs$/;
 const warrenctl = `#!/bin/sh
 # Addresses the node of this machine, unless the caller passes another --data-dir.
 . "$(dirname "$0")/../lib/warren/environment.sh"
@@ -69,7 +71,7 @@ function copy(path, library, cpu) {
 
 function isNeeded(source, cpu) {
   if (/\.([cm]?ts|cc|gyp|map)$|(?<!LICEN[CS]E)\.md$/i.test(source)) return false;
-  if (notLoaded.test(source)) return false;
+  if (notLoaded.test(source) || commonJsCopy.test(source)) return false;
   return basename(dirname(source)) !== 'prebuilds' || basename(source) === `linux-${cpu}`;
 }
 
