@@ -104,7 +104,8 @@ export interface ExchangeQueue {
   ): void;
   /**
    * Appends a stored message with the same id, or a new one with this body, in the order of the calls. Resolves when it is
-   * durable. The limit of `route.store` does not apply. The run fails if the queue is unavailable.
+   * durable. The limit of `route.store` does not apply. The run fails if the queue is unavailable. Only a new message has
+   * an empty `exchange`, so a publisher cannot forge one.
    */
   add(message: StoredMessage | Uint8Array): Promise<void>;
   /** Returns the number of messages, including unsettled ones. */
@@ -134,6 +135,8 @@ export interface StoredMessage extends Required<OutgoingMessage> {
   /** The times of `route.store` and of the arrival in this queue, by `task.nowMs`. */
   readonly storedAtMs: number;
   readonly queuedAtMs: number;
+  /** Bindings with a greater `order` were created after the message was stored. */
+  readonly bindingOrder: number;
   /** Greater for a later message of this queue. */
   readonly position: number;
   readonly extraRoutingKeys: readonly string[];

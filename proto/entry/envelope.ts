@@ -3,7 +3,7 @@
  * and body. Its only property is a table with one byte array, so the queue does not act on the original properties:
  *
  *   [serial u48][storedAt u48][queuedAt u48][queueBytesMax u48][expiration f64][priority i16][persistent u8][deaths u8]
- *   [pathBytes u32][path: JSON, or nothing] original properties
+ *   [bindingOrder u48][pathBytes u32][path: JSON, or nothing] original properties
  *
  * Numbers are big endian. Pure.
  */
@@ -16,13 +16,15 @@ const TABLE_HEAD_BYTES = 12;
 const HEADERS_FLAG = 0x2000;
 const BYTE_ARRAY_TAG = 0x78;
 const LIMIT_AT = TABLE_HEAD_BYTES + 18;
-const PATH_AT = TABLE_HEAD_BYTES + 40;
+const PATH_AT = TABLE_HEAD_BYTES + 46;
 
 export interface Label {
   /** Below `SERIALS`. Together with `storedAtMs`, it identifies the message. */
   readonly serial: number;
   readonly storedAtMs: number;
   readonly queuedAtMs: number;
+  /** The order of the newest binding of the exchange when the message was stored. */
+  readonly bindingOrder: number;
   /** The exchanges whose tasks have already published the message. */
   readonly path: readonly string[];
 }
@@ -45,6 +47,7 @@ export function wrap(message: Message, label: Label, queueBytesMax: number): Mes
   at = bytes.writeInt16BE(message.priority, at);
   at = bytes.writeUInt8(Number(message.isPersistent), at);
   at = bytes.writeUInt8(message.deaths, at);
+  at = bytes.writeUIntBE(label.bindingOrder, at, 6);
   at = bytes.writeUInt32BE(start - PATH_AT, at);
   if (path !== '') bytes.write(path, at);
   message.bytes.copy(bytes, start, message.propertiesStart, message.propertiesEnd);
@@ -66,6 +69,7 @@ export function labelOf(envelope: Message): Label {
     serial: bytes.readUIntBE(at, 6),
     storedAtMs: bytes.readUIntBE(at + 6, 6),
     queuedAtMs: bytes.readUIntBE(at + 12, 6),
+    bindingOrder: bytes.readUIntBE(at + 36, 6),
     path: pathEnd === pathStart ? NO_KEYS : JSON.parse(bytes.toString('utf8', pathStart, pathEnd)),
   };
 }

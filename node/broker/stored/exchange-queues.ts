@@ -75,11 +75,11 @@ export class ExchangeQueues implements Stores {
   }
 
   /** Returns an envelope with a new id. A repeated idempotent publish is still stored only once. */
-  wrap(message: Message, queueBytesMax: number): Message {
+  wrap({ bindingOrder }: Exchange, message: Message, queueBytesMax: number): Message {
     const nowMs = this.time.nowMs();
     this.lastSerial = ((this.lastSerial ?? this.context.random(6).readUIntBE(0, 6)) + 1) % SERIALS;
     const path = this.paths.get(message) ?? NO_KEYS;
-    const label = { serial: this.lastSerial, storedAtMs: nowMs, queuedAtMs: nowMs, path };
+    const label = { serial: this.lastSerial, storedAtMs: nowMs, queuedAtMs: nowMs, bindingOrder, path };
     const envelope = wrap(message, label, queueBytesMax);
     envelope.publisherId = message.publisherId;
     envelope.sequence = message.sequence;

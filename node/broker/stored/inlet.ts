@@ -28,7 +28,7 @@ export class Inlet extends UnusableQueue {
   /** Why the last declaration has failed. */
   refusal: string | null = null;
   private readonly queues: ExchangeQueues;
-  private readonly exchange: Exchange;
+  readonly exchange: Exchange;
   private readonly name: string;
   private readonly relays = new WeakMap<PublishSink, PublishSink>();
   private found: QueueDestination | null = null;
@@ -56,7 +56,7 @@ export class Inlet extends UnusableQueue {
   override publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     const found = this.find();
     if (found === null) return this.declare();
-    const envelope = this.options === null ? message : this.queues.wrap(message, this.options.bytesMax);
+    const envelope = this.options === null ? message : this.queues.wrap(this.exchange, message, this.options.bytesMax);
     return this.translate(found.queue.publish(envelope, this.relayTo(sink), token));
   }
 

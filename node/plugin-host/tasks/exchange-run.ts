@@ -17,6 +17,9 @@ import { TaskWriter } from './task-writer.ts';
 
 type NewMessage = Omit<api.OutgoingMessage, 'exchange'>;
 
+const NO_ADDRESS = new Address('', '');
+const NO_PROPERTIES = Buffer.alloc(2);
+
 export class ExchangeRun extends TaskRun implements api.ExchangeTask {
   readonly exchange: api.Exchange;
   /** Writes to the exchange's own queues. It ignores their back-pressure, which may last until this task consumes. */
@@ -91,8 +94,13 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
     );
   }
 
+  /** Returns a message for the task's own use, to which `max_message_size` does not apply. */
+  recordOf(body: Uint8Array): Message {
+    return admitted(this.validator, NO_ADDRESS, NO_PROPERTIES, Buffer.from(body));
+  }
+
   /** @throws Refusal */
-  messageOf(given: NewMessage): Message {
+  private messageOf(given: NewMessage): Message {
     // Consumers cache the encoded delivery method for each Address object.
     if (this.lastAddress === null || this.lastAddress.routingKey !== given.routingKey) {
       this.lastAddress = new Address(this.name, shortText('routingKey', given.routingKey));

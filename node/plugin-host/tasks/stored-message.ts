@@ -16,6 +16,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
   readonly serial: number;
   readonly storedAtMs: number;
   readonly queuedAtMs: number;
+  readonly bindingOrder: number;
   readonly path: readonly string[];
   readonly position: number;
   readonly bodyBytes: number;
@@ -30,6 +31,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
       serial: this.serial,
       storedAtMs: this.storedAtMs,
       queuedAtMs: this.queuedAtMs,
+      bindingOrder: this.bindingOrder,
       path: this.path,
     } = labelOf(envelope));
     this.envelope = envelope;
