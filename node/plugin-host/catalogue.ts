@@ -36,11 +36,9 @@ const MISSING_PLUGINS = [
   'rabbitmq_amqp1_0',
   'rabbitmq_federation',
   'rabbitmq_jms_topic_exchange',
-  'rabbitmq_message_deduplication',
   'rabbitmq_peer_discovery_aws',
   'rabbitmq_peer_discovery_consul',
   'rabbitmq_peer_discovery_etcd',
-  'rabbitmq_recent_history_exchange',
   'rabbitmq_shovel',
   'rabbitmq_stream',
 ];

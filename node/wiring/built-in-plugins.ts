@@ -18,6 +18,7 @@ import { oauth2 } from '../plugins/oauth2/plugin.ts';
 import { openTelemetry } from '../plugins/opentelemetry/plugin.ts';
 import { prometheus } from '../plugins/prometheus/plugin.ts';
 import { random } from '../plugins/random/plugin.ts';
+import { deduplication, lastValue, recentHistory } from '../plugins/stateful/plugin.ts';
 import { stomp } from '../plugins/stomp/plugin.ts';
 import { tracing } from '../plugins/tracing/plugin.ts';
 
@@ -27,6 +28,9 @@ export const builtInPlugins: readonly BuiltIn[] = [
   modulusHash,
   random,
   localRandom,
+  deduplication,
+  recentHistory,
+  lastValue,
   httpAuth,
   ldap,
   oauth2,
