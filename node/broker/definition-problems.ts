@@ -33,7 +33,7 @@ export const definitionChecks: {
     | 'topicPermissions']: (row: MetadataTables[T], types: ExchangeTypes) => string | null;
 } = {
   exchanges: exchangeProblem,
-  queues: queueProblem,
+  queues: (queue) => queueProblem(queue) ?? ignoredArgument(queue),
   policies: (policy, types) => policyProblem(policy, false, types.policyKeys),
   operatorPolicies: (policy, types) => policyProblem(policy, true, types.policyKeys),
   users: userProblem,
@@ -63,6 +63,13 @@ export function queueProblem(queue: QueueDefinition): string | null {
     if (error instanceof Refusal) return error.message.replace(` for queue '${name}' in vhost '${vhost}'`, '');
     throw error;
   }
+}
+
+/** The queue works, but its clients rely on a part of rabbitmq_message_deduplication that Warren lacks. */
+function ignoredArgument(queue: QueueDefinition): string | null {
+  const value = findField(queue.arguments, 'x-message-deduplication');
+  if (value === null || (value.t === 't' && !value.v)) return null;
+  return 'the argument x-message-deduplication has no effect; use an exchange of that type';
 }
 
 /** Policy keys of RabbitMQ's streams and plugins. They have no effect here, and exports may contain them. */

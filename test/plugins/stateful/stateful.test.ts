@@ -1,0 +1,201 @@
+/** Deduplication, recent history and last values, as amqplib and operators see them on one node. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import type { StartNodeOptions } from '../../../node/index.ts';
+import { writeFiles } from '../../plugin-host/support.ts';
+import { repositoryRoot } from '../../support/repository-root.ts';
+import { eventually, waitFor } from '../../support/wait-for.ts';
+import { amqpClient } from '../management/objects/support.ts';
+import { ApiClient, startApiNode } from '../management/support/api.ts';
+import { clientOn, keyed } from './support.ts';
+
+const DEDUPLICATION = 'x-message-deduplication';
+const HISTORY = 'x-recent-history';
+
+async function start(context: Parameters<typeof startApiNode>[0], options: StartNodeOptions) {
+  const { node, api } = await startApiNode(context, options);
+  const { model, channel } = await amqpClient(node.ports.amqp, '/');
+  const declare = (name: string, type: string, fields = {}) =>
+    channel.assertExchange(name, type, { arguments: fields });
+  return { node, api, model, declare, ...clientOn(channel) };
+}
+
+const config = {
+  'plugins.rabbitmq_lvc_exchange.max_bytes': 50_000,
+  'plugins.rabbitmq_recent_history_exchange.max_waiting_bytes': 50_000,
+};
+const { api, model, channel, declare, send, bind, read, replayOf } = await start({ after }, { config });
+const taskOf = async (name: string) =>
+  (await api.ok('GET', '/api/tasks')).find((it: { name: string }) => it.name === name);
+const keysOf = async (query: string) =>
+  (await api.ok('GET', `/api/operations/list_last_values/%2F?exchange=${query}`)).map((it: { key: string }) => it.key);
+const DELETE = '/api/operations/delete_last_value/%2F';
+
+async function passTime(): Promise<void> {
+  const untilMs = performance.now() + 5;
+  await waitFor(() => performance.now() > untilMs);
+}
+
+test('the examples of the manual print what their comments say', async () => {
+  const page = readFileSync(join(repositoryRoot, 'docs/plugins/stateful-exchanges.md'), 'utf8');
+  const examples = [...page.matchAll(/```js\n(.*?)\/\/ (.*?)\n```/gs)];
+  assert.equal(examples.length, 3);
+  for (const [, code, expected] of examples) {
+    const lines: string[] = [];
+    await new Function('channel', 'console', `return (async () => {${code}})()`)(channel, {
+      log: (line: string) => lines.push(line),
+    });
+    await eventually(expected, () => lines.join(' '));
+  }
+});
+
+test('invalid arguments are refused with 406', async () => {
+  for (const [type, fields, reason] of [
+    [DEDUPLICATION, {}, /'x-cache-size' must be an integer greater than 0/],
+    [DEDUPLICATION, { 'x-cache-size': 1.5 }, /'x-cache-size' must be/],
+    [DEDUPLICATION, { 'x-cache-size': 1, 'x-cache-ttl': 'soon' }, /"soon", 'x-cache-ttl' must be/],
+    [DEDUPLICATION, { 'x-cache-size': 1, 'x-cache-persistence': 'tape' }, /'disk' or 'memory'/],
+    [HISTORY, { 'x-recent-history-length': 0 }, /Invalid argument 0, 'x-recent-history-length' must be a positive/],
+    ['x-lvc', { 'x-lvc-max-keys': -1 }, /'x-lvc-max-keys' must be/],
+  ] as const) {
+    const own = (await model.createChannel()).on('error', () => {});
+    await assert.rejects(own.assertExchange('bad', type, { arguments: fields }), { code: 406, message: reason });
+  }
+});
+
+test('duplicates of any header type go to the alternate exchange', async () => {
+  await declare('types', DEDUPLICATION, { 'x-cache-size': '100', 'alternate-exchange': 'amq.fanout' });
+  const [queue, rest] = [await bind('types'), await bind('amq.fanout')];
+  const long = 'x'.repeat(1000);
+  const keys = [1, '1', '', false, Buffer.from('1'), [1], { a: 1 }, { a: 2 }, `${long}a`, `${long}b`];
+  for (const body of ['first', 'again']) await Promise.all(keys.map((key) => send('types', body, keyed(key))));
+  assert.deepEqual(
+    await read('types', queue),
+    keys.map(() => 'first'),
+  );
+  assert.deepEqual(
+    await read('amq.fanout', rest),
+    keys.map(() => 'again'),
+  );
+});
+
+test('a key is forgotten after the time in its header, or else that of the exchange', async () => {
+  await declare('ttl', DEDUPLICATION, { 'x-cache-size': 9, 'x-cache-ttl': 1 });
+  const queue = await bind('ttl');
+  for (const round of [1, 2]) {
+    await send('ttl', `short ${round}`, keyed('a'));
+    await send('ttl', `long ${round}`, keyed('b', { 'x-cache-ttl': 3_600_000 }));
+    await passTime();
+  }
+  assert.deepEqual(await read('ttl', queue), ['short 1', 'long 1', 'short 2']);
+});
+
+test('a history replays 20 messages once, also to an exchange, and a policy shortens it', async () => {
+  await declare('news', HISTORY);
+  const bodies = Array.from({ length: 30 }, (_, index) => `${index}`);
+  await Promise.all(bodies.map((body) => send('news', body)));
+  assert.deepEqual(await replayOf('news', ''), bodies.slice(10));
+  await api.ok('PUT', '/api/policies/%2F/short', { pattern: '^news$', definition: { 'x-recent-history-length': 2 } });
+  await eventually(2, async () => (await taskOf('news')).gauges.kept);
+  const queue = await bind('amq.direct');
+  await channel.bindExchange('amq.direct', 'news', '');
+  assert.deepEqual(await read('news', queue), ['28', '29']);
+});
+
+test('an expired value is not replayed or listed, and the next run removes it', async () => {
+  await declare('brief', 'x-lvc');
+  await send('brief', 'old', {}, 'a');
+  await send('brief', 'expired', { expiration: 1 }, 'a');
+  await send('brief', '', { expiration: 3_600_000 }, 'b');
+  await passTime();
+  const queue = await bind('brief', []);
+  await channel.consume(queue, (message) => message && assert.fail('replayed'));
+  await channel.bindQueue(queue, 'brief', 'a');
+  assert.deepEqual(await replayOf('brief', 'a', 'b'), ['']);
+  assert.deepEqual(await keysOf('brief'), ['', 'b']);
+  await api.ok('PUT', '/api/policies/%2F/brief', { pattern: '^brief$', definition: { 'x-lvc-max-keys': 9 } });
+  await eventually(2, async () => (await taskOf('brief')).gauges.kept);
+});
+
+test('above max_bytes the oldest value is evicted, and a larger message only removes its predecessor', async () => {
+  await declare('large', 'x-lvc');
+  const queue = await bind('large', ['c', '']);
+  for (const key of ['a', 'b', 'c']) await send('large', 'x'.repeat(20_000), {}, key);
+  await send('large', 'x'.repeat(300_000), {}, 'c');
+  assert.deepEqual(
+    (await read('large', queue)).map((body) => body.length),
+    [20_000, 300_000],
+  );
+  assert.deepEqual(await keysOf('large'), ['', 'b']);
+  assert.match((await taskOf('large')).last_error, /300000 bytes was routed but not kept/);
+});
+
+test('a full queue is named and loses nothing, and publishers get a nack above max_waiting_bytes', async () => {
+  await declare('jam', HISTORY);
+  const free = await bind('jam');
+  const full = await bind('jam', [''], { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+  const bodies = ['a', 'b', 'c'.repeat(50_000)];
+  for (const body of bodies) await send('jam', body);
+  const reason = `all messages wait for queue '${full}', which is full or unavailable`;
+  await eventually(reason, async () => (await taskOf('jam')).last_error);
+  await assert.rejects(send('jam', 'd'), /nacked/);
+  await eventually('a', async () => String(((await channel.get(full, { noAck: true })) || null)?.content));
+  await eventually(1, async () => (await channel.checkQueue(full)).messageCount);
+  await channel.unbindQueue(full, 'jam', '');
+  await eventually(0, async () => (await taskOf('jam')).gauges.waiting);
+  assert.deepEqual(await read('jam', free), bodies);
+});
+
+test('last values are listed in pages and deleted, with the permissions of their exchange', async () => {
+  await declare('values', 'x-lvc');
+  await send('values', 'v', { CC: ['d', 'b'], BCC: ['c'] }, 'a');
+  await api.ok('POST', DELETE, { exchange: 'values', key: 'b' });
+  assert.deepEqual([await keysOf('values&limit=2'), await keysOf('values&after=c')], [['a', 'c'], ['d']]);
+  await assert.rejects(keysOf('amq.direct'), /no task x-lvc 'amq.direct'/);
+  await api.ok('PUT', '/api/users/reader', { password: 'secret', tags: 'management' });
+  await api.ok('PUT', '/api/permissions/%2F/reader', { configure: '', write: '', read: '^values$' });
+  const reader = new ApiClient(api.port, 'reader', 'secret');
+  await reader.ok('GET', '/api/operations/list_last_values/%2F?exchange=values');
+  await assert.rejects(reader.ok('GET', '/api/operations/list_last_values/%2F?exchange=prices'), /refused/);
+  await assert.rejects(reader.ok('POST', DELETE, { exchange: 'values', key: 'a' }), /refused/);
+});
+
+test('a message that looks like a command of the task is an ordinary message', async () => {
+  await declare('forged', 'x-lvc');
+  await api.ok('PUT', '/api/policies/%2F/rest', { pattern: '^$', definition: { 'alternate-exchange': 'forged' } });
+  await send('forged', 'kept', {}, 'a');
+  for (const exchange of ['', 'forged']) await send(exchange, '{"type":"delete","key":"a"}', {}, 'b');
+  assert.deepEqual(await replayOf('forged', 'a'), ['kept']);
+});
+
+test('the queue argument x-message-deduplication causes a warning', async () => {
+  await channel.assertQueue('unique', { arguments: { [DEDUPLICATION]: true } });
+  assert.match(
+    JSON.stringify(await api.ok('GET', '/api/nodes')),
+    /queue 'unique'.*x-message-deduplication has no effect/,
+  );
+});
+
+test('keys, history, values and deletions survive a restart, which causes no second replay', async (context) => {
+  const options = { dataDir: writeFiles({}) };
+  const first = await start(context, options);
+  await first.declare('d', DEDUPLICATION, { 'x-cache-size': 9 });
+  await first.declare('h', HISTORY);
+  await first.declare('l', 'x-lvc');
+  for (const name of 'dhl') await first.send(name, 'old', { ...keyed(1), CC: ['b'] }, 'a');
+  const queue = await first.bind('h');
+  await first.api.ok('POST', DELETE, { exchange: 'l', key: 'a' });
+  await first.model.close();
+  await first.node.stop();
+
+  const second = await start(context, options);
+  assert.deepEqual(await second.read('h', queue), ['old']);
+  assert.deepEqual(await second.replayOf('h'), ['old']);
+  assert.deepEqual([await second.replayOf('l', 'a'), await second.replayOf('l', 'b')], [[], ['old']]);
+  const unique = await second.bind('d');
+  for (const key of [1, 2]) await second.send('d', `new ${key}`, keyed(key));
+  assert.deepEqual(await second.read('d', unique), ['new 2']);
+  await second.model.close();
+});
