@@ -85,6 +85,7 @@ export const longTests = [
   'clustered/replicated',
   'clustered/scale-down',
   'clustered/starved',
+  'clustered/stateful-exchanges',
   'clustered/task-views',
   'clustered/web-sessions',
   'discovery/stateful-set',

@@ -104,8 +104,7 @@ export interface ExchangeQueue {
   ): void;
   /**
    * Appends a stored message with the same id, or a new one with this body, in the order of the calls. Resolves when it is
-   * durable. The limit of `route.store` does not apply. The run fails if the queue is unavailable. Only a new message has
-   * an empty `exchange`, so a publisher cannot forge one.
+   * durable. The limit of `route.store` does not apply. The run fails if the queue is unavailable.
    */
   add(message: StoredMessage | Uint8Array): Promise<void>;
   /** Returns the number of messages, including unsettled ones. */
@@ -137,6 +136,8 @@ export interface StoredMessage extends Required<OutgoingMessage> {
   readonly queuedAtMs: number;
   /** Bindings with a greater `order` were created after the message was stored. */
   readonly bindingOrder: number;
+  /** True if the task has created the message with `add`. A publisher cannot set it. */
+  readonly isFromTask: boolean;
   /** Greater for a later message of this queue. */
   readonly position: number;
   readonly extraRoutingKeys: readonly string[];

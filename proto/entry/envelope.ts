@@ -3,7 +3,7 @@
  * and body. Its only property is a table with one byte array, so the queue does not act on the original properties:
  *
  *   [serial u48][storedAt u48][queuedAt u48][queueBytesMax u48][expiration f64][priority i16][persistent u8][deaths u8]
- *   [bindingOrder u48][pathBytes u32][path: JSON, or nothing] original properties
+ *   [bindingOrder u48][fromTask u8][pathBytes u32][path: JSON, or nothing] original properties
  *
  * Numbers are big endian. Pure.
  */
@@ -16,7 +16,7 @@ const TABLE_HEAD_BYTES = 12;
 const HEADERS_FLAG = 0x2000;
 const BYTE_ARRAY_TAG = 0x78;
 const LIMIT_AT = TABLE_HEAD_BYTES + 18;
-const PATH_AT = TABLE_HEAD_BYTES + 46;
+const PATH_AT = TABLE_HEAD_BYTES + 47;
 
 export interface Label {
   /** Below `SERIALS`. Together with `storedAtMs`, it identifies the message. */
@@ -25,6 +25,8 @@ export interface Label {
   readonly queuedAtMs: number;
   /** The order of the newest binding of the exchange when the message was stored. */
   readonly bindingOrder: number;
+  /** True if the task has created the message for its own use. */
+  readonly isFromTask: boolean;
   /** The exchanges whose tasks have already published the message. */
   readonly path: readonly string[];
 }
@@ -48,6 +50,7 @@ export function wrap(message: Message, label: Label, queueBytesMax: number): Mes
   at = bytes.writeUInt8(Number(message.isPersistent), at);
   at = bytes.writeUInt8(message.deaths, at);
   at = bytes.writeUIntBE(label.bindingOrder, at, 6);
+  at = bytes.writeUInt8(Number(label.isFromTask), at);
   at = bytes.writeUInt32BE(start - PATH_AT, at);
   if (path !== '') bytes.write(path, at);
   message.bytes.copy(bytes, start, message.propertiesStart, message.propertiesEnd);
@@ -70,6 +73,7 @@ export function labelOf(envelope: Message): Label {
     storedAtMs: bytes.readUIntBE(at + 6, 6),
     queuedAtMs: bytes.readUIntBE(at + 12, 6),
     bindingOrder: bytes.readUIntBE(at + 36, 6),
+    isFromTask: bytes[at + 42] === 1,
     path: pathEnd === pathStart ? NO_KEYS : JSON.parse(bytes.toString('utf8', pathStart, pathEnd)),
   };
 }

@@ -74,13 +74,17 @@ export class ExchangeQueues implements Stores {
     await this.internal.declare(definition.vhost, name, ARGUMENTS, definition.name);
   }
 
-  /** Returns an envelope with a new id. A repeated idempotent publish is still stored only once. */
-  wrap({ bindingOrder }: Exchange, message: Message, queueBytesMax: number): Message {
+  /**
+   * Returns an envelope with a new id. A repeated idempotent publish is still stored only once.
+   * @param options null for a message of the task
+   */
+  wrap({ bindingOrder }: Exchange, message: Message, options: StoreOptions | null): Message {
     const nowMs = this.time.nowMs();
     this.lastSerial = ((this.lastSerial ?? this.context.random(6).readUIntBE(0, 6)) + 1) % SERIALS;
     const path = this.paths.get(message) ?? NO_KEYS;
-    const label = { serial: this.lastSerial, storedAtMs: nowMs, queuedAtMs: nowMs, bindingOrder, path };
-    const envelope = wrap(message, label, queueBytesMax);
+    const isFromTask = options === null;
+    const label = { serial: this.lastSerial, storedAtMs: nowMs, queuedAtMs: nowMs, bindingOrder, isFromTask, path };
+    const envelope = wrap(message, label, options?.bytesMax ?? 0);
     envelope.publisherId = message.publisherId;
     envelope.sequence = message.sequence;
     envelope.isRepeated = message.isRepeated;

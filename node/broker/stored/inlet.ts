@@ -56,7 +56,7 @@ export class Inlet extends UnusableQueue {
   override publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     const found = this.find();
     if (found === null) return this.declare();
-    const envelope = this.options === null ? message : this.queues.wrap(this.exchange, message, this.options.bytesMax);
+    const envelope = this.options === null ? message : this.queues.wrap(this.exchange, message, this.options);
     return this.translate(found.queue.publish(envelope, this.relayTo(sink), token));
   }
 

@@ -17,7 +17,6 @@ import { TaskWriter } from './task-writer.ts';
 
 type NewMessage = Omit<api.OutgoingMessage, 'exchange'>;
 
-const NO_ADDRESS = new Address('', '');
 const NO_PROPERTIES = Buffer.alloc(2);
 
 export class ExchangeRun extends TaskRun implements api.ExchangeTask {
@@ -96,7 +95,7 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
 
   /** Returns a message for the task's own use, to which `max_message_size` does not apply. */
   recordOf(body: Uint8Array): Message {
-    return admitted(this.validator, NO_ADDRESS, NO_PROPERTIES, Buffer.from(body));
+    return admitted(this.validator, new Address(this.name, ''), NO_PROPERTIES, Buffer.from(body));
   }
 
   /** @throws Refusal */

@@ -17,6 +17,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
   readonly storedAtMs: number;
   readonly queuedAtMs: number;
   readonly bindingOrder: number;
+  readonly isFromTask: boolean;
   readonly path: readonly string[];
   readonly position: number;
   readonly bodyBytes: number;
@@ -32,6 +33,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
       storedAtMs: this.storedAtMs,
       queuedAtMs: this.queuedAtMs,
       bindingOrder: this.bindingOrder,
+      isFromTask: this.isFromTask,
       path: this.path,
     } = labelOf(envelope));
     this.envelope = envelope;

@@ -71,10 +71,10 @@ export class TaskQueue implements api.ExchangeQueue {
   private envelopeOf(given: api.StoredMessage | Uint8Array) {
     const { run } = this;
     if (given instanceof Uint8Array)
-      return run.context.broker.exchangeQueues.wrap(this.inlet.exchange, run.recordOf(given), 0);
+      return run.context.broker.exchangeQueues.wrap(this.inlet.exchange, run.recordOf(given), null);
     if (!(given instanceof StoredMessage)) throw invalid('message', 'a stored message or bytes');
-    const { serial, storedAtMs, bindingOrder, path } = given;
-    return wrap(given.original(), { serial, storedAtMs, queuedAtMs: run.nowMs(), bindingOrder, path }, 0);
+    const { serial, storedAtMs, bindingOrder, isFromTask, path } = given;
+    return wrap(given.original(), { serial, storedAtMs, queuedAtMs: run.nowMs(), bindingOrder, isFromTask, path }, 0);
   }
 
   private async ask(call: 'counts' | 'purge' | 'barrier'): Promise<QueueReply> {

@@ -5,7 +5,7 @@
  * and is written again when they change. A message that still has all of its keys needs no note.
  */
 import type { ExchangeTask, StoredDelivery, StoredMessage } from '../../plugin-api/index.ts';
-import { encode, isNote, type Journal, noteOf } from './journal.ts';
+import { encode, type Journal, noteOf } from './journal.ts';
 import type { Kind } from './kinds.ts';
 
 const GROUP_KEYS_MAX = 32;
@@ -71,9 +71,9 @@ export class Cache {
     const groups = new Map<number, { group: Group; keys: GroupNote['keys'] }>();
     for (const record of records) {
       const { rank, keys } = noteOf<GroupNote>(record) ?? { rank: record.position, keys: this.keysOf(record) };
-      const group = groups.get(rank)?.group ?? new Group(rank, isNote(record) ? null : record);
+      const group = groups.get(rank)?.group ?? new Group(rank, record.isFromTask ? null : record);
       group.isSaved = true;
-      if (isNote(record)) group.note = record;
+      if (record.isFromTask) group.note = record;
       groups.set(rank, { group, keys });
     }
     for (const [, { group, keys }] of [...groups].sort(([a], [b]) => a - b)) this.insert(group, keys);

@@ -113,13 +113,9 @@ export function encode(note: object): Buffer {
   return Buffer.from(JSON.stringify(note));
 }
 
-export function isNote(record: StoredMessage): boolean {
-  return record.exchange === '';
-}
-
 /** Returns null for the message of a publisher. */
 export function noteOf<Note>(record: StoredMessage): Note | null {
-  return isNote(record) ? JSON.parse(record.body.toString()) : null;
+  return record.isFromTask ? JSON.parse(record.body.toString()) : null;
 }
 
 export function pause(task: ExchangeTask, delayMs: number): Promise<void> {
@@ -127,6 +123,6 @@ export function pause(task: ExchangeTask, delayMs: number): Promise<void> {
 }
 
 function hasContent(record: StoredMessage, content: StoredMessage | Buffer): boolean {
-  if (Buffer.isBuffer(content)) return isNote(record) && content.equals(record.body);
+  if (Buffer.isBuffer(content)) return record.isFromTask && content.equals(record.body);
   return record.serial === content.serial && record.storedAtMs === content.storedAtMs;
 }

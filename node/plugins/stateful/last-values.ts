@@ -12,7 +12,8 @@ const EXCHANGE_FIELDS = {
 } as const;
 
 export function addLastValueOperations(host: Pick<Host, 'operation' | 'askTask'>): void {
-  const ask = (call: OperationCall, vhost: string, name: string, request: LastValueRequest): Promise<Json> => {
+  const ask = async (call: OperationCall, vhost: string, name: string, request: LastValueRequest): Promise<Json> => {
+    await call.checkPermission(request.type === 'list' ? 'read' : 'write', 'exchange', name);
     return host
       .askTask({ kind: lastValueKind.type, vhost, name }, request)
       .catch((refusal: Error) => call.refuse(refusal.message));

@@ -10,7 +10,7 @@
  */
 import type { ExchangeTask, Json, StoredDelivery, StoredMessage, TaskBinding } from '../../plugin-api/index.ts';
 import { Cache } from './cache.ts';
-import { encode, isNote, Journal, NO_PROGRESS, noteOf, pause } from './journal.ts';
+import { encode, Journal, NO_PROGRESS, noteOf, pause } from './journal.ts';
 import type { Kind } from './kinds.ts';
 import { type LastValueRequest, lastValues } from './last-values.ts';
 import { type Sending, send } from './send.ts';
@@ -101,7 +101,7 @@ export class StatefulTask {
   private async route(batch: readonly StoredDelivery[]): Promise<void> {
     await this.commit(batch.map((message) => this.apply(message)).filter((sending) => sending !== null));
     for (const message of batch) {
-      if (isNote(message)) this.commands.get(message.body.toString())?.();
+      if (message.isFromTask) this.commands.get(message.body.toString())?.();
       message.settle();
     }
   }

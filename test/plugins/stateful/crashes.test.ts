@@ -30,7 +30,7 @@ async function live(kind: Kind, option: string, countMax: number, seed: number):
   const publish = (body: string, routingKey: string): void => {
     const extraRoutingKeys = kind.isDirect && random.below(2) === 0 ? [anyKey()] : [];
     const headers = { 'x-deduplication-header': routingKey };
-    const message = host.message({ exchange: 'x', routingKey, extraRoutingKeys, headers, body: Buffer.from(body) });
+    const message = host.message({ isFromTask: false, routingKey, extraRoutingKeys, headers, body: Buffer.from(body) });
     host.append('in', message);
     if (random.below(10) === 0) host.append('in', message);
     if (kind === deduplicationKind && kept.has(routingKey)) return void expected[0]!.push(body);

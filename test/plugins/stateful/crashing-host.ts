@@ -38,7 +38,7 @@ export class CrashingHost {
   message(fields: Partial<StoredMessage>): StoredMessage {
     const serial = ++this.counter;
     const label = { id: `${serial}`, serial, storedAtMs: serial, bindingOrder: this.bindings.length, memoryBytes: 1 };
-    return { ...label, exchange: '', properties: { expiration: null }, ...fields } as StoredMessage; // the fields in use
+    return { ...label, isFromTask: true, properties: { expiration: null }, ...fields } as StoredMessage; // the fields in use
   }
 
   append(name: 'in' | 'kept', given: StoredMessage): void {
@@ -51,7 +51,7 @@ export class CrashingHost {
   async step(): Promise<boolean> {
     await new Promise((resolve) => process.nextTick(resolve));
     const lanes = [...this.lanes.values()].filter((lane) => lane.length > 0);
-    lanes[this.random.below(lanes.length)]?.shift()!();
+    lanes[this.random.below(lanes.length)]?.shift()?.();
     return lanes.length > 0;
   }
 
