@@ -29,6 +29,8 @@ interface Checkpoint {
   readonly progress: Progress;
 }
 
+const NO_CHECKPOINT: Checkpoint = { type: 'checkpoint', run: -1, through: -1, dropped: [], progress: NO_PROGRESS };
+
 /** A marker contains the time. This pause makes it differ from the marker of the previous run. */
 const MARKER_PAUSE_MS = 2;
 
@@ -56,12 +58,13 @@ export class Journal {
     this.run = marker.position;
     this.drop(marker);
 
-    let last: Checkpoint = { type: 'checkpoint', run: -1, through: -1, dropped: [], progress: NO_PROGRESS };
-    for (const record of this.dropped.values()) {
+    const checkpoints = [...this.dropped.values()].flatMap((record) => {
       const note = noteOf<Checkpoint>(record);
-      if (note?.type === 'checkpoint' && note.run >= last.run) last = note;
-    }
-    const dropped = new Set(last.dropped);
+      return note?.type === 'checkpoint' ? note : [];
+    });
+    const last = checkpoints.reduce((best, next) => (next.run >= best.run ? next : best), NO_CHECKPOINT);
+    // The last checkpoint of a run can take effect although the settles before it came too late.
+    const dropped = new Set(checkpoints.flatMap(({ run, dropped }) => (run === last.run ? dropped : [])));
     const records = [...this.dropped.values()].filter(
       ({ position }) => position <= last.through && !dropped.has(position),
     );

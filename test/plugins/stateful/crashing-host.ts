@@ -1,6 +1,6 @@
 /**
  * A host for one task, in which every effect is a separate step. The effects on one queue stay in order. A crash loses
- * the effects that have not happened, except for some that happen late, during the next run.
+ * the effects that have not happened, except for some adds that happen late, during the next run.
  */
 import type {
   ExchangeQueue,
@@ -57,7 +57,7 @@ export class CrashingHost {
 
   /** Ends the current run, and returns the next one. */
   restart(fields: Fields): ExchangeTask {
-    const late = this.lanes.get('kept')?.slice(0, this.random.below(4)) ?? [];
+    const late = this.lanes.get('kept')?.slice(0, this.random.below(12)) ?? [];
     const lanes = new Map([['late', late]]);
     this.lanes = lanes;
     this.consumers = new Map();
@@ -77,7 +77,8 @@ export class CrashingHost {
         ),
       consume: (_limits, onDelivery) => {
         const deliver = (message: StoredMessage): void => {
-          const settle = () => void later(name, () => this.queues[name].delete(message.position));
+          const settle = () =>
+            void later(name, () => this.lanes === lanes && this.queues[name].delete(message.position));
           void later(`from ${name}`, () => onDelivery({ ...message, settle }));
         };
         consumers.set(name, deliver);
