@@ -22,7 +22,11 @@ for (const [kind, option, countMax] of [
 async function live(kind: Kind, option: string, countMax: number, seed: number): Promise<void> {
   const random = new SeededRandom(seed);
   const host = new CrashingHost(random);
-  const restart = () => void new StatefulTask(host.restart({ [option]: countMax }), kind, Infinity).start();
+  const faults: unknown[] = [];
+  const restart = () =>
+    void new StatefulTask(host.restart({ [option]: countMax }), kind, Infinity)
+      .start()
+      .catch((fault) => faults.push(fault));
   const anyKey = () => `${random.below(countMax * 2)}`;
   const kept = new Map<string, string>();
   const expected: string[][] = [[]];
@@ -65,6 +69,7 @@ async function live(kind: Kind, option: string, countMax: number, seed: number):
     expected,
     `seed ${seed}`,
   );
+  assert.deepEqual(faults, [], `seed ${seed}`);
   assert.equal(host.queues.in.size, 0, `seed ${seed}`);
   assert.ok(host.queues.kept.size <= 7, `seed ${seed}: at most three messages, their notes and a checkpoint`);
 }
