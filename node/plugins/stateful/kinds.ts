@@ -97,5 +97,5 @@ function textOf(value: FieldValue | undefined): string {
   if (typeof value !== 'object' || value === null) return String(value);
   if (Buffer.isBuffer(value)) return `0x${value.toString('hex')}`;
   if (Array.isArray(value)) return `[${value.map(textOf)}]`;
-  return `{${Object.entries(value).map(textOf)}}`;
+  return `{${Object.entries(value).map(([name, field]) => textOf(name) + textOf(field))}}`;
 }

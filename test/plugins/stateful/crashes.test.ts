@@ -7,7 +7,7 @@ import { StatefulTask } from '../../../node/plugins/stateful/task.ts';
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import { CrashingHost } from './crashing-host.ts';
 
-const SEEDS = Number(process.env['WARREN_CRASH_SEEDS'] ?? 20);
+const SEEDS = Number(process.env['WARREN_CRASH_SEEDS'] ?? 25);
 
 for (const [kind, option, countMax] of [
   [deduplicationKind, 'x-cache-size', 40],
