@@ -1,4 +1,5 @@
 """Uses delayed exchanges as MassTransit and Spring AMQP do. The argument is the port."""
+import ctypes
 import sys
 import time
 
@@ -15,7 +16,8 @@ def round_trip(exchange, key, delay):
     start = time.monotonic()
     channel.basic_publish(exchange, key, b"", pika.BasicProperties(headers={"x-delay": delay}), mandatory=True)
     method, properties, _ = next(deliveries)
-    received = int(properties.headers["x-delay"])
+    # Some versions of pika read a signed 64-bit header as unsigned.
+    received = ctypes.c_int64(properties.headers["x-delay"]).value
     print(f"{method.exchange}: x-delay {received}, early: {time.monotonic() - start < delay / 1000}")
     return received
 
