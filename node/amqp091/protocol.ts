@@ -1,13 +1,11 @@
 /** The entry of AMQP 0-9-1 in the registry of protocols. Headers of earlier versions are accepted too (behaviour 6). */
 
+import type { ProtocolVersion } from '../../proto/amqp091/versions.ts';
 import type { Protocol } from '../network/accept/protocol.ts';
 import type { FrontEndContext } from '../network/front-end-context.ts';
 import { ChannelPace } from './channel/channel-pace.ts';
 import { Connection } from './connection/connection.ts';
 import { StartFrame } from './connection/start-frame.ts';
-
-/** The version in the client's protocol header. It determines the version in connection.start. */
-export type ProtocolVersion = '0-9-1' | '0-8';
 
 /** The services and settings that all AMQP 0-9-1 connections of a node share. */
 export interface AmqpContext extends FrontEndContext {

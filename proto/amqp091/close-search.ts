@@ -4,6 +4,7 @@
  */
 import { FRAME_OVERHEAD_BYTES, FrameType } from './frame-parser.ts';
 import { MethodId } from './methods.generated.ts';
+import { type ProtocolVersion, receivedMethodId } from './versions.ts';
 
 /** Frame header, and ids of class and method. */
 const HEAD_BYTES = 11;
@@ -25,6 +26,11 @@ export class CloseSearch {
   private headBytes = 0;
   /** The remaining bytes of the current frame after its head. */
   private leftBytes = 0;
+  private readonly version: ProtocolVersion;
+
+  constructor(version: ProtocolVersion) {
+    this.version = version;
+  }
 
   push(chunk: Buffer): void {
     this.bytes += chunk.length;
@@ -48,7 +54,7 @@ export class CloseSearch {
   private endHead(): void {
     const { head } = this;
     const methodId = head[0] === FrameType.method && this.headBytes === HEAD_BYTES ? head.readUInt32BE(7) : 0;
-    this.isFound = methodId === MethodId.connectionClose && head.readUInt16BE(1) === 0;
+    this.isFound = receivedMethodId(this.version, methodId) === MethodId.connectionClose && head.readUInt16BE(1) === 0;
     if (this.stepAt < 0 && isClosingStep(methodId)) this.stepAt = this.frameAt;
     this.frameAt += this.frameBytes;
     this.leftBytes = this.frameBytes - this.headBytes;

@@ -13,7 +13,7 @@ const others = Buffer.concat([publishFrames(1, 'a'), heartbeat, bodyFrame(2, clo
 test('connection.close and channel.close are found behind other frames, wherever the stream is cut', () => {
   const stream = Buffer.concat([others, close]);
   for (let cut = 0; cut <= stream.length; cut++) {
-    const search = new CloseSearch();
+    const search = new CloseSearch('0-9-1');
     search.push(stream.subarray(0, cut));
     assert.equal(search.isFound, cut >= others.length + 11, `before ${cut}`);
     search.push(stream.subarray(cut));

@@ -105,7 +105,7 @@ export class AlarmBlocker implements AlarmListener {
 
   /** Returns false, without blocking, if the client is already closing. */
   private block(publishBytes: number): boolean {
-    const search = new CloseSearch();
+    const search = new CloseSearch(this.connection.version);
     for (const bytes of this.connection.parser.unparsed) search.push(bytes);
     this.publishBytes = publishBytes;
     if (this.passIfClosing(search)) return false;

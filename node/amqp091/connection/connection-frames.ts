@@ -5,6 +5,7 @@
 import { isClosingStep } from '../../../proto/amqp091/close-search.ts';
 import type { FrameSink } from '../../../proto/amqp091/frame-parser.ts';
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
+import { receivedMethodId } from '../../../proto/amqp091/versions.ts';
 import { methodOf, unexpectedFrame, unexpectedInStateRunning } from '../method-errors.ts';
 import type { Connection } from './connection.ts';
 import { renewSecret } from './renew-secret.ts';
@@ -27,7 +28,7 @@ export class ConnectionFrames implements FrameSink {
       return;
     }
     if (channel !== 0 && connection.state !== 'handshake') return; // the connection is closing: dropped
-    const method = methodOf(id, bytes, start, end);
+    const method = methodOf(receivedMethodId(connection.version, id), bytes, start, end);
     if (connection.state === 'handshake') connection.handshake.onMethod(method, id);
     else this.onConnectionMethod(method, id);
   }

@@ -10,6 +10,7 @@ import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import { HEARTBEAT_FRAME_BYTES, methodFrame, writeHeartbeatFrame } from '../../../proto/amqp091/frame-writer.ts';
 import { type Method, MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { connectionFrame, type ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../../broker/front-end.ts';
 import { Refusal } from '../../broker/refusal.ts';
@@ -25,7 +26,7 @@ import type { Channel } from '../channel/channel.ts';
 import type { ChannelHost } from '../channel/channel-host.ts';
 import { Channels } from '../channel/channels.ts';
 import { connectionError, DropConnection } from '../method-errors.ts';
-import type { AmqpContext, ProtocolVersion } from '../protocol.ts';
+import type { AmqpContext } from '../protocol.ts';
 import { refusalError } from '../reply-codes.ts';
 import { AlarmBlocker } from './alarm-blocker.ts';
 import { ConnectionFrames } from './connection-frames.ts';
@@ -54,6 +55,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   readonly unfinished: UnfinishedShare;
   readonly connectedAtMs: number;
   readonly lifecycle: ConnectionLifecycle = new ConnectionLifecycle(this);
+  version: ProtocolVersion = '0-9-1';
   channelMax = 0;
   /** Largest frame that the node sends. */
   frameMax: number;
@@ -85,6 +87,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   }
 
   start(version: ProtocolVersion, handshakeMs: number): void {
+    this.version = version;
     this.lifecycle.start(handshakeMs);
     this.socket.listen(this);
     this.handshake.start(version);
@@ -139,7 +142,8 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   }
 
   sendMethod(method: Method): void {
-    this.send(0, method);
+    const frame = connectionFrame(this.version, method);
+    if (frame !== null) this.sendFrame(frame);
   }
 
   sendHeartbeat(): void {
@@ -338,7 +342,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
 
   status(): ConnectionStatus {
     return connectionStatus(this, this.socket, {
-      protocol: 'AMQP 0-9-1',
+      protocol: `AMQP ${this.version}`,
       authMechanism: this.handshake.mechanism,
       state: this.listedState(),
       heldBy: this.gate.heldBy,

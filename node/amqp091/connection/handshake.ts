@@ -12,6 +12,7 @@
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
+import type { ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import { Undecided } from '../../access/access.ts';
 import {
   type AcceptedLogin,
@@ -22,7 +23,6 @@ import {
 } from '../../network/login.ts';
 import type { ClientCapabilities } from '../channel/channel-host.ts';
 import { connectionError } from '../method-errors.ts';
-import type { ProtocolVersion } from '../protocol.ts';
 import type { Connection } from './connection.ts';
 import { amqPlainCredentials, plainCredentials } from './sasl.ts';
 

@@ -1,7 +1,7 @@
 /** Encodes connection.start. It is the same for most clients, so the frame of the previous client is kept. */
 import { methodFrame } from '../../../proto/amqp091/frame-writer.ts';
+import type { ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import type { ProductInfo } from '../../network/front-end-context.ts';
-import type { ProtocolVersion } from '../protocol.ts';
 import { serverProperties } from '../server-properties.ts';
 
 export class StartFrame {

@@ -40,7 +40,7 @@ export function connectionEvent(status: ConnectionStatus, nodeName: string, isOp
     user_who_performed_action: status.user,
     vhost: status.vhost,
     auth_mechanism: status.authMechanism,
-    protocol: status.protocol === 'AMQP 0-9-1' ? '{0,9,1}' : status.protocol,
+    protocol: { 'AMQP 0-9-1': '{0,9,1}', 'AMQP 0-8': '{0,8,0}' }[status.protocol] ?? status.protocol,
     host: addressTerm(status.host),
     port: status.port,
     peer_host: addressTerm(status.peerHost),
