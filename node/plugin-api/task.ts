@@ -31,6 +31,8 @@ export interface Task extends TaskName {
   fail(error: unknown): void;
   /** Shows a problem as the last error, without ending the run. */
   warn(text: string): void;
+  /** For a run that retries by itself: counts a failure, and lists the task as `failed` until a call with null. */
+  setOutage(text: string | null): void;
   /** Adds to a counter. It starts at 0 when the task comes to this node. @param name lower-case words with underscores */
   count(name: string, by?: number): void;
   /** Adds a value that is read for each list of tasks. It is left out if `read` fails or takes more than a second. */

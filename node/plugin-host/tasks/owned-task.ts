@@ -53,9 +53,8 @@ export class OwnedTask implements RunOwner {
   }
 
   get state(): TaskState {
-    return this.nowMs < this.safeAtMs || this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs
-      ? 'waiting'
-      : this.phase;
+    if (this.nowMs < this.safeAtMs || this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs) return 'waiting';
+    return this.run?.hasOutage === true ? 'failed' : this.phase;
   }
 
   get isCurrent(): boolean {

@@ -33,6 +33,7 @@ export class TaskRun implements api.Task {
   private readonly stops = new Set<() => void>();
   private readonly line = new Line(this);
   isOver = false;
+  hasOutage = false;
 
   constructor(context: TaskContext, { kind, vhost, name }: api.TaskName, owner: RunOwner) {
     this.context = context;
@@ -86,6 +87,13 @@ export class TaskRun implements api.Task {
 
   warn(text: string): void {
     if (!this.isOver) this.owner.onProblem(text, false);
+  }
+
+  setOutage(text: string | null): void {
+    this.hasOutage = text !== null;
+    if (text === null || this.isOver) return;
+    this.count('failures');
+    this.warn(text);
   }
 
   count(name: string, by = 1): void {
