@@ -9,6 +9,7 @@ import { events } from '../plugins/events/plugin.ts';
 import { httpAuth } from '../plugins/http-auth/plugin.ts';
 import { httpConsume } from '../plugins/http-consume/plugin.ts';
 import { httpPublish } from '../plugins/http-publish/plugin.ts';
+import { influxdb } from '../plugins/influxdb/plugin.ts';
 import { ldap } from '../plugins/ldap/plugin.ts';
 import { localRandom } from '../plugins/local-random/plugin.ts';
 import { management } from '../plugins/management/plugin.ts';
@@ -16,6 +17,7 @@ import { modulusHash } from '../plugins/modulus-hash/plugin.ts';
 import { mqtt } from '../plugins/mqtt/plugin.ts';
 import { oauth2 } from '../plugins/oauth2/plugin.ts';
 import { openTelemetry } from '../plugins/opentelemetry/plugin.ts';
+import { pgsqlListen } from '../plugins/pgsql-listen/plugin.ts';
 import { prometheus } from '../plugins/prometheus/plugin.ts';
 import { random } from '../plugins/random/plugin.ts';
 import { deduplication, lastValue, recentHistory } from '../plugins/stateful/plugin.ts';
@@ -44,6 +46,8 @@ export const builtInPlugins: readonly BuiltIn[] = [
   prometheus,
   httpConsume,
   { ...email, isOptional: true },
+  { ...pgsqlListen, isOptional: true },
+  { ...influxdb, isOptional: true },
 ];
 
 export const pluginSettings = builtInPlugins.flatMap((plugin) => configOf(plugin) ?? []);

@@ -86,6 +86,7 @@ test('each package is imported only by the files that may use it', () => {
     [/^prom-client$/, /^node\/plugins\/prometheus\//],
     [/^commander$/, /^node\/cli\/commander\.ts$/],
     [/^jose$/, /^node\/plugins\/oauth2\//],
+    [/^pg$/, /^node\/plugins\/pgsql-listen\/connection\.ts$/],
     [/^ldapts$/, /^node\/plugins\/ldap\/connection\.ts$/],
     [/^ws$/, /^node\/network\/websocket\//],
     [/^(preact|@preact\/signals)(\/|$)/, /^node\/plugins\/management\/ui\//],

@@ -11,6 +11,7 @@ import { entries } from './entries.ts';
 import { frames, largeFrames } from './frames.ts';
 import { consumeTokens } from './http-consume.ts';
 import { httpBodies, httpForms, httpUrls } from './http-publish.ts';
+import { influxLines } from './influxdb.ts';
 import { levelBlocks, levelFiles } from './level-files.ts';
 import { levelTables } from './level-tables.ts';
 import { authorizations, sessionCookies, tokenClaims, webSocketRequests } from './logins.ts';
@@ -43,6 +44,7 @@ export const targets: readonly Target[] = [
   httpForms,
   httpBodies,
   mailTexts,
+  influxLines,
   entries,
   numbers,
   queueStates,
