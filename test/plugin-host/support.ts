@@ -35,7 +35,7 @@ export async function startWithPlugins(context: TestContext, options: StartNodeO
     const rows: readonly { name: string; running: boolean; failure?: string }[] = plugins;
     return Object.fromEntries(
       rows
-        .filter(({ name }) => !/^(rabbitmq|warren)_/.test(name))
+        .filter(({ name }) => !/^(rabbitmq|warren|pgsql|influxdb)_/.test(name))
         .map(({ name, running, failure }) => [name, failure ?? (running ? 'running' : 'off')]),
     );
   };

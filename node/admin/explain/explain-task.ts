@@ -29,7 +29,7 @@ function explainState(subject: string, { state, node, lastError }: TaskStatus, e
   }
   const evidence = lastError === null ? [] : [`last error, ${duration(errorAgeMs)} ago: ${lastError}`];
   if (state === 'failed') {
-    const advice = 'Check its settings and the system that it connects to. The node keeps restarting the task.';
+    const advice = 'Check its settings and the system that it connects to. The task keeps retrying.';
     return problem('task-failed', `${subject} has failed on node '${node}'.`, evidence, advice);
   }
   const text = `${subject} is ${state} on node '${node}'`;
