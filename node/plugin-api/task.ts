@@ -131,7 +131,7 @@ export interface StoredPage {
 export interface StoredMessage extends Required<OutgoingMessage> {
   /** Unique for each call of `route.store`. */
   readonly id: string;
-  /** A part of the id: consecutive on each node, from a random start. Below 2^46. */
+  /** A part of the id: it grows in steps of 25 on each node, and the remainder differs between nodes. Below 2^46. */
   readonly serial: number;
   /** The times of `route.store` and of the arrival in this queue, by `task.nowMs`. */
   readonly storedAtMs: number;

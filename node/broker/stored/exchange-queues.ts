@@ -22,6 +22,9 @@ import { Inlet } from './inlet.ts';
 const QUEUE_NAME = /^[a-z0-9-]{1,32}$/;
 const QUEUES_PER_EXCHANGE_MAX = 64;
 
+/** The step between two serials of a node. It divides 100, so the last two digits differ between nodes. */
+const RANKS = 25;
+
 const ARGUMENTS: FieldTable = [
   // Tells a new leader that its predecessor may have rejected a publish (`LedQueue.hasTaken`).
   ['x-overflow', { t: 'S', v: 'reject-publish' }],
@@ -37,7 +40,10 @@ export class ExchangeQueues implements Stores {
   private readonly time: MessageTime;
   /** The paths of the messages that a task has published to another exchange with queues. */
   private readonly paths = new WeakMap<Message, readonly string[]>();
-  private lastSerial: number | null = null;
+  private count: number | null = null;
+  /** The index of this node among the members, and their number when it was determined. */
+  private rank = 0;
+  private memberCount = 0;
   private lastInletId = 0;
 
   constructor(context: SessionContext, internal: InternalQueues, owner: QueueOwner, time: MessageTime) {
@@ -80,10 +86,9 @@ export class ExchangeQueues implements Stores {
    */
   wrap({ bindingOrder }: Exchange, message: Message, options: StoreOptions | null): Message {
     const nowMs = this.time.nowMs();
-    this.lastSerial = ((this.lastSerial ?? this.context.random(6).readUIntBE(0, 6)) + 1) % SERIALS;
     const path = this.paths.get(message) ?? NO_KEYS;
     const isFromTask = options === null;
-    const label = { serial: this.lastSerial, storedAtMs: nowMs, queuedAtMs: nowMs, bindingOrder, isFromTask, path };
+    const label = { serial: this.nextSerial(), storedAtMs: nowMs, queuedAtMs: nowMs, bindingOrder, isFromTask, path };
     const envelope = wrap(message, label, options?.bytesMax ?? 0);
     envelope.publisherId = message.publisherId;
     envelope.sequence = message.sequence;
@@ -106,5 +111,16 @@ export class ExchangeQueues implements Stores {
     // The check of a dead letter for a cycle has seen only the queue of the exchange.
     const headers = headersOf(message.bytes, message.propertiesStart, message.propertiesEnd) ?? [];
     return matches.queues.filter(({ queue }) => !isAutomaticCycle(queue.definition.name, headers, message.deaths));
+  }
+
+  private nextSerial(): number {
+    const { metadata, nodeId, random } = this.context;
+    if (this.memberCount !== metadata.view.size('nodes')) {
+      const ids = Array.from(metadata.view.rows('nodes'), (node) => node.nodeId);
+      this.memberCount = ids.length;
+      this.rank = ids.filter((id) => id < nodeId).length % RANKS;
+    }
+    this.count = ((this.count ?? random(6).readUIntBE(0, 6)) + 1) % Math.floor(SERIALS / RANKS);
+    return this.count * RANKS + this.rank;
   }
 }

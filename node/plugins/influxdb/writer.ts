@@ -21,7 +21,9 @@ const RETRY_MS_MAX = 5000;
 /** Status 400 has other causes too, such as HTTP on a port for HTTPS. They must not discard points. */
 const ABOUT_LINES = /partial write|unable to parse|parsing failed|line protocol|field type conflict|\bpoints\b/i;
 /** Versions 1 and 2 have stored all lines but this many. */
-const DROPPED = /partial write: .* dropped=(\d+)"\s*\}$/;
+const DROPPED = /partial write: .* dropped=(\d+)( for database: [^"]*)?"\s*\}$/;
+/** Version 3 has stored all lines but those that it lists. */
+const LISTED = /^\{\s*"error":\s*"partial write of line protocol/;
 
 export class Writer {
   private readonly task: Task;
@@ -74,7 +76,7 @@ export class Writer {
     const refusal = await this.send(batch.map(({ line }) => line).join('\n'));
     let rejected = 0;
     if (refusal !== null) {
-      rejected = batch.length === 1 ? 1 : Math.min(batch.length, Number(DROPPED.exec(refusal.text)?.[1] ?? 0));
+      rejected = batch.length === 1 ? 1 : Math.min(batch.length, rejectedCountOf(refusal));
       if (rejected === 0) {
         await this.write(batch.slice(0, batch.length >> 1));
         return this.write(batch.slice(batch.length >> 1));
@@ -100,6 +102,11 @@ export class Writer {
       await new Promise<void>((resolve) => task.after(pauseMs, resolve));
     }
   }
+}
+
+/** Returns 0 unless the answer says that the other lines are stored. */
+function rejectedCountOf({ text }: Answer): number {
+  return LISTED.test(text) ? text.split('"line_number":').length - 1 : Number(DROPPED.exec(text)?.[1] ?? 0);
 }
 
 function isFinal({ status, text }: Answer): boolean {

@@ -15,6 +15,7 @@ const ALLOW = { 'warren.outbound.allow': '127.0.0.1' };
 class Mock {
   readonly requests = new Set<string>();
   readonly stored = new Set<string>();
+  lineCount = 0;
   status = 204;
   refusal = { status: 400, isPartial: false, body: {} };
 
@@ -23,6 +24,7 @@ class Mock {
     const good = lines.filter((line) => !line.startsWith('bad'));
     const { status, isPartial, body } = this.refusal;
     this.requests.add(`${request.method} ${request.url} ${request.headers.authorization}`);
+    this.lineCount += lines.length;
     if (this.status > 204) return void response.writeHead(this.status).end('x'.repeat(100_000));
     if (isPartial || good.length === lines.length) for (const line of good) this.stored.add(line);
     if (good.length < lines.length) response.writeHead(status).end(JSON.stringify(body));
@@ -39,7 +41,17 @@ test('each version gets its request, and a rejected line costs no other line', a
     [1, `/write?db=a%26b Basic ${btoa('rabbitmq:p')}`, 413, false, {}],
     [2, v2, 400, false, { code: 'invalid', message: "unable to parse 'bad'" }],
     [2, v2, 422, true, { code: 'unprocessable entity', message: 'partial write: field type conflict dropped=1' }],
-    [3, v3, 400, true, { error: 'partial write of line protocol occurred', data: [{ original_line: 'bad' }] }],
+    [2, v2, 422, true, { message: 'partial write: too old dropped=1 for database: d for retention policy: p' }],
+    [
+      3,
+      v3,
+      400,
+      true,
+      {
+        error: 'partial write of line protocol occurred',
+        data: [{ original_line: 'bad "line_number":', line_number: 3 }],
+      },
+    ],
   ] as const) {
     mock.refusal = { status, isPartial, body };
     const login = version === 1 ? { 'x-password': 'p' } : { 'x-token': 't' };
@@ -47,6 +59,8 @@ test('each version gets its request, and a rejected line costs no other line', a
     for (const key of ['a', 'a', 'bad', 'a', 'a']) db.send(key, '{"v":1}', { timestamp: 1 });
     await db.expectTask({ written: 4, rejected: 1, waiting: 0, lastError: new RegExp(`status ${status}`) });
     assert.deepEqual([[...mock.requests], mock.stored.size], [[`POST ${request}`], 4]);
+    if (isPartial) assert.equal(mock.lineCount, 5, 'a partial write is not repeated');
+    mock.lineCount = 0;
     mock.requests.clear();
     mock.stored.clear();
   }
