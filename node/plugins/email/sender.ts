@@ -63,6 +63,7 @@ export class Sender {
     if (content instanceof Error) return this.reject(mail, content.message);
     const refusal = await this.relay.send(to, content);
     this.faults = 0;
+    this.task.setOutage(null);
     if (refusal !== null) return this.onRefusal(mail, refusal);
     delivery.settle('accept');
     this.task.count('sent');
@@ -81,6 +82,7 @@ export class Sender {
   private onFault(mail: Mail, fault: Error): Promise<void> {
     this.relay.close();
     this.task.count('relay_faults');
+    this.task.setOutage(fault.message);
     this.defer(mail, `relay ${this.outbox.relayHost}: ${fault.message}`);
     return new Promise((resolve) => this.task.after(pauseMs(RELAY_PAUSE_MS, this.faults++), resolve));
   }

@@ -60,8 +60,10 @@ test('retry_timeout applies to a refused mail, but not to a fault of the relay',
     send('a@a.test');
     await shows(new RegExp(reply));
   }
+  await shows(/\bfailed\b/);
   refusals.clear();
   await waitFor(() => mails.length === 3);
+  await shows(/\brunning\b/);
   assert.equal(await countOf(), 1);
 });
 
