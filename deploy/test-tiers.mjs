@@ -54,6 +54,7 @@ export const longTests = [
   'sim/links',
   'sim/metadata',
   'sim/replication-lives',
+  'sim/tasks',
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
   'conformance/mqtt/scripts',

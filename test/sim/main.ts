@@ -1,6 +1,6 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|departures|damage|deferrals|moves] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|departures|damage|deferrals|moves|tasks] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
@@ -10,6 +10,7 @@ import { SCENARIOS } from './metadata-scenario.ts';
 import { replicas } from './replication-scenario.ts';
 import { lastTexts } from './support/broker-world.ts';
 import type { MetadataWorld } from './support/metadata-world.ts';
+import { tasks } from './task-scenario.ts';
 
 type Live = (seed: number) => MetadataWorld | Promise<MetadataWorld>;
 const scenarios: Readonly<Record<string, Live>> = {
@@ -22,6 +23,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   deferrals,
   departures,
   moves,
+  tasks,
 };
 
 const seeds = Number(argument('--seeds', '100'));

@@ -32,6 +32,8 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
   private readonly copies = new WeakMap<Binding, api.TaskBinding>();
   private readonly originals = new WeakMap<api.TaskBinding, Binding>();
   private sorted: readonly api.TaskBinding[] | null = null;
+  /** The greatest order in a message that this node did not know, and when it first saw it. */
+  private awaited = { order: 0, sinceMs: 0 };
   private isTelling = false;
   private lastAddress: Address | null = null;
 
@@ -51,6 +53,17 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
         return copy;
       });
     return this.sorted;
+  }
+
+  /** Returns whether this node has applied the creation of a binding, which may have been deleted since. */
+  knowsBinding(order: number): boolean {
+    const { metadata, broker, nodeTimeoutMs } = this.context;
+    // An order is at least the index of its command.
+    if (order <= Math.max(this.live.bindingOrder, metadata.appliedIndex)) return true;
+    const nowMs = broker.clock.monotonicMs();
+    if (order > this.awaited.order) this.awaited = { order, sinceMs: nowMs };
+    // A lease that has begun after the arrival of the message includes the command (rule T2).
+    return nowMs - this.awaited.sinceMs >= nodeTimeoutMs / 2 && this.mayAct();
   }
 
   onBindings(listener: () => unknown): void {

@@ -6,6 +6,7 @@ import { replyTo } from '../../network/consuming/ask-queue.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { invalid } from '../listener/values.ts';
 import type { ExchangeRun } from './exchange-run.ts';
+import { Line } from './line.ts';
 import { readPage } from './pages.ts';
 import { StoredMessage } from './stored-message.ts';
 import { TaskConsumer } from './task-consumer.ts';
@@ -13,18 +14,26 @@ import { TaskConsumer } from './task-consumer.ts';
 export class TaskQueue implements api.ExchangeQueue {
   private readonly run: ExchangeRun;
   private readonly inlet: Inlet;
+  /** Holds back the messages of a node that knew a newer binding than this one does. */
+  private readonly line: Line;
   private consumer: TaskConsumer | null = null;
 
   constructor(run: ExchangeRun, inlet: Inlet) {
     this.run = run;
     this.inlet = inlet;
+    this.line = new Line(run);
   }
 
   consume(...[limits, onDelivery]: Parameters<api.ExchangeQueue['consume']>): void {
     if (this.consumer !== null) throw invalid('consume', 'one call for each queue');
-    this.consumer = new TaskConsumer(this.run, limits, (held) =>
-      onDelivery(new StoredMessage(held.message, held.position, held.message.bodyBytes, held)),
-    );
+    const { line } = this;
+    this.consumer = new TaskConsumer(this.run, limits, (held) => {
+      const message = new StoredMessage(held.message, held.position, held.message.bodyBytes, held);
+      line.add(
+        () => this.run.knowsBinding(message.bindingOrder),
+        () => this.run.guard(() => onDelivery(message)),
+      );
+    });
     this.subscribe();
   }
 
@@ -52,7 +61,7 @@ export class TaskQueue implements api.ExchangeQueue {
   async purge(): Promise<number> {
     await this.run.whenOwner();
     const reply = await this.ask('purge');
-    await this.ask('barrier');
+    await this.whenDelivered();
     return reply.type === 'purged' ? reply.count : 0;
   }
 
@@ -63,9 +72,14 @@ export class TaskQueue implements api.ExchangeQueue {
     if (queue === undefined) return { messages: [], next: null };
     const page = await this.run.whileRunning(readPage(this.run.context, queue, from, removedIds));
     if (page === null) throw this.unavailable(null);
-    // The answer follows the deliveries that were under way, so the task has seen every message before the page.
-    await this.ask('barrier');
+    await this.whenDelivered();
     return page;
+  }
+
+  /** Resolves when earlier changes are durable, and the task has got the deliveries that were under way. */
+  private async whenDelivered(): Promise<void> {
+    await this.ask('barrier');
+    await new Promise<void>((resolve) => this.line.add(this.run.mayAct, resolve));
   }
 
   private envelopeOf(given: api.StoredMessage | Uint8Array) {

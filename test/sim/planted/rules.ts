@@ -11,6 +11,7 @@ import type { PlantedFault } from './fault.ts';
 import { LINK_FAULTS } from './link-faults.ts';
 import { LOG_FAULTS } from './log-faults.ts';
 import { RECORD_FAULTS } from './record-faults.ts';
+import { TASK_FAULTS } from './task-faults.ts';
 
 export const PLANTED: readonly PlantedFault[] = [
   ...LOG_FAULTS,
@@ -18,4 +19,5 @@ export const PLANTED: readonly PlantedFault[] = [
   ...CLIENT_FAULTS,
   ...LINK_FAULTS,
   ...DAMAGE_FAULTS,
+  ...TASK_FAULTS,
 ];

@@ -108,7 +108,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   }
 
   /** Whether promise callbacks may be pending. The database format uses promises for its reads. */
-  private get isPromising(): boolean {
+  protected get isPromising(): boolean {
     return this.options.isLevel || this.promises.size > 0;
   }
 
