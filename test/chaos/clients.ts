@@ -19,9 +19,15 @@ const TTL_MS = 12 * 3_600_000;
 /** How long a stopping publisher waits for its confirms. A cluster without a majority never sends them. */
 const LAST_CONFIRMS_MS = 60_000;
 
+const DELAY_MS_MAX = 12_000;
+/** Each type of exchange ignores the arguments of the others. */
+const EXCHANGE_ARGUMENTS = { 'x-delayed-type': 'direct', 'x-cache-size': 1000 };
+
 export interface QueuePlan {
   readonly name: string;
   readonly arguments: Readonly<Record<string, unknown>>;
+  /** The type of an exchange with state, through which the messages go. */
+  readonly exchangeType?: string;
 }
 
 /** Gives `work` a channel on a connection of its own. @throws if the channel or the connection fails */
@@ -127,8 +133,13 @@ export class Publisher extends Client {
   }
 
   protected async use(channel: ConfirmChannel, isOpen: () => boolean): Promise<void> {
+    const { name: queue, exchangeType: exchange = '' } = this.plan;
+    if (exchange !== '') {
+      await channel.assertExchange(exchange, exchange, { arguments: EXCHANGE_ARGUMENTS });
+      await channel.bindQueue(queue, exchange, queue);
+    }
     // The order of messages is guaranteed only on one channel.
-    const publisher = `${this.name}.${++this.lives}`;
+    let publisher = `${this.name}.${++this.lives}`;
     let unconfirmed = 0;
     let dueMs = performance.now();
     let giveUpMs = Number.POSITIVE_INFINITY;
@@ -140,9 +151,12 @@ export class Publisher extends Client {
         continue;
       }
       dueMs = Math.max(dueMs + 1000 / this.perSecond, performance.now() - 10 * LOOK_MS);
-      const number = this.book.onPublish(this.plan.name, publisher);
+      if (exchange === 'x-delayed-message') publisher = `${this.name}.${++this.lives}`; // their delays differ
+      const number = this.book.onPublish(queue, publisher);
+      const headers =
+        exchange === '' ? {} : { 'x-delay': (number * 7919) % DELAY_MS_MAX, 'x-deduplication-header': number };
       unconfirmed++;
-      channel.sendToQueue(this.plan.name, bodyOf(number), { persistent: true, expiration: TTL_MS }, (error) => {
+      channel.publish(exchange, queue, bodyOf(number), { persistent: true, expiration: TTL_MS, headers }, (error) => {
         unconfirmed--;
         if (error === null) this.book.onConfirm(number);
         else this.book.count('refused or unknown');

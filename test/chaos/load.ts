@@ -17,6 +17,10 @@ const QUEUES: readonly QueuePlan[] = [
   { name: 'quorum.2', arguments: { 'x-queue-type': 'quorum' } },
 ];
 
+const BEHIND_EXCHANGES: readonly QueuePlan[] = ['x-delayed-message', 'x-message-deduplication', 'x-lvc'].map(
+  (exchangeType) => ({ name: `all.${exchangeType}`, arguments: {}, exchangeType }),
+);
+
 /** Arguments of `set_policy` for the queues. */
 export const POLICIES = [
   ['all', '^all\\.', '{"ha-mode":"all","ha-sync-mode":"automatic"}'],
@@ -30,11 +34,14 @@ export interface LoadOptions {
   readonly perSecond: number;
   /** Whether the consumers start only at the end. */
   readonly consumesLast: boolean;
+  /** Adds queues behind exchanges with state. */
+  readonly hasExchanges?: boolean;
 }
 
 export class Load {
   readonly book = new Book();
   private readonly options: LoadOptions;
+  private readonly plans: readonly QueuePlan[];
   private readonly publishers: readonly Publisher[];
   private consumers: readonly Consumer[] = [];
 
@@ -42,7 +49,8 @@ export class Load {
   constructor(options: LoadOptions) {
     this.options = options;
     const { urls, perSecond, consumesLast } = options;
-    this.publishers = QUEUES.flatMap((plan, i) => {
+    this.plans = options.hasExchanges === true ? [...QUEUES, ...BEHIND_EXCHANGES] : QUEUES;
+    this.publishers = this.plans.flatMap((plan, i) => {
       const taken = new Set<string>();
       return Array.from({ length: PUBLISHERS }, (_, j) => {
         const name = `publisher ${i + 1}.${j + 1}`;
@@ -57,7 +65,7 @@ export class Load {
    * @throws Error with the names of the queues that have not
    */
   serving(): Promise<void> {
-    const names = QUEUES.map(({ name }) => name);
+    const names = this.plans.map(({ name }) => name);
     return untilServing(this.book, names, !this.options.consumesLast);
   }
 
@@ -77,6 +85,6 @@ export class Load {
 
   private startConsumers(): void {
     const { urls } = this.options;
-    this.consumers = QUEUES.map((plan, i) => new Consumer(`consumer ${i + 1}`, plan, urls, i + 1, this.book));
+    this.consumers = this.plans.map((plan, i) => new Consumer(`consumer ${i + 1}`, plan, urls, i + 1, this.book));
   }
 }

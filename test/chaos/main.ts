@@ -22,6 +22,7 @@ if (process.argv.includes('--help')) {
   --wires KIND     namespaces (root, Linux) or relay; by default what is possible
   --consume last   publish only, and take everything out at the end
   --protocols      add clients of MQTT, STOMP, WebSocket, HTTP and the management API
+  --exchanges      add messages through exchanges with state: delayed, deduplication, last value
   --keep           leave the nodes' logs there`);
   process.exit(0);
 }
@@ -43,6 +44,7 @@ const { book, protocolBook, pauses, failures } = await run({
   pauseMsMax: Number(argument('--pause-max', 'Infinity')) * 1000,
   consumesLast: argument('--consume', '') === 'last',
   hasProtocols: process.argv.includes('--protocols'),
+  hasExchanges: process.argv.includes('--exchanges'),
   keepsLogs: process.argv.includes('--keep'),
   say: (text) => console.log(`${new Date().toISOString().slice(11, 19)} ${text}`),
 }).catch((error: unknown) => {

@@ -38,6 +38,7 @@ export interface RunOptions {
   readonly consumesLast: boolean;
   /** Whether there are also clients of MQTT, STOMP, WebSocket, HTTP and the management API. */
   readonly hasProtocols: boolean;
+  readonly hasExchanges: boolean;
   /** Null: namespaces if possible, otherwise the relay. */
   readonly wires: 'namespaces' | 'relay' | null;
   /** Whether to keep the logs of the nodes after a run without failures. */

@@ -131,29 +131,25 @@ const simpleCommands: fc.Arbitrary<Command> = fc.oneof(
   },
   {
     weight: 2,
-    arbitrary: fc
-      .tuple(vhosts, exchanges, nodes)
-      .map(
-        ([v, x, nodeId]): Command => ({
-          type: 'declare-queue',
-          queue: queue({ vhost: v, name: `amq.warren.exchange.in.${x}`, exchange: x }),
-          nodeId,
-        }),
-      ),
+    arbitrary: fc.tuple(vhosts, exchanges, nodes).map(
+      ([v, x, nodeId]): Command => ({
+        type: 'declare-queue',
+        queue: queue({ vhost: v, name: `amq.warren.exchange.in.${x}`, exchange: x }),
+        nodeId,
+      }),
+    ),
   },
   {
     weight: 2,
-    arbitrary: fc
-      .tuple(nodes, oneOf(1, 2), exchanges, exchanges, fc.nat(20))
-      .map(
-        ([nodeId, incarnation, claimed, key, epoch]): Command => ({
-          type: 'assign-tasks',
-          nodeId,
-          incarnation,
-          claimed: [claimed],
-          released: [{ key, epoch }],
-        }),
-      ),
+    arbitrary: fc.tuple(nodes, oneOf(1, 2), exchanges, exchanges, fc.nat(20)).map(
+      ([nodeId, incarnation, claimed, key, epoch]): Command => ({
+        type: 'assign-tasks',
+        nodeId,
+        incarnation,
+        claimed: [claimed],
+        released: [{ key, epoch }],
+      }),
+    ),
   },
   { weight: 10, arbitrary: bindings.map((row): Command => ({ type: 'declare-binding', binding: row })) },
   { weight: 3, arbitrary: bindings.map((row): Command => ({ type: 'delete-binding', binding: row })) },

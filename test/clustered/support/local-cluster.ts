@@ -90,6 +90,15 @@ export class LocalCluster {
     this.child?.kill('SIGUSR2');
   }
 
+  /** Restarts a node that was killed, and returns it with its new process and ports. */
+  async restarted({ nodeName, pid }: LocalNode): Promise<LocalNode> {
+    const read = (): readonly LocalNode[] => JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8')).nodes;
+    const find = () => read().find((node) => node.nodeName === nodeName && node.pid !== pid);
+    this.startEnded();
+    await eventually(true, () => find() !== undefined);
+    return find()!;
+  }
+
   async stop(): Promise<void> {
     const { child } = this;
     this.child = null;
