@@ -15,6 +15,9 @@ import { type ManifestState, readManifest, type TableFile } from './manifest.ts'
 import { checkTable } from './table-check.ts';
 import { isTornAtEnd } from './torn-manifest.ts';
 
+/** Tables that are checked together. Each needs several small reads, which would otherwise wait for each other. */
+const TABLES_AT_ONCE = 16;
+
 /** A table file that exists but has damaged contents. */
 export interface DamagedTable extends TableFile {
   readonly path: string;
@@ -81,18 +84,20 @@ async function checkTables(
   let bytesOfAll = 0;
   for (const { bytes } of manifest.tables.values()) bytesOfAll += bytes;
   const choice = checksEverything || bytesOfAll <= (await suspectedBytes(path)) ? null : hasOtherKeys;
+  const tableNames = names.filter((name) => /\.(ldb|sst)$/.test(name)).reverse();
+  const files = new Map(tableNames.map((name) => [Number.parseInt(name, 10), join(path, name)]));
+  const check = async ([number, table]: readonly [number, TableFile]) => {
+    const file = files.get(number);
+    if (file === undefined) return { wrong: `table ${number} of ${path} is gone`, table: null };
+    return { wrong: await checkTable(file, table.bytes, choice), table: { path: file, ...table } };
+  };
   const damage: string[] = [];
-  for (const [number, table] of manifest.tables) {
-    const name = names.find((known) => /\.(ldb|sst)$/.test(known) && Number.parseInt(known, 10) === number);
-    if (name === undefined) {
-      damage.push(`table ${number} of ${path} is gone`);
-      continue;
+  for (const tables = [...manifest.tables]; tables.length > 0; ) {
+    for (const { wrong, table } of await Promise.all(tables.splice(0, TABLES_AT_ONCE).map(check))) {
+      if (wrong === null) continue;
+      damage.push(wrong);
+      if (table !== null) damagedTables.push(table);
     }
-    const file = join(path, name);
-    const wrong = await checkTable(file, table.bytes, choice);
-    if (wrong === null) continue;
-    damage.push(wrong);
-    damagedTables.push({ path: file, ...table });
   }
   return damage;
 }
