@@ -1,6 +1,6 @@
 /**
  * Hides the secrets in arguments, policies and parameters: the values of secret keys, and the credentials in URIs. Restores
- * them when a client writes back what it has read.
+ * the secrets when a client sets a listed value again.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';

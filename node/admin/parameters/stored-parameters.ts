@@ -65,7 +65,7 @@ export function withoutUriCredentials({ value, ...key }: GlobalParameter): Globa
   return { ...key, value: hiddenValue(value, () => false) };
 }
 
-/** Returns the parameter with the stored secrets instead of `***`, so that a client can write back what it has read. */
+/** Replaces each `***` in a parameter with the stored secret, so that a listed parameter can be set again. */
 export function withStoredCredentials(view: MetadataView, parameter: ParameterDefinition): ParameterDefinition {
   const stored = view.get('parameters', rowKey(parameter.component, parameter.vhost, parameter.name));
   return { ...parameter, value: restoredValue(parameter.value, stored?.value) };

@@ -1,5 +1,5 @@
 /**
- * The rules in which the three exchange types with state differ: their arguments, and what they remember of a message.
+ * The rules of each exchange type with state: its arguments, and the keys and messages that it keeps.
  *
  * Source: the behaviour of rabbitmq_message_deduplication, rabbitmq_recent_history_exchange and rabbitmq_lvc_exchange.
  */
