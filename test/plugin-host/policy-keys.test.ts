@@ -60,6 +60,8 @@ test('writing *** back keeps a secret, but does not pass it to another server or
   const edit = (change: object) => http('PUT', POLICY, { ...read, definition: { ...read.definition, ...change } });
   await edit({ 'max-length': 2 });
   assert.match(await edit({ 'shop-port': 2 }), /because shop-port changes/);
+  assert.match(await edit({ 'shop-ssl': false }), /because shop-ssl changes/);
+  assert.match(await edit({ 'shop-scheme': 'http' }), /because shop-scheme changes/);
   assert.match(await http('PUT', `${POLICY}2`, read), /expected the real value/);
   await http('PUT', '/api/global-parameters/g', { value: [{ token: MARK, size: 1 }] });
   await http('PUT', '/api/global-parameters/g', { value: [{ token: '***', size: 2 }] });

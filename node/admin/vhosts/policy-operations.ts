@@ -11,7 +11,7 @@ import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 
-const SERVER_KEY = /[-_](host|port|url|uri)$/;
+const SERVER_KEY = /[-_](host|port|url|uri|ssl|scheme)$/;
 
 export interface NewPolicy {
   readonly vhost: string;
@@ -80,7 +80,7 @@ export function validationFailed(reason: string): AdminRefusal {
 
 /**
  * Replaces `***` with the stored secrets. The server must stay the same: otherwise, a user who cannot read a password could
- * have it sent to another server.
+ * have it sent to another server, or without TLS.
  * @throws AdminRefusal bad-policy
  */
 function withStoredSecrets(given: unknown, stored: PolicyDefinition['definition']): unknown {
