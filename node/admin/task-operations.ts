@@ -4,7 +4,7 @@ import type { TaskName } from '../plugin-api/index.ts';
 /**
  * - unassigned: no running node owns the task
  * - waiting: its node must not act yet, because a former owner may still run, or it has no contact with the majority
- * - failed: the last run has failed, and the next one has not yet succeeded in starting
+ * - failed: the last run has failed and the next one has not started yet, or the current run reports an outage
  */
 export const TASK_STATES = ['unassigned', 'waiting', 'starting', 'running', 'failed'] as const;
 export type TaskState = (typeof TASK_STATES)[number];

@@ -1,6 +1,6 @@
 /**
  * Starts and stops the plugins of the public interface, built in or of third parties, as they are enabled and disabled.
- * The fault of such a plugin never stops the node: the plugin is listed as failed until it is enabled again, it is
+ * A fault in a call of such a plugin does not stop the node. It is listed as failed until it is enabled again, it is
  * disabled, or the broker restarts.
  */
 import { errorText } from '../../proto/base/error-text.ts';
