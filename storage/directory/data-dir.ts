@@ -38,7 +38,7 @@ import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
-export const DATA_VERSION = 5;
+export const DATA_VERSION = 6;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
