@@ -111,6 +111,50 @@ export interface ConnectionStatus {
   readonly details?: () => Readonly<Record<string, unknown>>;
   /** Returns the first topic subscriptions, as plain JSON. */
   readonly subscriptions?: (countMax: number) => readonly unknown[];
+  /** Returns the sessions of an AMQP 1.0 connection. */
+  readonly sessions?: () => readonly SessionStatus[];
+}
+
+/** An AMQP 1.0 session as plain JSON, with the field names of RabbitMQ's HTTP API. */
+export interface SessionStatus {
+  /** The number of the session's `OpenChannel`. */
+  readonly channel_number: number;
+  readonly handle_max: number;
+  readonly next_incoming_id: number;
+  readonly incoming_window: number;
+  readonly next_outgoing_id: number;
+  readonly remote_incoming_window: number;
+  readonly remote_outgoing_window: number;
+  readonly outgoing_unsettled_deliveries: number;
+  /** Since when `remote_incoming_window` is 0 (wall clock, ms). Null while it is open. */
+  readonly window_closed_since: number | null;
+  readonly incoming_links: readonly IncomingLinkStatus[];
+  readonly outgoing_links: readonly OutgoingLinkStatus[];
+}
+
+interface LinkStatus {
+  readonly handle: number;
+  readonly link_name: string;
+  readonly max_message_size: number | 'unlimited';
+  readonly delivery_count: number;
+  readonly credit: number;
+}
+
+/** A link on which the client publishes. */
+export interface IncomingLinkStatus extends LinkStatus {
+  /** Null if each message has its own address. */
+  readonly target_address: string | null;
+  readonly snd_settle_mode: 'unsettled' | 'settled' | 'mixed';
+  readonly unconfirmed_messages: number;
+}
+
+/** A link on which the client consumes. */
+export interface OutgoingLinkStatus extends LinkStatus {
+  readonly source_address: string;
+  readonly queue_name: string;
+  readonly send_settled: boolean;
+  /** Since when `credit` is 0 (wall clock, ms). Null while there is credit. */
+  readonly no_credit_since: number | null;
 }
 
 export interface ChannelStatus {
