@@ -14,7 +14,7 @@ import { type FieldTable, fieldTypeName, findField } from '../../proto/amqp091/f
 import { decodeHeaders, type Properties, rewriteProperties } from '../../proto/amqp091/properties.ts';
 import { PropertyScan, scanProperties } from '../../proto/amqp091/property-scan.ts';
 import type { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS } from '../../proto/entry/message.ts';
+import { joinContent, Message, NO_KEYS } from '../../proto/entry/message.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { preconditionFailed, Refusal } from './refusal.ts';
 import { REPLY_NAME } from './reply-to.ts';
@@ -57,17 +57,18 @@ export class MessageValidator {
   ): Message | Refusal {
     if (this.stamp !== null) {
       const properties = this.stamp.propertiesOf(bytes, propertiesStart, propertiesEnd);
-      bytes = Buffer.concat([properties, bytes.subarray(bodyStart, bodyEnd)]);
+      const sections = bytes.subarray(propertiesEnd, isFramed ? propertiesEnd : bodyStart);
+      bytes = joinContent(properties, sections, bytes.subarray(bodyStart, bodyEnd));
       propertiesStart = 0;
       propertiesEnd = properties.length;
-      bodyStart = propertiesEnd;
+      bodyStart = propertiesEnd + sections.length;
       bodyEnd = bytes.length;
       isFramed = false;
     }
     this.scan ??= new PropertyScan();
     const scan = this.scan;
     scanProperties(bytes, propertiesStart, propertiesEnd, scan);
-    let extraRoutingKeys = NO_KEYS;
+    let admission = UNCHANGED;
     if (
       scan.replyToStart >= 0 ||
       scan.userIdStart >= 0 ||
@@ -77,22 +78,13 @@ export class MessageValidator {
       scan.deliveryMode > PERSISTENT ||
       scan.deliveryMode === 0
     ) {
-      const changed = this.check(bytes, scan);
-      if (changed instanceof Refusal) return changed;
-      extraRoutingKeys = changed.extraRoutingKeys;
-      if (changed.properties !== null) {
-        const properties = rewriteProperties(bytes, propertiesStart, propertiesEnd, changed.properties);
-        bytes = Buffer.concat([properties, bytes.subarray(bodyStart, bodyEnd)]);
-        propertiesStart = 0;
-        propertiesEnd = properties.length;
-        bodyStart = propertiesEnd;
-        bodyEnd = bytes.length;
-        isFramed = false;
-      }
+      const checked = this.check(bytes, scan);
+      if (checked instanceof Refusal) return checked;
+      admission = checked;
     }
-    return new Message(
+    const message = new Message(
       address,
-      extraRoutingKeys,
+      admission.extraRoutingKeys,
       scan.deliveryMode === PERSISTENT,
       scan.priority,
       scan.expirationMs,
@@ -105,6 +97,14 @@ export class MessageValidator {
       bodyBytes,
       isFramed,
     );
+    if (admission.properties === null) return message;
+    return message.with({ properties: rewriteProperties(bytes, propertiesStart, propertiesEnd, admission.properties) });
+  }
+
+  /** Returns why the client must not publish with this user id, or null. */
+  userIdProblem(userId: string): string | null {
+    if (this.isImpersonator || userId === this.user) return null;
+    return `user_id property set to '${userId}' but authenticated user was '${this.user}'`;
   }
 
   /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration, CC and BCC, delivery mode. */
@@ -114,11 +114,9 @@ export class MessageValidator {
       if (this.replyAddress === null) return preconditionFailed('fast reply consumer does not exist');
       replyTo = this.replyAddress;
     }
-    if (scan.userIdStart >= 0 && !this.isImpersonator) {
-      const userId = bytes.toString('utf8', scan.userIdStart, scan.userIdEnd);
-      if (userId !== this.user) {
-        return preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${this.user}'`);
-      }
+    if (scan.userIdStart >= 0) {
+      const problem = this.userIdProblem(bytes.toString('utf8', scan.userIdStart, scan.userIdEnd));
+      if (problem !== null) return preconditionFailed(problem);
     }
     if (scan.expirationProblem !== null) {
       const text = bytes.toString('utf8', scan.expirationStart, scan.expirationEnd);

@@ -9,7 +9,7 @@
 
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message } from '../../proto/entry/message.ts';
+import type { Message } from '../../proto/entry/message.ts';
 import type { ConsumerSink, HolderId } from './queue/queue.ts';
 import type { ReplyConsumer } from './session.ts';
 
@@ -113,28 +113,8 @@ class DistantReply implements ReplyTarget {
   deliver(message: Message): void {
     const { exchange, routingKey } = message.address;
     // If a CC header selected this target, the routing key is not the reply address.
-    this.send(routingKey === this.address ? message : addressed(message, new Address(exchange, this.address)));
+    this.send(routingKey === this.address ? message : message.with({ address: new Address(exchange, this.address) }));
   }
-}
-
-function addressed(message: Message, address: Address): Message {
-  const { extraRoutingKeys, isPersistent, priority, expirationMs, bytes, isFramed } = message;
-  const { propertiesStart, propertiesEnd, bodyStart, bodyEnd, bodyTail, bodyBytes } = message;
-  return new Message(
-    address,
-    extraRoutingKeys,
-    isPersistent,
-    priority,
-    expirationMs,
-    bytes,
-    propertiesStart,
-    propertiesEnd,
-    bodyStart,
-    bodyEnd,
-    bodyTail,
-    bodyBytes,
-    isFramed,
-  );
 }
 
 /** Finds reply consumers by address, on this node and on others. */

@@ -176,6 +176,18 @@ function finite(value: number): number {
   return value;
 }
 
+/**
+ * Counts the values of a table as the decoder does, so that the broker writes no table that the decoder would refuse.
+ */
+export function valuesIn(table: FieldTable): number {
+  return table.reduce((sum, [, value]) => sum + valuesOf(value), 0);
+}
+
+function valuesOf(value: FieldValue): number {
+  if (value.t === 'A') return value.v.reduce((sum, item) => sum + valuesOf(item), 1);
+  return value.t === 'F' ? valuesIn(value.v) + 1 : 1;
+}
+
 /** Encodes a table with its length prefix. @throws RangeError if a value does not fit its type. */
 export function encodeTable(table: FieldTable): Buffer {
   const writer = new ByteWriter();
@@ -187,7 +199,7 @@ export function writeTable(writer: ByteWriter, table: FieldTable): void {
   const lengthAt = writer.reserve(4);
   for (const [name, value] of table) {
     writer.shortString(name);
-    writeValue(writer, value);
+    writeFieldValue(writer, value);
   }
   writer.bytes.writeUInt32BE(writer.at - lengthAt - 4, lengthAt);
 }
@@ -205,11 +217,11 @@ export function writeLongBytes(writer: ByteWriter, bytes: Buffer): void {
 
 function writeArray(writer: ByteWriter, values: readonly FieldValue[]): void {
   const lengthAt = writer.reserve(4);
-  for (const value of values) writeValue(writer, value);
+  for (const value of values) writeFieldValue(writer, value);
   writer.bytes.writeUInt32BE(writer.at - lengthAt - 4, lengthAt);
 }
 
-function writeValue(writer: ByteWriter, value: FieldValue): void {
+export function writeFieldValue(writer: ByteWriter, value: FieldValue): void {
   writer.u8(value.t.charCodeAt(0));
   switch (value.t) {
     case 'S':

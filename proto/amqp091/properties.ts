@@ -19,6 +19,9 @@ import {
   readFlags,
 } from './property-layout.ts';
 
+/** Largest properties from other protocols: a consumer must receive them in one frame of the default size. */
+export const PROPERTIES_BYTES_MAX = 131_072 - 20;
+
 /** A property that is absent is null. */
 export interface Properties {
   readonly contentType: string | null;
@@ -121,6 +124,12 @@ export function headersOf(bytes: Buffer, start: number, end: number): FieldTable
   const { starts, ends } = layoutOf(bytes, start, end);
   const headersAt = starts[PropertyPlace.headers]!;
   return headersAt < 0 ? null : decodeHeaders(bytes, headersAt, ends[PropertyPlace.headers]!);
+}
+
+/** Returns the bytes of a text property that is present. They need not be UTF-8. */
+export function rawText(properties: Buffer, place: number): Buffer {
+  const { starts, ends } = layoutOf(properties, 0, properties.length);
+  return properties.subarray(starts[place]! + 1, ends[place]);
 }
 
 const names: readonly PropertyName[] = [

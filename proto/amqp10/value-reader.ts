@@ -105,11 +105,11 @@ export class ValueReader {
   }
 
   /** Moves past one value, without checking its content. */
-  skip(): void {
+  skip(depth = 0): void {
     let code = this.code();
-    for (let depth = 0; code === 0; code = this.code()) {
-      this.countValue(++depth);
-      this.content(this.code());
+    for (; code === 0; code = this.code()) {
+      this.countValue(depth++);
+      this.skip(depth);
     }
     this.content(code);
   }
@@ -174,7 +174,8 @@ export class ValueReader {
     return at;
   }
 
-  private enterCompound(code: number): number {
+  /** Like `enter`, for a list, map or array whose format code was read. */
+  enterCompound(code: number): number {
     const start = this.content(code);
     this.end = this.at;
     this.at = start;
@@ -227,7 +228,11 @@ function tooMany(): Amqp10Error {
   return decodeError(`too many values, expected at most ${VALUES_MAX}`);
 }
 
-function unknownCode(code: number): Amqp10Error {
+export function isScalarCode(code: number): boolean {
+  return SCALARS.has(code);
+}
+
+export function unknownCode(code: number): Amqp10Error {
   return decodeError(`unknown format code 0x${code.toString(16)}`);
 }
 

@@ -4,12 +4,12 @@
  *
  *   record  [version u8][checksum u32][count u32] entry entry ...
  *   entry   [bytes u32][flags u16][lane u8][epoch u32][position u48][previousGap u48][arrivedAt u48]
- *           [propertiesBytes u32][inlineBodyBytes u32]
+ *           [headBytes u32][inlineBodyBytes u32]
  *           flags:  [publisherId u48][sequence u48]  [expiresAt u48]  [expiration f64]  [priority u8]
- *                   [deliveryCount u32]  [deaths u8]  [bodyBytes u48]
+ *                   [deliveryCount u32]  [deaths u8]  [sectionsBytes u32]  [bodyBytes u48]
  *           [exchange short string][routingKey short string]  [count u16 and as many short strings: extra keys]
  *           (of extra keys above 255 bytes: count u16, then length u32 and bytes of each)
- *           properties, inline body
+ *           head (properties, AMQP 1.0 sections), inline body
  *
  * Everything is little endian except the short strings. `bytes` does not include itself. The caller sets the
  * checksum. If the body is in parts (see `hasParts`), the entry contains only its size. Pure; writes once
@@ -47,7 +47,9 @@ const FLAG_LONG_KEYS = 1024;
 const FLAG_REPEATED = 2048;
 /** Written only when every member of the cluster supports it (feature `counted_deaths`). */
 const FLAG_DEATHS = 4096;
-const FLAGS_KNOWN = 8191;
+/** Only clients of AMQP 1.0 cause it, and they need the feature `amqp_1_0`. */
+const FLAG_SECTIONS = 8192;
+const FLAGS_KNOWN = 16_383;
 const SHORT_KEY_BYTES_MAX = 255;
 
 /** A record or entry that is truncated, has another version, or contains impossible sizes. */
@@ -65,13 +67,14 @@ export function hasParts(bodyBytes: number): boolean {
 
 /** Returns the size of this entry in a record. @param message the content of `item` (not null). */
 export function entryBytes(item: QueuedMessage, message: Message): number {
-  let bytes = FIXED_BYTES + message.address.bytes.length + message.propertiesEnd - message.propertiesStart;
+  let bytes = FIXED_BYTES + message.address.bytes.length + message.headBytes;
   if (message.publisherId !== 0 || message.sequence !== 0) bytes += 12;
   if (item.expiresAtMs !== 0) bytes += 6;
   if (message.expirationMs >= 0) bytes += 8;
   if (message.priority >= 0) bytes += 1;
   if (item.deliveryCount !== 0) bytes += 4;
   if (message.deaths !== 0) bytes += 1;
+  if (message.sectionsBytes !== 0) bytes += 4;
   if (message.extraRoutingKeys.length > 0) bytes += extraKeysBytes(message.extraRoutingKeys);
   return bytes + (hasParts(message.bodyBytes) ? 6 : message.bodyBytes);
 }
@@ -105,7 +108,7 @@ export function writeEntry(
   previousGap: number,
 ): number {
   const start = at;
-  const properties = message.propertiesEnd - message.propertiesStart;
+  const { propertiesStart, headBytes } = message;
   const inParts = hasParts(message.bodyBytes);
   target.writeUInt16LE(flagsOf(item, message), at + 4);
   target[at + 6] = item.lane;
@@ -113,12 +116,12 @@ export function writeEntry(
   target.writeUIntLE(item.position, at + 11, 6);
   target.writeUIntLE(previousGap, at + 17, 6);
   target.writeUIntLE(item.arrivedAtMs, at + 23, 6);
-  target.writeUInt32LE(properties, at + 29);
+  target.writeUInt32LE(headBytes, at + 29);
   target.writeUInt32LE(inParts ? 0 : message.bodyBytes, at + 33);
   at = writeOptional(target, at + FIXED_BYTES, item, message);
   at = copyRange(message.address.bytes, 0, message.address.bytes.length, target, at);
   if (message.extraRoutingKeys.length > 0) at = writeExtraKeys(target, at, message.extraRoutingKeys);
-  at = copyRange(message.bytes, message.propertiesStart, message.propertiesEnd, target, at);
+  at = copyRange(message.bytes, propertiesStart, propertiesStart + headBytes, target, at);
   if (!inParts) {
     at = copyRange(message.bytes, message.bodyStart, message.bodyEnd, target, at);
     const tail = message.bodyTail;
@@ -139,6 +142,7 @@ function flagsOf(item: QueuedMessage, message: Message): number {
   if (message.priority >= 0) flags |= FLAG_PRIORITY;
   if (item.deliveryCount !== 0) flags |= FLAG_DELIVERY_COUNT;
   if (message.deaths !== 0) flags |= FLAG_DEATHS;
+  if (message.sectionsBytes !== 0) flags |= FLAG_SECTIONS;
   if (message.extraRoutingKeys.length > 0) {
     flags |= hasLongKey(message.extraRoutingKeys) ? FLAG_EXTRA_KEYS | FLAG_LONG_KEYS : FLAG_EXTRA_KEYS;
   }
@@ -157,6 +161,7 @@ function writeOptional(target: Buffer, at: number, item: QueuedMessage, message:
   if (message.priority >= 0) at = target.writeUInt8(message.priority, at);
   if (item.deliveryCount !== 0) at = target.writeUInt32LE(item.deliveryCount, at);
   if (message.deaths !== 0) at = target.writeUInt8(message.deaths, at);
+  if (message.sectionsBytes !== 0) at = target.writeUInt32LE(message.sectionsBytes, at);
   if (hasParts(message.bodyBytes)) at = target.writeUIntLE(message.bodyBytes, at, 6);
   return at;
 }
@@ -208,6 +213,7 @@ export class RecordReader {
   position = -1;
   previousGap = 0;
   bodyBytes = 0;
+  private sectionsBytes = 0;
   private index = 0;
   private start = 0;
   private end = RECORD_HEADER_BYTES;
@@ -282,6 +288,9 @@ export class RecordReader {
     if (at > this.end) throw cutOff('entry fields', at, this.end);
     const inline = record.readUInt32LE(this.start + 33);
     this.bodyBytes = this.isInParts ? record.readUIntLE(at - 6, 6) : inline;
+    const headBytes = record.readUInt32LE(this.start + 29);
+    this.sectionsBytes = (this.flags & FLAG_SECTIONS) === 0 ? 0 : record.readUInt32LE(at - (this.isInParts ? 10 : 4));
+    if (this.sectionsBytes > headBytes) throw cutOff('the range of sections', this.sectionsBytes, headBytes);
     for (let i = 0; i < 2; i++) at = this.stringEnd(at, false);
     if ((this.flags & FLAG_EXTRA_KEYS) !== 0) {
       if (at + 2 > this.end) throw cutOff('extra routing keys', at + 2, this.end);
@@ -290,7 +299,7 @@ export class RecordReader {
       const areLong = (this.flags & FLAG_LONG_KEYS) !== 0;
       for (let i = 0; i < keys; i++) at = this.stringEnd(at, areLong);
     }
-    at += record.readUInt32LE(this.start + 29) + inline;
+    at += headBytes + inline;
     if (at !== this.end)
       throw new EntryError(`entry of ${this.end - this.start} bytes, its parts say ${at - this.start}`);
   }
@@ -372,7 +381,7 @@ export class RecordReader {
     const address: Address = addresses.get(record, at, addressEnd);
     const areLong = (this.flags & FLAG_LONG_KEYS) !== 0;
     const extraKeys = (this.flags & FLAG_EXTRA_KEYS) === 0 ? NO_KEYS : readExtraKeys(record, addressEnd, areLong);
-    const propertiesBytes = record.readUInt32LE(this.start + 29);
+    const headBytes = record.readUInt32LE(this.start + 29);
     const inlineBytes = record.readUInt32LE(this.start + 33);
     const bodyStart = this.end - inlineBytes;
     return new Message(
@@ -382,8 +391,8 @@ export class RecordReader {
       priority,
       expirationMs,
       record,
-      bodyStart - propertiesBytes,
-      bodyStart,
+      bodyStart - headBytes,
+      bodyStart - this.sectionsBytes,
       bodyStart,
       this.end,
       parts,
@@ -400,6 +409,7 @@ function optionalBytes(flags: number): number {
   if ((flags & FLAG_PRIORITY) !== 0) bytes += 1;
   if ((flags & FLAG_DELIVERY_COUNT) !== 0) bytes += 4;
   if ((flags & FLAG_DEATHS) !== 0) bytes += 1;
+  if ((flags & FLAG_SECTIONS) !== 0) bytes += 4;
   return bytes + ((flags & FLAG_PARTS) === 0 ? 0 : 6);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The form in which a queue of an exchange holds a message (feature `plugin_tasks`). The envelope has the same address
- * and body. Its only property is a table with one byte array, so the queue does not act on the original properties:
+ * The form in which a queue of an exchange holds a message (feature `plugin_tasks`). The envelope has the same address,
+ * sections and body. Its only property is a table with one byte array, so the queue ignores the original properties:
  *
  *   [serial u48][storedAt u48][queuedAt u48][queueBytesMax u48][expiration f64][priority i16][persistent u8][deaths u8]
  *   [bindingOrder u48][fromTask u8][pathBytes u32][path: JSON, or nothing] original properties
@@ -36,7 +36,8 @@ export function wrap(message: Message, label: Label, queueBytesMax: number): Mes
   const path = label.path.length === 0 ? '' : JSON.stringify(label.path);
   const start = PATH_AT + Buffer.byteLength(path);
   const end = start + message.propertiesEnd - message.propertiesStart;
-  const bytes = Buffer.allocUnsafe(end + message.bodyEnd - message.bodyStart);
+  const bodyAt = start + message.headBytes;
+  const bytes = Buffer.allocUnsafe(bodyAt + message.bodyEnd - message.bodyStart);
   let at = bytes.writeUInt16BE(HEADERS_FLAG);
   at = bytes.writeUInt32BE(end - at - 4, at);
   at = bytes.writeUInt16BE(BYTE_ARRAY_TAG, at);
@@ -53,10 +54,10 @@ export function wrap(message: Message, label: Label, queueBytesMax: number): Mes
   at = bytes.writeUInt8(Number(label.isFromTask), at);
   at = bytes.writeUInt32BE(start - PATH_AT, at);
   if (path !== '') bytes.write(path, at);
-  message.bytes.copy(bytes, start, message.propertiesStart, message.propertiesEnd);
-  message.bytes.copy(bytes, end, message.bodyStart, message.bodyEnd);
+  message.bytes.copy(bytes, start, message.propertiesStart, message.propertiesStart + message.headBytes);
+  message.bytes.copy(bytes, bodyAt, message.bodyStart, message.bodyEnd);
   const { address, extraRoutingKeys: keys, bodyTail, bodyBytes } = message;
-  return new Message(address, keys, true, -1, -1, bytes, 0, end, end, bytes.length, bodyTail, bodyBytes, false);
+  return new Message(address, keys, true, -1, -1, bytes, 0, end, bodyAt, bytes.length, bodyTail, bodyBytes, false);
 }
 
 export function queueBytesMaxOf({ bytes, propertiesStart }: Message): number {

@@ -7,7 +7,10 @@
  * followed for large messages by further parts, so that no buffer or frame is as large as a message of 128
  * MiB.
  *
- *   bytes: ...[ properties )...[ body )...      bodyTail: [part][part]...
+ *   bytes: ...[ properties )[ sections )[ body )...      bodyTail: [part][part]...
+ *
+ * Only a message from an AMQP 1.0 client has sections: what it contained besides its body, in the original encoding
+ * (see amqp10/stored-sections.ts). Clients of other protocols can neither read nor write them.
  *
  * With `isFramed`, the ranges lie in one complete AMQP content as it came from the socket: a header frame
  * and, unless the body is empty, one body frame:
@@ -27,6 +30,8 @@ export const NO_KEYS: readonly string[] = Object.freeze([]);
 export const HEADER_FRAME_PREFIX_BYTES = 19;
 /** Estimated memory of a message in addition to its bytes. Limits use it; it is not exact. */
 export const MESSAGE_OVERHEAD_BYTES = 400;
+/** A flag in the first byte of the sections: their annotations must be brought in line with the headers. */
+export const SECTIONS_STALE = 1;
 /** The lowest id of an idempotent publisher. Ids have at most 48 bits. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
@@ -36,6 +41,12 @@ export const KEYED_ID_MIN = IDEMPOTENT_ID_MIN + 2 ** 46;
  * memory.
  */
 const WASTE_FACTOR_MAX = 1.25;
+
+export interface MessageChanges extends Partial<Pick<Message, 'address' | 'extraRoutingKeys' | 'expirationMs'>> {
+  /** They must agree with the parsed fields of the copy. */
+  readonly properties?: Buffer;
+  readonly sections?: Buffer;
+}
 
 export class Message {
   readonly address: Address;
@@ -134,9 +145,19 @@ export class Message {
     return this.bodyBytes === 0 ? this.propertiesEnd + 1 : this.bodyEnd + 1;
   }
 
+  /** Size of the AMQP 1.0 sections at `propertiesEnd`; 0 for other protocols. */
+  get sectionsBytes(): number {
+    return this.isFramed ? 0 : this.bodyStart - this.propertiesEnd;
+  }
+
+  /** Size of the properties and the sections. */
+  get headBytes(): number {
+    return (this.isFramed ? this.propertiesEnd : this.bodyStart) - this.propertiesStart;
+  }
+
   /** The memory that limits and flow control count for this message. */
   get memoryBytes(): number {
-    return MESSAGE_OVERHEAD_BYTES + this.bodyBytes + (this.propertiesEnd - this.propertiesStart);
+    return MESSAGE_OVERHEAD_BYTES + this.bodyBytes + this.headBytes;
   }
 
   /**
@@ -174,15 +195,15 @@ export class Message {
   }
 
   /**
-   * Makes the message point to a copy of its content, with the body directly after the properties, so that the original
+   * Makes the message point to a copy of its content, which has no frames, so that the original
    * buffer can be freed. The copy is part of a larger buffer, so `own` will copy it again if the message is kept. Not
    * for a body with a tail.
    */
-  pointTo(bytes: Buffer, propertiesStart: number, bodyStart: number): void {
+  pointTo(bytes: Buffer, bodyStart: number): void {
     if (this.isOwned) return;
     this.bytes = bytes;
-    this.propertiesStart = propertiesStart;
-    this.propertiesEnd = bodyStart;
+    this.propertiesStart = bodyStart - this.headBytes;
+    this.propertiesEnd = bodyStart - this.sectionsBytes;
     this.bodyStart = bodyStart;
     this.bodyEnd = bodyStart + this.bodyBytes;
     this.isFramed = false;
@@ -206,6 +227,46 @@ export class Message {
   properties(): Buffer {
     return this.bytes.subarray(this.propertiesStart, this.propertiesEnd);
   }
+
+  /** Returns the AMQP 1.0 sections as a view. */
+  sections(): Buffer {
+    return this.bytes.subarray(this.propertiesEnd, this.propertiesEnd + this.sectionsBytes);
+  }
+
+  /** Returns the body as views. The first one may be empty. */
+  bodyParts(): Buffer[] {
+    return [this.bytes.subarray(this.bodyStart, this.bodyEnd), ...this.bodyTail];
+  }
+
+  /** Returns a copy that has no publisher. It shares the tail of the body. */
+  with(changes: MessageChanges): Message {
+    const { properties = this.properties(), sections = this.sections() } = changes;
+    const bytes = joinContent(properties, sections, this.bytes.subarray(this.bodyStart, this.bodyEnd));
+    const copy = new Message(
+      changes.address ?? this.address,
+      changes.extraRoutingKeys ?? this.extraRoutingKeys,
+      this.isPersistent,
+      this.priority,
+      changes.expirationMs ?? this.expirationMs,
+      bytes,
+      0,
+      properties.length,
+      properties.length + sections.length,
+      bytes.length,
+      this.bodyTail,
+      this.bodyBytes,
+      false,
+    );
+    copy.deaths = this.deaths;
+    return copy;
+  }
+}
+
+/** Returns the `bytes` of a message whose properties were changed. */
+export function joinContent(properties: Buffer, sections: Buffer, body: Buffer): Buffer {
+  const bytes = Buffer.concat([properties, sections, body]);
+  if (sections.length > 0) bytes[properties.length] = sections[0]! | SECTIONS_STALE;
+  return bytes;
 }
 
 /** Returns a message without priority and further routing keys. In `bytes`, its body follows its properties directly. */

@@ -160,8 +160,7 @@ function keep(message: Message, bytes: Buffer, end: number, isInside: boolean): 
     message.own();
     return;
   }
-  const bodyStart = end - message.bodyBytes;
-  message.pointTo(bytes, bodyStart - (message.propertiesEnd - message.propertiesStart), bodyStart);
+  message.pointTo(bytes, end - message.bodyBytes);
 }
 
 function writeHeader(bytes: Buffer, at: number, count: number): void {

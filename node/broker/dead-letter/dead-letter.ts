@@ -14,7 +14,7 @@ import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { decodeProperties, rewriteProperties } from '../../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { Router } from '../exchange/router.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
@@ -217,23 +217,12 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     const headers = withDeath(former, death, keepsKeys, ownCount);
     if (headers === null) return null;
     const changes = { headers, expiration: null };
-    const rewritten = rewriteProperties(message.bytes, message.propertiesStart, message.propertiesEnd, changes);
-    const bytes = Buffer.concat([rewritten, message.bytes.subarray(message.bodyStart, message.bodyEnd)]);
-    const copy = new Message(
+    const copy = message.with({
       address,
-      keepsKeys ? message.extraRoutingKeys : NO_KEYS,
-      message.isPersistent,
-      message.priority,
-      -1,
-      bytes,
-      0,
-      rewritten.length,
-      rewritten.length,
-      bytes.length,
-      message.bodyTail,
-      message.bodyBytes,
-      false,
-    );
+      extraRoutingKeys: keepsKeys ? message.extraRoutingKeys : NO_KEYS,
+      expirationMs: -1,
+      properties: rewriteProperties(message.bytes, message.propertiesStart, message.propertiesEnd, changes),
+    });
     copy.isRepeated = dead.isSecond;
     if (isCounted) copy.deaths = ownCount;
     return { message: copy, headers, ownCount };

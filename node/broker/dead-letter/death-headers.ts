@@ -10,7 +10,7 @@
  * Pure functions on field tables. Source: rabbit_dead_letter of RabbitMQ 3.10; RabbitMQ 3.13 for the last death.
  */
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
-import { encodeTable, TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';
+import { encodeTable, TABLE_VALUES_MAX, valuesIn } from '../../../proto/amqp091/field-table-codec.ts';
 import type { DeathReason } from '../queue/context.ts';
 
 export interface Death {
@@ -133,18 +133,6 @@ function hasRoom(deaths: readonly FieldValue[]): boolean {
   // Up to three entries are accepted without computing their size.
   if (deaths.length <= 3) return true;
   return deaths.length <= DEATHS_MAX && encodeTable([['x-death', { t: 'A', v: deaths }]]).length <= DEATH_BYTES_MAX;
-}
-
-/**
- * Counts the values of a table as the decoder does, so that the broker writes no table that the decoder would refuse.
- */
-function valuesIn(table: FieldTable): number {
-  return table.reduce((sum, [, value]) => sum + valuesOf(value), 0);
-}
-
-function valuesOf(value: FieldValue): number {
-  if (value.t === 'A') return value.v.reduce((sum, item) => sum + valuesOf(item), 1);
-  return value.t === 'F' ? valuesIn(value.v) + 1 : 1;
 }
 
 /**

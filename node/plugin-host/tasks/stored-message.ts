@@ -91,8 +91,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
 
   /** Returns the message with an idempotency key (decision 0037) that follows from its id and `copy`. */
   released({ headers, copy = 0 }: api.ReleaseOptions, nowMs: number): Message {
-    const message = this.original();
-    if (headers !== undefined) replaceHeaders(message, headers);
+    const message = headers === undefined ? this.original() : withHeaders(this.original(), headers);
     const key = Buffer.allocUnsafe(10);
     // The odd factor spreads the copies of a message, so that they do not take the serials of its neighbours.
     key.writeUIntBE((this.serial + (Math.imul(copy, 0x9e37_79b1) >>> 0) * 16_381) % SERIALS, 0, 6);
@@ -113,16 +112,12 @@ function tableOf({ bytes, propertiesStart, propertiesEnd }: Message) {
   return headersOf(bytes, propertiesStart, propertiesEnd) ?? EMPTY_TABLE;
 }
 
-/** Changes a message that has not been published yet. */
-function replaceHeaders(message: Message, fields: api.Fields): void {
+function withHeaders(message: Message, fields: api.Fields): Message {
   const former = tableOf(message);
   const changed = fieldTable(fields).map(([name, value]) => [name, typedLike(findField(former, name), value)] as const);
   const headers = [...former.filter(([name]) => !Object.hasOwn(fields, name)), ...changed];
   const properties = rewriteProperties(message.bytes, message.propertiesStart, message.propertiesEnd, { headers });
-  message.bytes = Buffer.concat([properties, message.bytes.subarray(message.bodyStart, message.bodyEnd)]);
-  message.propertiesStart = 0;
-  message.propertiesEnd = message.bodyStart = properties.length;
-  message.bodyEnd = message.bytes.length;
+  return message.with({ properties });
 }
 
 function typedLike(former: FieldValue | null, value: FieldValue): FieldValue {

@@ -7,8 +7,8 @@
  * Source: MQTT 5.0 §3.3.2.3; RabbitMQ 3.13 for the conversion of headers.
  */
 import { EMPTY_TABLE, type FieldTable, type FieldValue, findField } from '../../../../proto/amqp091/field-table.ts';
-import { decodeProperties } from '../../../../proto/amqp091/properties.ts';
-import { endOfValue, flagOf, PropertyPlace, readFlags } from '../../../../proto/amqp091/property-layout.ts';
+import { decodeProperties, rawText } from '../../../../proto/amqp091/properties.ts';
+import { flagOf, PropertyPlace, readFlags } from '../../../../proto/amqp091/property-layout.ts';
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { MqttError } from '../../../../proto/mqtt/errors.ts';
@@ -78,7 +78,10 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
       messageExpirySeconds: remainingMs === null ? undefined : expirySecondsOf(message, remainingMs),
       contentType: amqp.contentType !== null && isMqttText(amqp.contentType) ? amqp.contentType : exact.contentType,
       responseTopic: exact.responseTopic ?? (replyKey === '' ? undefined : mapping.topicOf(replyKey)),
-      correlationData: amqp.correlationId === null ? correlationHeader(headers) : rawCorrelationId(message),
+      correlationData:
+        amqp.correlationId === null
+          ? correlationHeader(headers)
+          : rawText(message.properties(), PropertyPlace.correlationId),
       userProperties: exact.userProperties ?? userPropertiesOf(headers),
     }),
   };
@@ -121,16 +124,6 @@ function exactProperties(headers: FieldTable): MqttProperties {
 function correlationHeader(headers: FieldTable): Buffer | undefined {
   const bytes = bytesOf(findField(headers, Header.correlationId));
   return bytes !== null && bytes.length <= FIELD_BYTES_MAX ? bytes : undefined;
-}
-
-/** Returns the bytes of `correlation_id`, which need not be UTF-8. */
-function rawCorrelationId({ bytes, propertiesStart, propertiesEnd }: Message): Buffer {
-  const flags = readFlags(bytes, propertiesStart, propertiesEnd);
-  let at = propertiesStart + 2;
-  for (let place = 0; place < PropertyPlace.correlationId; place++) {
-    if ((flags & flagOf(place)) !== 0) at = endOfValue(place, bytes, at, propertiesEnd);
-  }
-  return bytes.subarray(at + 1, endOfValue(PropertyPlace.correlationId, bytes, at, propertiesEnd));
 }
 
 function userPropertiesOf(headers: FieldTable): UserProperty[] {

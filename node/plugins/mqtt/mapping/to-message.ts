@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { FieldTable, FieldValue } from '../../../../proto/amqp091/field-table.ts';
-import { encodeProperties } from '../../../../proto/amqp091/properties.ts';
+import { encodeProperties, PROPERTIES_BYTES_MAX } from '../../../../proto/amqp091/properties.ts';
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
@@ -24,8 +24,6 @@ export type ApplicationMessage = Omit<Will, 'topic'>;
 type Envelope = Omit<ApplicationMessage, 'payload'>;
 type Field = FieldTable[number];
 
-/** Largest AMQP properties: an AMQP consumer must receive them in one frame of the default size. */
-export const PROPERTIES_BYTES_MAX = 131_072 - 20;
 /** The smallest fixed header, and the length of the topic. */
 const BYTES_BEFORE_TOPIC_MIN = 4;
 /** Headers that the broker interprets, and that must not be texts. */

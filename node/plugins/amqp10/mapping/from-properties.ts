@@ -1,0 +1,143 @@
+/**
+ * Converts AMQP 0-9-1 properties to sections: all of them for a message of another protocol, and only the headers that
+ * the broker has changed for a message of AMQP 1.0. A client can set any header, so no type or format is trusted.
+ *
+ * Source: the conversion tables of RabbitMQ 4.2.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { DELIVERY_ANNOTATIONS } from '../../../../proto/amqp10/annotate.ts';
+import {
+  headerValueOfEncoded,
+  pairsOfTable,
+  timestampOf,
+  valueOfHeader,
+} from '../../../../proto/amqp10/header-values.ts';
+import { type Entries, storedEntries } from '../../../../proto/amqp10/stored-sections.ts';
+import { encodeValues, writeValue } from '../../../../proto/amqp10/value-writer.ts';
+import { Descriptor, described, pairsOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { EMPTY_TABLE, type FieldTable, type FieldValue, findField } from '../../../../proto/amqp091/field-table.ts';
+import { type Properties, rawText } from '../../../../proto/amqp091/properties.ts';
+import { PropertyPlace } from '../../../../proto/amqp091/property-layout.ts';
+import type { ByteWriter } from '../../../../proto/base/byte-writer.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import { QUEUE_PREFIX } from './to-properties.ts';
+
+const ID_HEADERS = { messageId: 'x-message-id', correlationId: 'x-correlation-id' } as const;
+const REPLY_TOPIC_HEADER = 'x-reply-to-topic';
+/** Headers that begin with `x-`, but are no annotations. */
+const OTHER_HEADERS = new Set([...Object.values(ID_HEADERS), REPLY_TOPIC_HEADER, 'x-cc']);
+const URN = /^urn:uuid:[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
+/** A symbol consists of ASCII characters. */
+const SYMBOL = /^\p{ASCII}*$/u;
+
+/** Returns the annotations, without those of the delivery. A publisher's value stays unless its header has changed. */
+export function annotationsOf(message: Message, { headers, type }: Properties): Entries {
+  const entries = storedEntries(message, 'message-annotations');
+  const application = storedEntries(message, 'application-properties');
+  const table = headers ?? EMPTY_TABLE;
+  const set = (name: string, value: Value) => entries.set(name, encodeValues(value));
+  for (const [name, field] of new Map(table)) {
+    if (!isAnnotation(name) || OTHER_HEADERS.has(name) || name === 'x-death') continue;
+    if (!isSource(entries.get(name), field) && !isSource(application.get(name), field)) set(name, valueOfHeader(field));
+  }
+  const deaths = findField(table, 'x-death');
+  if (deaths?.t === 'A') {
+    const maps = deaths.v.flatMap((death) => (death.t === 'F' ? [deathOf(death.v)] : []));
+    if (maps.length > 0) set('x-opt-deaths', typed('array', maps));
+  }
+  const copies = findField(table, 'CC');
+  if (copies === null) entries.delete('x-cc');
+  else set('x-cc', typed('list', stringsOf(copies)));
+  if (type !== null && message.sectionsBytes === 0) set('x-basic-type', typed('string', type));
+  for (const name of DELIVERY_ANNOTATIONS) entries.delete(name);
+  return entries;
+}
+
+/** Writes the sections properties and application-properties, unless they would be empty. */
+export function writeProperties(out: ByteWriter, message: Message, properties: Properties, mqttExchange: string): void {
+  const { userId, contentType, contentEncoding, timestamp, appId, headers } = properties;
+  const fields = [
+    idOf(message, properties, 'messageId'),
+    userId === null ? null : typed('binary', Buffer.from(userId)),
+    null, // to
+    null, // subject
+    replyAddressOf(properties, mqttExchange),
+    idOf(message, properties, 'correlationId'),
+    symbolOf(contentType),
+    symbolOf(contentEncoding),
+    null, // absolute-expiry-time
+    timestampOf(timestamp),
+    appId === null ? null : typed('string', appId),
+  ];
+  while (fields.at(-1) === null) fields.pop();
+  if (fields.length > 0) writeValue(out, described(Descriptor.properties, typed('list', fields)));
+  const simple = headers?.filter(([name, { t }]) => !isAnnotation(name) && t !== 'A' && t !== 'F') ?? EMPTY_TABLE;
+  if (simple.length === 0) return;
+  writeValue(out, described(Descriptor['application-properties'], typed('map', pairsOfTable(simple))));
+}
+
+function isAnnotation(name: string): boolean {
+  return name.startsWith('x-') && SYMBOL.test(name);
+}
+
+function isSource(encoded: Buffer | undefined, field: FieldValue): boolean {
+  return encoded !== undefined && isDeepStrictEqual(headerValueOfEncoded(encoded), field);
+}
+
+function idOf(message: Message, properties: Properties, name: keyof typeof ID_HEADERS): Value {
+  const text = properties[name];
+  if (text === null) {
+    const field = findField(properties.headers ?? EMPTY_TABLE, ID_HEADERS[name]);
+    return field?.t === 'S' || field?.t === 'x' ? valueOfHeader(field) : null;
+  }
+  if (URN.test(text)) return typed('uuid', Buffer.from(text.slice(-36).replaceAll('-', ''), 'hex'));
+  // The decoder has replaced bytes that are not UTF-8.
+  if (text.includes('\ufffd')) return typed('binary', rawText(message.properties(), PropertyPlace[name]));
+  return typed('string', text);
+}
+
+function replyAddressOf({ headers, replyTo }: Properties, mqttExchange: string): Value {
+  const key = stringOf(findField(headers ?? EMPTY_TABLE, REPLY_TOPIC_HEADER));
+  if (key !== null)
+    return typed('string', `/exchanges/${encodeURIComponent(mqttExchange)}/${encodeURIComponent(key.value)}`);
+  return replyTo === null ? null : typed('string', QUEUE_PREFIX + encodeURIComponent(replyTo));
+}
+
+/** Converts an entry of x-death, which records only the time of the first death. */
+function deathOf(death: FieldTable): Value {
+  const field = (name: string) => findField(death, name);
+  const time = timestampOf(naturalOf(field('time')));
+  const ttl = naturalOf(field('original-expiration'));
+  const keys = stringsOf(field('routing-keys'));
+  const pairs = pairsOf('symbol', {
+    queue: stringOf(field('queue')),
+    reason: symbolOf(stringOf(field('reason'))?.value ?? null),
+    count: typed('ulong', BigInt(naturalOf(field('count')) ?? 1)),
+    'first-time': time,
+    'last-time': time,
+    exchange: stringOf(field('exchange')),
+    'routing-keys': keys.length === 0 ? null : typed('array', keys),
+    ttl: ttl === null || ttl >= 2 ** 32 ? null : typed('uint', ttl),
+  });
+  return typed(
+    'map',
+    pairs.filter(([, value]) => value !== null),
+  );
+}
+
+function naturalOf(field: FieldValue | null): number | null {
+  const value = field === null || field.t === 'V' || typeof field.v === 'object' ? -1 : Number(field.v);
+  return Number.isSafeInteger(value) && value >= 0 ? value : null;
+}
+
+function stringOf(field: FieldValue | null) {
+  return field?.t === 'S' ? typed('string', field.v) : null;
+}
+
+function stringsOf(field: FieldValue | null): Value[] {
+  return field?.t === 'A' ? field.v.flatMap((element) => stringOf(element) ?? []) : [];
+}
+
+function symbolOf(text: string | null): Value {
+  return text !== null && SYMBOL.test(text) ? typed('symbol', text) : null;
+}

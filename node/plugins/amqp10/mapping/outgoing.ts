@@ -1,0 +1,223 @@
+/**
+ * Writes a Message as the payload of transfers. The payload is a sequence of ranges:
+ *
+ *   [head: header, annotations, converted sections][message.bytes: stored sections, body][tail of the body]...[footer]
+ *
+ * Hot path: a message of AMQP 1.0 that the broker has not changed, and any message without properties, allocate nothing.
+ * Consecutive messages with the same address and header share their head.
+ */
+import { MessageLayout } from '../../../../proto/amqp10/message-layout.ts';
+import {
+  beginAnnotations,
+  type Entries,
+  endAnnotations,
+  HAS_ANNOTATIONS,
+  StoredSections,
+  writeAnnotations,
+} from '../../../../proto/amqp10/stored-sections.ts';
+import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
+import { typed } from '../../../../proto/amqp10/values.ts';
+import { decodeProperties, type Properties } from '../../../../proto/amqp091/properties.ts';
+import {
+  FLAG_DELIVERY_MODE,
+  FLAG_EXPIRATION,
+  FLAG_PRIORITY,
+  readFlags,
+} from '../../../../proto/amqp091/property-layout.ts';
+import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
+import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
+import type { Address } from '../../../../proto/entry/address.ts';
+import { type Message, NO_PARTS, SECTIONS_STALE } from '../../../../proto/entry/message.ts';
+import type { Outbox } from '../../../network/output/outbox.ts';
+import { annotationsOf, writeProperties } from './from-properties.ts';
+import { ENCODED_TYPE } from './to-properties.ts';
+
+/** A larger body of another protocol is always sent as data, because each delivery would have to check it. */
+export const CHECKED_BODY_BYTES_MAX = 1024 * 1024;
+
+const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
+const HEADER_FLAGS = FLAG_DELIVERY_MODE | FLAG_PRIORITY | FLAG_EXPIRATION;
+const UINT_MAX = 0xffff_ffff;
+const NO_BYTES = Buffer.alloc(0);
+/** The key of an annotation, and the format code of its value. */
+const keyOf = (name: string, code: number) => Buffer.from([...encodeValues(typed('symbol', name)), code]);
+const EXCHANGE_KEY = keyOf('x-exchange', 0xa1);
+const ROUTING_KEY = keyOf('x-routing-key', 0xa1);
+const DELIVERY_COUNT_KEY = keyOf('x-delivery-count', 0x81);
+
+/** One per node, reused for each message. */
+export class OutgoingMessage {
+  private readonly mqttExchange: string;
+  private readonly stored = new StoredSections();
+  private readonly layout = new MessageLayout();
+  private readonly head = new ByteWriter();
+  /** [0, sharedEnd) of the head is valid for this address and header. It ends in the open map of annotations. */
+  private address: Address | null = null;
+  private header = -1;
+  private ttlMs = -1;
+  private failedCount = 0;
+  private sharedEnd = 0;
+  private sizeAt = 0;
+  /** What remains to be written: the head from `headAt`, then [at, end) of `bytes`, then `parts` from `partIndex`. */
+  private headAt = 0;
+  private bytes: Buffer = NO_BYTES;
+  private at = 0;
+  private end = 0;
+  private parts = NO_PARTS;
+  private partIndex = 0;
+
+  /** @param mqttExchange the exchange to which replies to MQTT clients are published */
+  constructor(mqttExchange = 'amq.topic') {
+    this.mqttExchange = mqttExchange;
+  }
+
+  /** Returns the size of the payload. The same arguments always give the same payload. */
+  prepare(message: Message, isRedelivered: boolean, deliveryCount: number, failedCount: number): number {
+    this.headAt = this.partIndex = 0;
+    this.bytes = message.bytes;
+    this.at = message.bodyStart;
+    this.end = message.bodyEnd;
+    this.parts = message.bodyTail;
+    this.beginHead(message, !isRedelivered && message.deaths === 0, failedCount);
+    if (deliveryCount > 0) {
+      this.copy(DELIVERY_COUNT_KEY);
+      this.head.u64(deliveryCount);
+    }
+    const count = deliveryCount > 0 ? 3 : 2;
+    let storedBytes = 0;
+    if (message.sectionsBytes === 0) this.addConverted(message, count);
+    else storedBytes = this.addStored(message, count);
+    return this.head.at + storedBytes + message.bodyBytes;
+  }
+
+  /** Appends the next `count` bytes of the payload. Without an outbox, they are skipped. */
+  write(outbox: Outbox | null, count: number): void {
+    const headBytes = Math.min(count, this.head.at - this.headAt);
+    if (outbox !== null && headBytes > 0) {
+      // The next message overwrites the head, so the outbox must not borrow it.
+      outbox.reserve(headBytes);
+      copyBytes(outbox.buffer, outbox.at, this.head.bytes, this.headAt, this.headAt + headBytes);
+      outbox.wroteContent(headBytes);
+    }
+    this.headAt += headBytes;
+    for (let left = count - headBytes; left > 0; ) {
+      if (this.at === this.end) {
+        this.bytes = this.parts[this.partIndex++]!;
+        this.at = 0;
+        this.end = this.bytes.length;
+      }
+      const end = Math.min(this.at + left, this.end);
+      outbox?.appendContent(this.bytes, this.at, end);
+      left -= end - this.at;
+      this.at = end;
+    }
+    if (this.at < this.end || this.partIndex < this.parts.length) return;
+    this.bytes = NO_BYTES;
+    this.parts = NO_PARTS;
+  }
+
+  skip(count: number): void {
+    this.write(null, count);
+  }
+
+  private beginHead(message: Message, isFirst: boolean, failedCount: number): void {
+    const { head } = this;
+    const { address, isPersistent, priority, expirationMs } = message;
+    const header = 4 * (priority + 1) + (isPersistent ? 2 : 0) + (isFirst ? 1 : 0);
+    head.at = this.sharedEnd;
+    if (
+      address === this.address &&
+      header === this.header &&
+      expirationMs === this.ttlMs &&
+      failedCount === this.failedCount
+    )
+      return;
+    this.address = address;
+    this.header = header;
+    this.ttlMs = expirationMs;
+    this.failedCount = failedCount;
+    head.at = 0;
+    writeHeader(head, message, isFirst, failedCount);
+    this.sizeAt = beginAnnotations(head);
+    // A short string of AMQP 0-9-1 is the content of a str8.
+    const keyAt = 1 + address.bytes[0]!;
+    this.copy(EXCHANGE_KEY);
+    this.copy(address.bytes, 0, keyAt);
+    this.copy(ROUTING_KEY);
+    this.copy(address.bytes, keyAt);
+    this.sharedEnd = head.at;
+  }
+
+  /** Returns the size of the sections that are sent from the message's own bytes. */
+  private addStored(message: Message, count: number): number {
+    const { flags, footerStart, footerEnd, annotationsStart, annotationsCount, bareStart } = this.stored.read(message);
+    if ((flags & SECTIONS_STALE) !== 0) this.addAnnotations(annotationsOf(message, propertiesOf(message)), count);
+    else {
+      if ((flags & HAS_ANNOTATIONS) !== 0) this.copy(message.bytes, annotationsStart, bareStart);
+      endAnnotations(this.head, this.sizeAt, count + annotationsCount);
+    }
+    this.at = bareStart;
+    if (footerEnd > footerStart) this.parts = [...this.parts, message.bytes.subarray(footerStart, footerEnd)];
+    return message.bodyStart - bareStart + footerEnd - footerStart;
+  }
+
+  private addConverted(message: Message, count: number): void {
+    const { head } = this;
+    const { bytes, propertiesStart, propertiesEnd, bodyBytes } = message;
+    if ((readFlags(bytes, propertiesStart, propertiesEnd) & ~HEADER_FLAGS) === 0)
+      endAnnotations(head, this.sizeAt, count);
+    else {
+      let properties = propertiesOf(message);
+      const marker = markerOf(properties);
+      const isEncoded = marker !== null && bodyBytes <= CHECKED_BODY_BYTES_MAX && this.layout.isBody(message.body());
+      if (isEncoded) properties = { ...properties, [marker]: null };
+      this.addAnnotations(annotationsOf(message, properties), count);
+      writeProperties(head, message, properties, this.mqttExchange);
+      if (isEncoded) return;
+    }
+    head.u32(0x0053_75b0);
+    head.u32(bodyBytes);
+  }
+
+  private addAnnotations(entries: Entries, count: number): void {
+    writeAnnotations(this.head, entries);
+    endAnnotations(this.head, this.sizeAt, count + entries.size);
+  }
+
+  private copy(bytes: Buffer, start = 0, end = bytes.length): void {
+    const at = this.head.reserve(end - start);
+    copyBytes(this.head.bytes, at, bytes, start, end);
+  }
+}
+
+function propertiesOf({ bytes, propertiesStart, propertiesEnd }: Message): Properties {
+  return decodeProperties(bytes, propertiesStart, propertiesEnd);
+}
+
+/** Returns the property by which a publisher claims that the body consists of encoded sections. */
+function markerOf({ type, contentType }: Properties): keyof Properties | null {
+  if (type === ENCODED_TYPE) return 'type';
+  return contentType === ENCODED_CONTENT_TYPE ? 'contentType' : null;
+}
+
+/** Writes the header section at the start of `out`. */
+function writeHeader(out: ByteWriter, message: Message, isFirst: boolean, failedCount: number): void {
+  out.u32(0x0053_70c0);
+  out.u16(5);
+  out.u8(message.isPersistent ? 0x41 : 0x42);
+  out.u8(message.priority < 0 ? 0x40 : 0x50);
+  if (message.priority >= 0) out.u8(message.priority);
+  writeUint(out, message.expirationMs);
+  out.u8(isFirst ? 0x41 : 0x42);
+  writeUint(out, failedCount);
+  out.bytes[4] = out.at - 5;
+}
+
+/** Writes null for a negative value. */
+function writeUint(out: ByteWriter, value: number): void {
+  if (value <= 0) out.u8(value < 0 ? 0x40 : 0x43);
+  else {
+    out.u8(0x70);
+    out.u32(Math.min(value, UINT_MAX));
+  }
+}
