@@ -95,6 +95,7 @@ export class UnusableQueue implements LiveQueue {
 
   // Does nothing, because this queue has no consumers and no deliveries.
   setFlow(): void {}
+  setCredit(): void {}
   settle(): void {}
   release(): void {}
   touch(): void {}

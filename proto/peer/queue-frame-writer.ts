@@ -10,6 +10,7 @@ import type { QueuedMessage } from '../entry/queued-message.ts';
 import { QueueFramePacker } from './queue-frame-packer.ts';
 import {
   AnswerType,
+  type CreditQuestion,
   type FrameSink,
   HELD_MAX,
   type HeldMessage,
@@ -98,7 +99,12 @@ export class QueueRequestWriter extends QueueFramePacker {
     out.u64(fields.request);
     out.u64(fields.queueId);
     out.u64(fields.holder);
-    out.u8((fields.isAutoAck ? 1 : 0) | (fields.isExclusive ? 2 : 0) | (fields.isFlowOpen ? 4 : 0));
+    out.u8(
+      (fields.isAutoAck ? 1 : 0) |
+        (fields.isExclusive ? 2 : 0) |
+        (fields.isFlowOpen ? 4 : 0) |
+        (fields.hasCredit ? 8 : 0),
+    );
     out.f64(fields.priority);
     out.u32(fields.prefetch);
     out.u64(fields.ackTimeoutMs);
@@ -126,6 +132,14 @@ export class QueueRequestWriter extends QueueFramePacker {
     out.u64(queueId);
     out.u64(holder);
     out.u8(isOpen ? 1 : 0);
+  }
+
+  credit(holder: number, limit: number, question: CreditQuestion | null): void {
+    const out = this.record(RequestType.credit);
+    out.u64(holder);
+    out.u64(limit);
+    out.u64(question?.token ?? 0);
+    if (question !== null) out.u8(question.isDrain ? 1 : 0);
   }
 
   get(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
@@ -291,6 +305,13 @@ export class QueueAnswerWriter extends QueueFramePacker {
     const out = this.record(AnswerType.cancelled);
     out.u64(holder);
     text(out, reason);
+  }
+
+  credit(holder: number, token: number, available: number): void {
+    const out = this.record(AnswerType.credit);
+    out.u64(holder);
+    out.u64(token);
+    out.u64(available);
   }
 
   ackTimeout(holder: number, timeoutMs: number): void {

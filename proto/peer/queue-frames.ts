@@ -46,6 +46,7 @@ export const RequestType = {
   lead: 11,
   copy: 12,
   forget: 13,
+  credit: 14,
 } as const;
 
 export const AnswerType = {
@@ -57,6 +58,7 @@ export const AnswerType = {
   cancelled: 6,
   ackTimeout: 7,
   settled: 8,
+  credit: 9,
 } as const;
 
 /**
@@ -81,6 +83,14 @@ export interface HeldMessage {
   readonly position: number;
 }
 
+/** Asks a queue for an answer after the deliveries that it can make now. */
+export interface CreditQuestion {
+  /** Returned in the answer. At least 1. */
+  readonly token: number;
+  /** The queue first delivers all that it has for the consumer, and then withdraws the remaining credit. */
+  readonly isDrain: boolean;
+}
+
 /** The fields of a subscription. The broker defines their meaning. */
 export interface SubscribeFields {
   readonly request: number;
@@ -92,6 +102,8 @@ export interface SubscribeFields {
   readonly prefetch: number;
   readonly ackTimeoutMs: number;
   readonly isFlowOpen: boolean;
+  /** This flag and the records `credit` need the feature `amqp_1_0`. */
+  readonly hasCredit: boolean;
   readonly consumerTag: string;
   /** JSON. */
   readonly description: string;
@@ -111,6 +123,8 @@ export interface QueueRequestHandler {
   onAttach(queueId: number, holder: number, held: readonly HeldMessage[]): void;
   onCancel(request: number, queueId: number, holder: number): void;
   onFlow(queueId: number, holder: number, isOpen: boolean): void;
+  /** `limit` counts the deliveries since the holder's last record `subscribe`. */
+  onCredit(holder: number, limit: number, question: CreditQuestion | null): void;
   onGet(request: number, queueId: number, holder: number, isAutoAck: boolean): void;
   /**
    * Handles settles.
@@ -147,6 +161,7 @@ export interface QueueAnswerHandler {
   onReply(request: number, body: string, got: QueuedMessage | null): void;
   onFlow(queueId: number, isOpen: boolean): void;
   onCancelled(holder: number, reason: string): void;
+  onCreditAnswer(holder: number, token: number, available: number): void;
   onAckTimeout(holder: number, timeoutMs: number): void;
   /** Reports that all settles up to this number are safe. */
   onSettled(queueId: number, through: number): void;

@@ -148,13 +148,13 @@ export class Dispatcher {
     this.contents.flow.drain(message.memoryBytes);
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;
-    if (isAutoAck) {
-      this.counters.deliverNoAck++;
+    if (isAutoAck) this.counters.deliverNoAck++;
+    else this.counters.deliver++;
+    if (consumer.isSettledByQueue) {
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount);
       this.contents.finish(item);
     } else {
-      this.counters.deliver++;
       this.hold(this.unsettled.holder(holder)!, item);
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount);

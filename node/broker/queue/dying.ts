@@ -30,6 +30,8 @@ export interface DyingOwner {
 }
 
 export class Dying implements DeadLetterSink, ContentWaiter {
+  /** The number of messages between `revive` and `onRevived`. */
+  revivingCount = 0;
   private readonly queue: Queue;
   private readonly owner: DyingOwner;
   private readonly deadLetters: DeadLetters;
@@ -108,6 +110,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.items.set(item.position, item);
     this.totalBytes += item.bodyBytes;
     this.reasons.set(item.position, null);
+    this.revivingCount++;
     this.owner.fetchContent(item);
   }
 
@@ -136,6 +139,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     if (this.reasons.get(item.position) === null) {
       this.reasons.delete(item.position);
       this.forget(item);
+      this.revivingCount--;
       this.owner.onRevived(item);
       return;
     }
@@ -188,6 +192,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.unpublished = null;
     this.uncommitted = [];
     this.reasons.clear();
+    this.revivingCount = 0;
     this.totalBytes = 0;
     this.begunCount = 0;
     this.begunBytes = 0;

@@ -18,12 +18,14 @@ import { type BrowseRequest, Browser } from './browser.ts';
 import { ConsumerCapacity } from './capacity.ts';
 import { Contents, type ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
+import { CreditQuestions } from './credit-questions.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
 import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
+  type CreditQuestion,
   type HolderId,
   PublishOutcome,
   type PublishSink,
@@ -72,6 +74,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   private readonly dispatcher: Dispatcher;
   /** Created when an operator first looks at the messages. */
   private browser: Browser | null = null;
+  /** Created for the first question. */
+  private creditQuestions: CreditQuestions | null = null;
 
   constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, returns: ReturnRule) {
     this.id = definition.id;
@@ -215,7 +219,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     }
     const subscription = new QueueConsumer(request, consumer);
     const timeoutMs = this.settings.consumerTimeoutMs ?? request.ackTimeoutMs;
-    if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, timeoutMs);
+    if (!subscription.isSettledByQueue) this.unsettled.open(request.holder, subscription, timeoutMs);
     this.scheduler.add(subscription);
     this.touch();
     sink.onQueueReply(this, token, { type: 'subscribed' });
@@ -238,6 +242,14 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (consumer === null) return;
     consumer.isOpen = isOpen;
     if (this.scheduler.update(consumer)) this.wake();
+  }
+
+  setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
+    const consumer = this.scheduler.get(holder);
+    if (consumer === null) return;
+    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.upkeep);
+    this.creditQuestions?.set(holder, question);
+    if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();
   }
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
@@ -276,12 +288,13 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       this.unsettled.close(held); // its subscription has ended
     }
     if (outcome === SettleOutcome.accept) {
-      this.counters.ack++;
+      if (consumer === null || !consumer.request.isAutoAck) this.counters.ack++;
       this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected');
     } else {
-      this.contents.giveBack(item, outcome === SettleOutcome.requeue && this.returns.requeuesToTail);
+      if (outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
+      else this.contents.giveBack(item, outcome === SettleOutcome.requeue && this.returns.requeuesToTail);
       this.contents.eviction.limitReturned();
     }
   }
@@ -335,6 +348,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     contents.endTurn();
     this.browser?.step();
     const nowMs = this.context.clock.monotonicMs();
+    this.creditQuestions?.answer(nowMs);
     const isFree = this.scheduler.isAnyFree;
     contents.balanceMemory(nowMs, isFree || this.waiters.hasGets, this.scheduler.count > 0);
     this.capacity.sample(nowMs, isFree);

@@ -72,6 +72,7 @@ export function consumersOf(queue: QueueParts, nowMs: number): readonly Consumer
       isActive: queue.scheduler.isActive(consumer),
       priority,
       prefetch,
+      credit: consumer.credit,
       unsettled: consumer.unsettledCount,
       oldestUnsettledMs: heldSinceMs === 0 ? null : Math.max(0, Math.round(nowMs - heldSinceMs)),
       ackTimeoutMs: held?.timeoutMs ?? 0,

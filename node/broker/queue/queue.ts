@@ -18,7 +18,10 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { CreditQuestion } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../refusal.ts';
+
+export type { CreditQuestion };
 
 /**
  * The result of a publish to one queue.
@@ -50,17 +53,27 @@ export interface SubscribeRequest {
   /** Cancels the consumer when the leader changes. Otherwise, the subscription continues with the new leader. */
   readonly isCancelledOnFailover: boolean;
   readonly consumerTag: string;
-  /** Messages are settled when they are delivered. */
+  /** The client does not settle its messages. See `isSettledByQueue`. */
   readonly isAutoAck: boolean;
   readonly isExclusive: boolean;
   /** Consumers with a higher priority are served first, as long as they can take messages. Default 0. */
   readonly priority: number;
   /** Maximum number of unsettled deliveries, 0 for no limit. Ignored with `isAutoAck`. */
   readonly prefetch: number;
+  /** The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. */
+  readonly hasCredit?: boolean;
   /** Longest time that a delivery may stay unsettled, 0 for no limit. See `onAckTimeout`. */
   readonly ackTimeoutMs: number;
   /** Shown to operators: connection and channel, user, consumer arguments. */
   readonly description: ConsumerDescription;
+}
+
+/**
+ * Returns whether the queue settles messages when it delivers them. The sink of a consumer with credit always settles,
+ * because it may have to return a delivery as `unsent`.
+ */
+export function isSettledByQueue(request: Pick<SubscribeRequest, 'isAutoAck' | 'hasCredit'>): boolean {
+  return request.isAutoAck && request.hasCredit !== true;
 }
 
 export interface ConsumerDescription {
@@ -91,14 +104,24 @@ export interface ConsumerSink {
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
   /** Called before the subscription is repeated on a new link or to a new leader (rule 35). */
   onResubscribing?(holder: HolderId): void;
+  /** Called when the leader has accepted the repeated subscription. */
+  onResubscribed?(holder: HolderId): void;
+  /** Answers the question of `setCredit`. @param available ready messages; 0 unless the consumer is active */
+  onCreditAnswer?(holder: HolderId, token: number, available: number): void;
 }
 
 /**
  * accept: remove the message. requeue: make it ready again. reject: dead-letter or drop it. restore: make it ready at its
  * original position, also in a quorum queue. Only the leader's node uses `restore`, for a delivery that did not arrive.
+ * unsent: like `restore`, but the client has certainly not seen the message, so the delivery does not count.
  */
-export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3 } as const;
+export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3, unsent: 4 } as const;
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome];
+
+export interface Modification {
+  readonly isFailed: boolean;
+  readonly annotations: Buffer | null;
+}
 
 export interface QueueCounts {
   readonly ready: number;
@@ -199,6 +222,8 @@ export interface ConsumerStatus {
   readonly isActive: boolean;
   readonly priority: number;
   readonly prefetch: number;
+  /** The remaining credit; null if the consumer does not use credit. */
+  readonly credit: number | null;
   readonly unsettled: number;
   /** Age of the oldest unsettled delivery; null if there is none. */
   readonly oldestUnsettledMs: number | null;
@@ -226,6 +251,12 @@ export interface Queue {
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void;
   /** Pauses or resumes deliveries to a consumer. Deliveries in flight still arrive. */
   setFlow(holder: HolderId, isOpen: boolean): void;
+  /**
+   * Replaces the credit and the unanswered question of a consumer with `hasCredit`. A new or repeated subscription has
+   * neither (rule 47). Hot path.
+   * @param limit the total number of deliveries that is allowed since `subscribe` or `onResubscribing`
+   */
+  setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void;
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void;
 
   /** Settles one message. Ignored if the holder does not have it (rule 3). Hot path. */

@@ -6,7 +6,7 @@
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
-import type { ConsumerSink, SubscribeRequest } from './queue.ts';
+import { type ConsumerSink, isSettledByQueue, type SubscribeRequest } from './queue.ts';
 
 export class QueueConsumer {
   readonly request: SubscribeRequest;
@@ -19,17 +19,24 @@ export class QueueConsumer {
   next: QueueConsumer | null = null;
   previous: QueueConsumer | null = null;
   readonly unsettledMax: number;
+  readonly isSettledByQueue: boolean;
+  /** The remaining credit; null if the consumer does not use credit. */
+  credit: number | null;
+  /** The number of deliveries so far. Counted only for a consumer with credit. */
+  deliveredCount = 0;
   /** Whether the consumer could take a message at the last `update`. */
   isFree = false;
 
   constructor(request: SubscribeRequest, sink: ConsumerSink) {
     this.request = request;
     this.sink = sink;
+    this.isSettledByQueue = isSettledByQueue(request);
+    this.credit = request.hasCredit === true ? 0 : null;
     this.unsettledMax = request.isAutoAck || request.prefetch === 0 ? Number.POSITIVE_INFINITY : request.prefetch;
   }
 
   get canTake(): boolean {
-    return this.isOpen && this.unsettledCount < this.unsettledMax;
+    return this.isOpen && this.unsettledCount < this.unsettledMax && this.credit !== 0;
   }
 }
 
@@ -160,7 +167,17 @@ export class Scheduler {
   /** Moves the consumer that `peek` returned to the end of its ring. */
   onDelivered(consumer: QueueConsumer): void {
     this.levels[this.top]!.first = consumer.next;
+    if (consumer.credit !== null) {
+      consumer.credit--;
+      consumer.deliveredCount++;
+    }
     if (!consumer.canTake) this.update(consumer);
+  }
+
+  /** Limits the total number of deliveries to a consumer. Returns true if it has become free. */
+  setLimit(consumer: QueueConsumer, limit: number): boolean {
+    consumer.credit = Math.max(0, limit - consumer.deliveredCount);
+    return this.update(consumer);
   }
 
   /** Updates `isFree` after a change of the consumer. Returns true if it has become free. */

@@ -12,7 +12,7 @@ import type { DeadlineItem, Deadlines } from './context.ts';
 import type { HolderId, Queue, QueueReplySink } from './queue.ts';
 
 /** Longest wait of a question. A replica that does not answer leaves the in-sync set sooner. */
-const QUESTION_MS_MAX = 5000;
+export const QUESTION_MS_MAX = 5000;
 
 export interface GetQueue extends Queue {
   /** Tries to answer a basic.get. Returns false if the next message must be read from disk first. */

@@ -8,6 +8,7 @@ import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/t
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type {
+  CreditQuestion,
   HeldMessage,
   QueueAnswerHandler,
   QueueQuestion,
@@ -58,6 +59,10 @@ class LoopbackRequests implements QueueRequests {
 
   flow(queueId: number, holder: number, isOpen: boolean): void {
     this.queues.onFlow(queueId, holder, isOpen);
+  }
+
+  credit(holder: number, limit: number, question: CreditQuestion | null): void {
+    this.queues.onCredit(holder, limit, question);
   }
 
   get(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
@@ -141,6 +146,10 @@ class LoopbackAnswers implements QueueAnswers, Flushable {
 
   cancelled(holder: number, reason: string): void {
     this.clients.onCancelled(holder, reason);
+  }
+
+  credit(holder: number, token: number, available: number): void {
+    this.clients.onCreditAnswer(holder, token, available);
   }
 
   ackTimeout(holder: number, timeoutMs: number): void {

@@ -21,6 +21,7 @@ import type { EffectivePolicy, LiveQueue } from '../queue/live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
+  type CreditQuestion,
   type HolderId,
   PublishOutcome,
   type PublishSink,
@@ -244,6 +245,10 @@ export class QueueClient implements LiveQueue {
 
   setFlow(holder: HolderId, isOpen: boolean): void {
     this.holders.setFlow(holder, isOpen);
+  }
+
+  setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
+    this.session?.requests.credit(holder, limit, question);
   }
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {

@@ -4,13 +4,13 @@ import type { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/
 /** The requests that the clients' node sends. */
 export type QueueRequests = Pick<
   QueueRequestWriter,
-  'publish' | 'subscribe' | 'attach' | 'cancel' | 'flow' | 'get' | 'settle' | 'release' | 'question' | 'lead'
+  'publish' | 'subscribe' | 'attach' | 'cancel' | 'flow' | 'credit' | 'get' | 'settle' | 'release' | 'question' | 'lead'
 >;
 
 /** The answers that the leader's node sends. */
 export type QueueAnswers = Pick<
   QueueAnswerWriter,
-  'delivery' | 'published' | 'reply' | 'flow' | 'cancelled' | 'ackTimeout' | 'settled'
+  'delivery' | 'published' | 'reply' | 'flow' | 'cancelled' | 'credit' | 'ackTimeout' | 'settled'
 >;
 
 /** The records of one queue arrive in order. Those of different queues may overtake each other. */

@@ -6,7 +6,7 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { CancelReason, HolderId, SettleOutcome } from '../queue/queue.ts';
+import { type CancelReason, type HolderId, isSettledByQueue, type SettleOutcome } from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 import type { QueueRequests } from './queue-session.ts';
 import { RemoteHolder } from './remote-holder.ts';
@@ -48,6 +48,7 @@ export class RemoteHolders {
       prefetch: request.prefetch,
       ackTimeoutMs: request.ackTimeoutMs,
       isFlowOpen: holder.isFlowOpen,
+      hasCredit: request.hasCredit === true,
       consumerTag: request.consumerTag,
       description: JSON.stringify(request.description),
       held: holder.list(this.settles.of(id)),
@@ -68,7 +69,7 @@ export class RemoteHolders {
     if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
       return;
     const { epoch, position, isRedelivered, deliveryCount } = item;
-    if (!request.isAutoAck) holder.held.set(position, epoch);
+    if (!isSettledByQueue(request)) holder.held.set(position, epoch);
     sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount);
   }
 
@@ -143,7 +144,10 @@ export class RemoteHolders {
   private resubscriber(id: HolderId): RemoteAsker {
     return {
       onAnswer: (reply) => {
-        if (reply.type === 'subscribed') return;
+        if (reply.type === 'subscribed') {
+          this.holders.get(id)?.sink?.onResubscribed?.(id);
+          return;
+        }
         const isLinked = this.queue.leader.session !== null;
         // Without a link, or for a replicated queue, the subscription is repeated on the next link or to the next
         // leader. Otherwise the leader is not ready yet: the consumer is cancelled, and its channel subscribes again.

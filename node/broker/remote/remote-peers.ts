@@ -181,6 +181,10 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.holders.get(holder)?.holders.onConsumerCancelled(holder, cancelReasonOf(reason));
   }
 
+  onCreditAnswer(holder: HolderId, token: number, available: number): void {
+    this.holders.get(holder)?.holders.get(holder)?.sink?.onCreditAnswer?.(holder, token, available);
+  }
+
   onAckTimeout(holder: HolderId, timeoutMs: number): void {
     this.holders.get(holder)?.holders.onAckTimeout(holder, timeoutMs);
   }

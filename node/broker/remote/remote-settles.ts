@@ -87,13 +87,13 @@ export class RemoteSettles {
   }
 
   /**
-   * Drops the settles with the outcome `requeue`. Call it before `repeat`. The leader requeues unclaimed messages
+   * Drops the settles that return a message. Call it before `repeat`. The leader requeues unclaimed messages
    * anyway, and may already have delivered them again.
    */
   forgetReturned(): void {
     for (let left = this.runs.length; left > 0; left--) {
       const run = this.runs.shift()!;
-      if (run.outcome === SettleOutcome.requeue) this.count -= run.count;
+      if (run.outcome === SettleOutcome.requeue || run.outcome === SettleOutcome.unsent) this.count -= run.count;
       else this.runs.push(run);
     }
   }

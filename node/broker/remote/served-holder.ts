@@ -7,6 +7,7 @@ import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type CancelReason,
   type ConsumerSink,
+  type CreditQuestion,
   type HolderId,
   type Queue,
   type QueueReply,
@@ -41,6 +42,9 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   private readonly clients: ServedClients;
   /** Whether the queue has been told that it may deliver. */
   private isQueueOpen = true;
+  /** The deliveries of the queue's subscription, and how many of them preceded the last repetition. */
+  private deliveredCount = 0;
+  private creditBase = 0;
 
   constructor(clients: ServedClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
     this.clients = clients;
@@ -60,8 +64,25 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   /** Records that a subscription has begun. The queue treats a new subscription as open for deliveries. */
   began(): void {
     this.isSubscribed = true;
+    this.deliveredCount = 0;
+    this.creditBase = 0;
     this.isQueueOpen = true;
     this.updateFlow();
+  }
+
+  /** Withdraws the credit of a repeated subscription. Deliveries may have been lost, so both nodes count from 0. */
+  resetCredit(): void {
+    this.creditBase = this.deliveredCount;
+    this.setCredit(0, null);
+  }
+
+  setCredit(limit: number, question: CreditQuestion | null): void {
+    this.queue.setCredit(this.localId, this.creditBase + limit, question);
+  }
+
+  onCreditAnswer(_holder: HolderId, token: number, available: number): void {
+    // Before the subscription is repeated, deliveries that preceded this answer may be missing.
+    if (this.isAttached) this.clients.session?.laneOf(this.queue.id).answers.credit(this.remoteId, token, available);
   }
 
   /** Cancels a subscription that the client ended while there was no link. The holder keeps its messages. */
@@ -79,6 +100,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     isRedelivered: boolean,
     deliveryCount: number,
   ): void {
+    this.deliveredCount++;
     if (!this.isAutoAck) this.held.set(position, epoch);
     const { session } = this.clients;
     if (session === null) return; // the message is requeued when the next link reports that the client lacks it

@@ -12,6 +12,7 @@
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import {
+  type CreditQuestion,
   type HeldMessage,
   QueueQuestion,
   type QueueRequestHandler,
@@ -23,19 +24,19 @@ import type { LedQueues } from '../led/led-queues.ts';
 import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import {
-  type ConsumerDescription,
   type HolderId,
+  isSettledByQueue,
   PublishOutcome,
   type Queue,
   type QueueReply,
   type QueueReplySink,
-  SettleOutcome,
 } from '../queue/queue.ts';
 import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
 import type { QueueSession } from './queue-session.ts';
 import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
 import { ServedHolders } from './served-holders.ts';
 import { ServedPublisher } from './served-publisher.ts';
+import { settleOutcomeOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
 
 /** How long holders keep their messages without a link, unless their node is considered dead earlier. */
@@ -217,25 +218,15 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const holder = this.holderFor(fields.holder, queue);
     holder.isAttached = true;
     holder.isFlowOpen = fields.isFlowOpen;
-    holder.isAutoAck = fields.isAutoAck;
+    holder.isAutoAck = isSettledByQueue(fields);
     this.compareHeld(holder, fields.held);
     if (holder.isSubscribed) {
+      if (fields.hasCredit) holder.resetCredit();
       holder.updateFlow();
       this.reply(fields.queueId, fields.request, { type: 'subscribed' });
       return;
     }
-    const request = {
-      holder: holder.localId,
-      isCancelledOnFailover: false, // handled by the client's node
-      consumerTag: fields.consumerTag,
-      isAutoAck: fields.isAutoAck,
-      isExclusive: fields.isExclusive,
-      priority: fields.priority,
-      prefetch: fields.prefetch,
-      ackTimeoutMs: fields.ackTimeoutMs,
-      description: descriptionOf(fields.description),
-    };
-    queue.subscribe(request, holder, holder, fields.request);
+    queue.subscribe(subscribeRequestOf(fields, holder.localId), holder, holder, fields.request);
   }
 
   onAttach(queueId: number, holderId: number, held: readonly HeldMessage[]): void {
@@ -302,6 +293,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (holder === undefined) return;
     holder.isFlowOpen = isOpen;
     holder.updateFlow();
+  }
+
+  onCredit(holderId: number, limit: number, question: CreditQuestion | null): void {
+    this.holders.get(holderId)?.setCredit(limit, question);
   }
 
   onGet(request: number, queueId: number, holderId: number, isAutoAck: boolean): void {
@@ -455,32 +450,5 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const led = this.ledOf(queue.id);
     if (led === null || led.isOpen || led.claim(localId, [])) return;
     led.whenOpen(() => queue.release(localId)); // release the messages that the running lookup assigns to the holder
-  }
-}
-
-const SETTLE_OUTCOMES = [SettleOutcome.accept, SettleOutcome.requeue, SettleOutcome.reject];
-
-function settleOutcomeOf(value: number): SettleOutcome {
-  for (const outcome of SETTLE_OUTCOMES) if (outcome === value) return outcome;
-  throw new RangeError(`unknown outcome ${value} of a settle`);
-}
-
-function descriptionOf(text: string): ConsumerDescription {
-  const value = parse(text);
-  const { connectionName, channelNumber, user } = value;
-  if (typeof connectionName !== 'string' || typeof channelNumber !== 'number' || typeof user !== 'string') {
-    throw new RangeError('a subscription without the description of its consumer');
-  }
-  // The consumer's arguments are only displayed, so they are not checked.
-  const table = value['arguments'] as Readonly<Record<string, unknown>> | undefined;
-  return { connectionName, channelNumber, user, arguments: table ?? {} };
-}
-
-function parse(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return JSON.parse(text) as Readonly<Record<string, unknown>>;
-  } catch (error) {
-    // Not JSON: the frame is malformed.
-    throw new RangeError('a description of a consumer that is not JSON', { cause: error });
   }
 }

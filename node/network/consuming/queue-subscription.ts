@@ -24,8 +24,9 @@ import { MOVED_RETRIES_MAX, MOVED_RETRY_MS } from './ask-queue.ts';
 
 const DEFAULTS = { isCancelledOnFailover: false, isExclusive: false, priority: 0 };
 
-type SubscriptionContext = Pick<FrontEndContext, 'broker' | 'timers'>;
-type OwnRequest = Omit<SubscribeRequest, 'holder' | 'description' | keyof typeof DEFAULTS>;
+export type SubscriptionContext = Pick<FrontEndContext, 'broker' | 'timers'>;
+export type OwnRequest = Omit<SubscribeRequest, 'holder' | 'description' | keyof typeof DEFAULTS> &
+  Partial<Pick<SubscribeRequest, 'priority' | 'description'>>;
 
 export abstract class QueueSubscription implements ConsumerSink {
   readonly session: Session;
@@ -150,7 +151,8 @@ export abstract class QueueSubscription implements ConsumerSink {
     });
   }
 
-  private activate(): void {
+  /** Called each time the queue accepts `subscribe`. */
+  protected activate(): void {
     this.state = 'active';
     this.announce(true);
     // After a failover, the queue may remember an earlier pause.

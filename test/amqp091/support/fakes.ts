@@ -222,6 +222,8 @@ export class FakeQueue implements Queue {
     this.ask('cancel', sink, token);
   }
 
+  setCredit(): void {}
+
   setFlow(_holder: HolderId, isOpen: boolean): void {
     this.isFlowOpen = isOpen;
     this.calls.push(isOpen ? 'open flow' : 'close flow');

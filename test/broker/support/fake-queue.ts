@@ -104,6 +104,7 @@ export class FakeQueue implements LiveQueue {
   subscribe(): void {}
   cancel(): void {}
   setFlow(): void {}
+  setCredit(): void {}
   get(): void {}
   settle(): void {}
   release(): void {}

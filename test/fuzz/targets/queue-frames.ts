@@ -22,6 +22,7 @@ function sampleFrames(): Buffer[] {
     }
     writer.attach(1, 2, [{ epoch: 1, position: 2 }]);
     writer.settle(1, 2, 3, 4, 5, 0, 6);
+    writer.credit(1, 2, { token: 3, isDrain: true });
     writer.flush();
   }
   return frames;
@@ -42,6 +43,7 @@ function check(input: Buffer): number {
     onAttach: onRequest,
     onCancel: onRequest,
     onFlow: onRequest,
+    onCredit: onRequest,
     onGet: onRequest,
     onSettle: onRequest,
     onRelease: onRequest,

@@ -136,6 +136,7 @@ test('every request is read as it was written, with consecutive publishes to one
               isAutoAck: r[2],
               isExclusive: !r[2],
               isFlowOpen: r[2],
+              hasCredit: !r[2],
               priority: -3,
               prefetch: 7,
               ackTimeoutMs: 8,

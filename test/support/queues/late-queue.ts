@@ -7,6 +7,7 @@ import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
   type CancelReason,
   type ConsumerSink,
+  type CreditQuestion,
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
@@ -53,6 +54,10 @@ export class LateQueue extends WrappedQueue implements LiveQueue {
 
   setFlow(holder: number, isOpen: boolean): void {
     this.requests.add(() => this.inner.setFlow(holder, isOpen));
+  }
+
+  setCredit(holder: number, limit: number, question: CreditQuestion | null): void {
+    this.requests.add(() => this.inner.setCredit(holder, limit, question));
   }
 
   get(holder: number, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
@@ -110,6 +115,10 @@ class LateConsumer implements ConsumerSink {
 
   onCancelled(holder: number, reason: CancelReason): void {
     this.emit(() => this.sink.onCancelled(holder, reason));
+  }
+
+  onCreditAnswer(holder: number, token: number, available: number): void {
+    this.emit(() => this.sink.onCreditAnswer?.(holder, token, available));
   }
 
   onAckTimeout(holder: number, timeoutMs: number): void {

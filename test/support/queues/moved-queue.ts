@@ -8,6 +8,7 @@
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
   type ConsumerSink,
+  type CreditQuestion,
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
@@ -92,6 +93,10 @@ export class MovedQueue extends WrappedQueue implements LiveQueue {
 
   setFlow(holder: number, isOpen: boolean): void {
     this.inner.setFlow(holder, isOpen);
+  }
+
+  setCredit(holder: number, limit: number, question: CreditQuestion | null): void {
+    this.inner.setCredit(holder, limit, question);
   }
 
   get(holder: number, isAutoAck: boolean, sink: QueueReplySink, token: number): void {

@@ -1,0 +1,45 @@
+/** Converts the fields of another node's requests to the arguments of a queue. Invalid fields throw a RangeError. */
+import type { SubscribeFields } from '../../../proto/peer/queue-frames.ts';
+import { type ConsumerDescription, type HolderId, SettleOutcome, type SubscribeRequest } from '../queue/queue.ts';
+
+const SETTLE_OUTCOMES = [SettleOutcome.accept, SettleOutcome.requeue, SettleOutcome.reject, SettleOutcome.unsent];
+
+export function settleOutcomeOf(value: number): SettleOutcome {
+  for (const outcome of SETTLE_OUTCOMES) if (outcome === value) return outcome;
+  throw new RangeError(`unknown outcome ${value} of a settle`);
+}
+
+export function subscribeRequestOf(fields: SubscribeFields, holder: HolderId): SubscribeRequest {
+  return {
+    holder,
+    isCancelledOnFailover: false, // handled by the client's node
+    consumerTag: fields.consumerTag,
+    isAutoAck: fields.isAutoAck,
+    isExclusive: fields.isExclusive,
+    priority: fields.priority,
+    prefetch: fields.prefetch,
+    hasCredit: fields.hasCredit,
+    ackTimeoutMs: fields.ackTimeoutMs,
+    description: descriptionOf(fields.description),
+  };
+}
+
+function descriptionOf(text: string): ConsumerDescription {
+  const value = parse(text);
+  const { connectionName, channelNumber, user } = value;
+  if (typeof connectionName !== 'string' || typeof channelNumber !== 'number' || typeof user !== 'string') {
+    throw new RangeError('a subscription without the description of its consumer');
+  }
+  // The consumer's arguments are only displayed, so they are not checked.
+  const table = value['arguments'] as Readonly<Record<string, unknown>> | undefined;
+  return { connectionName, channelNumber, user, arguments: table ?? {} };
+}
+
+function parse(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return JSON.parse(text) as Readonly<Record<string, unknown>>;
+  } catch (error) {
+    // Not JSON: the frame is malformed.
+    throw new RangeError('a description of a consumer that is not JSON', { cause: error });
+  }
+}
