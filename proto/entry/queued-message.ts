@@ -38,6 +38,8 @@ export class QueuedMessage {
   expiresAtMs: number;
   /** How often the message was requeued. Quorum queues show this as x-delivery-count. */
   deliveryCount: number;
+  /** How many of these deliveries a consumer has reported as failed. Only in quorum queues. */
+  failedCount: number;
   isRedelivered: boolean;
   /**
    * The message may be a duplicate, or a former leader of its queue may already have removed it. Its dead
@@ -81,6 +83,7 @@ export class QueuedMessage {
     this.arrivedAtMs = arrivedAtMs;
     this.expiresAtMs = expiresAtMs;
     this.deliveryCount = 0;
+    this.failedCount = 0;
     this.isRedelivered = false;
     this.isRepeated = false;
     this.deliveredAtMs = 0;

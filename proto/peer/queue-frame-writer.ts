@@ -14,6 +14,7 @@ import {
   type FrameSink,
   HELD_MAX,
   type HeldMessage,
+  type Modification,
   type QueueQuestion,
   RequestType,
   type SubscribeFields,
@@ -159,8 +160,10 @@ export class QueueRequestWriter extends QueueFramePacker {
     position: number,
     outcome: number,
     count: number,
+    change?: Modification,
   ): void {
     if (
+      change === undefined &&
       this.runEnd === this.out.at &&
       this.runNumber + this.runCount === number &&
       this.runPosition + this.runCount === position &&
@@ -174,7 +177,7 @@ export class QueueRequestWriter extends QueueFramePacker {
       this.out.bytes.writeUInt32BE(this.runCount, this.out.at - 4);
       return;
     }
-    const out = this.record(RequestType.settle);
+    const out = this.record(change === undefined ? RequestType.settle : RequestType.modify);
     out.u64(queueId);
     out.u64(number);
     out.u64(holder);
@@ -182,6 +185,10 @@ export class QueueRequestWriter extends QueueFramePacker {
     out.u64(position);
     out.u8(outcome);
     out.u32(count);
+    if (change !== undefined) {
+      writeModification(out, change);
+      return;
+    }
     this.runEnd = out.at;
     this.runQueue = queueId;
     this.runHolder = holder;
@@ -356,6 +363,12 @@ function longText(out: ByteWriter, value: string): void {
   const at = out.reserve(4);
   const bytes = out.text(value); // write the text first, because this may replace the writer's buffer
   out.bytes.writeUInt32BE(bytes, at);
+}
+
+function writeModification(out: ByteWriter, { isFailed, annotations }: Modification): void {
+  out.u8(isFailed ? 1 : 0);
+  out.u32(annotations?.length ?? 0);
+  if (annotations !== null) out.raw(annotations, 0, annotations.length);
 }
 
 function writeHeld(out: ByteWriter, held: readonly HeldMessage[]): void {

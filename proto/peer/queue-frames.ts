@@ -8,6 +8,7 @@
  *              consecutive deliveries to one holder
  *   part       a part of the last entry's body, if that is stored outside (see `hasParts`). Parts follow directly,
  *              in frames of their own, until the body is complete
+ *   modify     the fields of a settle, followed by a Modification
  *   copy       a publish of the link's last published message to another queue, without the content
  *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
  *
@@ -47,6 +48,7 @@ export const RequestType = {
   copy: 12,
   forget: 13,
   credit: 14,
+  modify: 15,
 } as const;
 
 export const AnswerType = {
@@ -89,6 +91,14 @@ export interface CreditQuestion {
   readonly token: number;
   /** The queue first delivers all that it has for the consumer, and then withdraws the remaining credit. */
   readonly isDrain: boolean;
+}
+
+/** What a consumer changes in a message that it requeues or rejects. Needs the feature `amqp_1_0`. */
+export interface Modification {
+  /** Counts the delivery as failed. */
+  readonly isFailed: boolean;
+  /** An encoded AMQP 1.0 map, to be merged into the message annotations. The bytes must never change. */
+  readonly annotations: Buffer | null;
 }
 
 /** The fields of a subscription. The broker defines their meaning. */
@@ -139,6 +149,7 @@ export interface QueueRequestHandler {
     position: number,
     outcome: number,
     count: number,
+    change?: Modification,
   ): void;
   onRelease(queueId: number, holder: number): void;
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void;

@@ -152,6 +152,7 @@ function copyOf({ item, message }: Kept): QueuedMessage {
   const { epoch, position, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
   const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
+  copy.failedCount = item.failedCount;
   copy.isRepeated = item.isRepeated;
   copy.storeState = StoreState.stored;
   return copy;

@@ -17,11 +17,11 @@ import type { QueueTypeMeters } from '../meters/broker-meters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
 import type { DeathReason, QueueContext } from './context.ts';
-import { Dying, type DyingOwner } from './dying.ts';
+import { contentOf, Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
 import type { EffectivePolicy } from './live-queue.ts';
-import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
+import { type Modification, PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 import { ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
 import type { ReturnRule } from './returns.ts';
@@ -221,7 +221,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (state === StoreState.pending && item.sink !== null) this.awaiting.onSettledEarly(item);
   }
 
-  die(item: QueuedMessage, reason: DeathReason): void {
+  die(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
     this.isDyingOff = true;
     const isDeadLettered = this.settings.deadLetterExchange !== null;
     this.meters.onDeath(this.queue, item.message, this.waitedMs(item), reason, isDeadLettered);
@@ -230,26 +230,29 @@ export class Contents implements QueueLogListener, DyingOwner {
       return;
     }
     this.queue.counters.deadLettered++;
-    this.dying.bury(item, reason);
+    this.dying.bury(item, reason, annotations);
   }
 
   /** Requeues a message, or dead-letters it at the delivery limit. */
-  giveBack(item: QueuedMessage, isToTail: boolean): void {
+  giveBack(item: QueuedMessage, isToTail: boolean, change?: Modification): void {
     item.isRedelivered = true;
     item.deliveryCount++;
-    if (this.returns.isOverLimit(item.deliveryCount, this.settings)) this.die(item, 'delivery_limit');
-    else if (isToTail && item.message === null) this.dying.revive(item);
-    else if (isToTail) this.requeueAtTail(item);
+    if (change?.isFailed === true) item.failedCount++;
+    const annotations = change?.annotations ?? null;
+    if (this.returns.isOverLimit(item.deliveryCount, this.settings)) this.die(item, 'delivery_limit', annotations);
+    else if (isToTail && item.message === null) this.dying.revive(item, annotations);
+    else if (isToTail) this.requeueAtTail(item, contentOf(item, annotations));
     else this.lanes.requeue(item);
   }
 
   /** Appends a copy and settles the original. Both changes are in the same commit. */
-  private requeueAtTail(item: QueuedMessage): void {
-    const { message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
+  private requeueAtTail(item: QueuedMessage, message: Message): void {
+    const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
     const position = this.takePosition(bodyBytes);
     const epoch = this.epoch;
     const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
     copy.deliveryCount = item.deliveryCount;
+    copy.failedCount = item.failedCount;
     copy.isRedelivered = true;
     copy.isRepeated = item.isRepeated;
     this.take(copy);
@@ -262,8 +265,8 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue.wake();
   }
 
-  onRevived(item: QueuedMessage): void {
-    this.requeueAtTail(item);
+  onRevived(item: QueuedMessage, message: Message): void {
+    this.requeueAtTail(item, message);
     this.queue.wake();
   }
 

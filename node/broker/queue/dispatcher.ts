@@ -152,12 +152,12 @@ export class Dispatcher {
     else this.counters.deliver++;
     if (consumer.isSettledByQueue) {
       this.scheduler.onDelivered(consumer);
-      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount);
+      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
       this.contents.finish(item);
     } else {
       this.hold(this.unsettled.holder(holder)!, item);
       this.scheduler.onDelivered(consumer);
-      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount);
+      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
     }
   }
 

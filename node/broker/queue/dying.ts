@@ -8,11 +8,13 @@
  * `isFull` first. Dead letters are published in the order of their deaths, also if some must be read from disk.
  * `revive` reads the content of a message that is requeued at the tail.
  */
+import { annotated } from '../../../proto/amqp10/annotate.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from './context.ts';
-import type { Queue } from './queue.ts';
+import { type Queue, WAITING_ANNOTATIONS_BYTES_MAX } from './queue.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
 /** Maximum number of dead letters of one queue in flight, and per turn: about 20 ms of work. */
@@ -24,7 +26,7 @@ export interface DyingOwner {
   onBuried(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
   /** Called when the content of a message passed to `revive` has been read. */
-  onRevived(item: QueuedMessage): void;
+  onRevived(item: QueuedMessage, message: Message): void;
   /** Called when more messages can be dead-lettered. */
   onDyingRoom(): void;
 }
@@ -48,6 +50,9 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   private readonly isReplicated: boolean;
   /** The reason of each dead letter that is not published yet, by position. Null for a message passed to `revive`. */
   private readonly reasons = new LazyMap<number, DeathReason | null>();
+  /** The annotations to merge when the content is used, by position. Created at first use. */
+  private annotations: Map<number, Buffer> | null = null;
+  private annotationsBytes = 0;
   private totalBytes = 0;
   private begunCount = 0;
   private begunBytes = 0;
@@ -79,9 +84,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return this.begunBytes < DYING_BYTES_MAX && this.deadLetters.isOpen;
   }
 
-  bury(item: QueuedMessage, reason: DeathReason): void {
-    this.items.set(item.position, item);
-    this.totalBytes += item.bodyBytes;
+  bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
+    this.add(item, annotations);
     if (this.isReplicated && isUncommitted(item)) {
       this.reasons.set(item.position, reason);
       this.uncommitted.push(item);
@@ -106,9 +110,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   }
 
   /** Reads the content of a message that has none in memory; `onRevived` follows. */
-  revive(item: QueuedMessage): void {
-    this.items.set(item.position, item);
-    this.totalBytes += item.bodyBytes;
+  revive(item: QueuedMessage, annotations: Buffer | null = null): void {
+    this.add(item, annotations);
     this.reasons.set(item.position, null);
     this.revivingCount++;
     this.owner.fetchContent(item);
@@ -140,7 +143,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
       this.reasons.delete(item.position);
       this.forget(item);
       this.revivingCount--;
-      this.owner.onRevived(item);
+      this.owner.onRevived(item, this.takeContent(item));
       return;
     }
     for (let next = this.unpublished?.peek(); next?.message; next = this.unpublished?.peek()) {
@@ -192,6 +195,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.unpublished = null;
     this.uncommitted = [];
     this.reasons.clear();
+    this.annotations = null;
+    this.annotationsBytes = 0;
     this.revivingCount = 0;
     this.totalBytes = 0;
     this.begunCount = 0;
@@ -209,6 +214,22 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.isBeginning = false;
   }
 
+  private add(item: QueuedMessage, annotations: Buffer | null): void {
+    this.items.set(item.position, item);
+    this.totalBytes += item.bodyBytes;
+    if (annotations === null || this.annotationsBytes + annotations.length > WAITING_ANNOTATIONS_BYTES_MAX) return;
+    this.annotations ??= new Map();
+    this.annotations.set(item.position, annotations);
+    this.annotationsBytes += annotations.length;
+  }
+
+  private takeContent(item: QueuedMessage): Message {
+    const annotations = this.annotations?.get(item.position) ?? null;
+    this.annotations?.delete(item.position);
+    this.annotationsBytes -= annotations?.length ?? 0;
+    return contentOf(item, annotations);
+  }
+
   private forget(item: QueuedMessage): void {
     this.items.delete(item.position);
     this.totalBytes -= item.bodyBytes;
@@ -218,8 +239,13 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     const { epoch, position, isRepeated } = item;
     // A previous leader may have dead-lettered this message, and failed before it settled the message.
     const isSecond = isRepeated || epoch !== this.queue.definition.epoch;
-    this.deadLetters.publish(this.queue, item.message!, reason, isSecond, this, position);
+    this.deadLetters.publish(this.queue, this.takeContent(item), reason, isSecond, this, position);
   }
+}
+
+/** Returns the content of a message that is in memory, with the annotations of a consumer. */
+export function contentOf({ message }: QueuedMessage, annotations: Buffer | null): Message {
+  return annotations === null ? message! : annotated(message!, annotations);
 }
 
 function isUncommitted({ storeState }: QueuedMessage): boolean {

@@ -27,6 +27,7 @@ import {
   type ConsumerStatus,
   type CreditQuestion,
   type HolderId,
+  type Modification,
   PublishOutcome,
   type PublishSink,
   QueueCounters,
@@ -275,7 +276,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   // Settling
 
-  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
     const held = this.unsettled.holder(holder);
     if (held === null) return;
     const item = this.unsettled.take(held, epoch, position);
@@ -291,10 +292,10 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       if (consumer === null || !consumer.request.isAutoAck) this.counters.ack++;
       this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
-      this.contents.die(item, 'rejected');
+      this.contents.die(item, 'rejected', change?.annotations);
     } else {
       if (outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
-      else this.contents.giveBack(item, outcome === SettleOutcome.requeue && this.returns.requeuesToTail);
+      else this.contents.giveBack(item, outcome === SettleOutcome.requeue && this.returns.requeuesToTail, change);
       this.contents.eviction.limitReturned();
     }
   }

@@ -18,10 +18,10 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { CreditQuestion } from '../../../proto/peer/queue-frames.ts';
+import type { CreditQuestion, Modification } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../refusal.ts';
 
-export type { CreditQuestion };
+export type { CreditQuestion, Modification };
 
 /**
  * The result of a publish to one queue.
@@ -89,6 +89,7 @@ export interface ConsumerSink {
   /**
    * Receives one message. Its content is valid as long as the sink keeps the Message object.
    * @param deliveryCount how often the message was requeued; 0 if the queue does not show x-delivery-count
+   * @param failedCount how many of these requeues had `isFailed`
    */
   onDelivery(
     holder: HolderId,
@@ -97,6 +98,7 @@ export interface ConsumerSink {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount?: number,
   ): void;
   /** Called when the broker has ended the subscription. Later settles of its deliveries have no effect. */
   onCancelled(holder: HolderId, reason: CancelReason): void;
@@ -118,10 +120,11 @@ export interface ConsumerSink {
 export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3, unsent: 4 } as const;
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome];
 
-export interface Modification {
-  readonly isFailed: boolean;
-  readonly annotations: Buffer | null;
-}
+/**
+ * Maximum size of the annotations that wait for the leader of one queue, or for its disk or dead-letter exchange.
+ * Further messages are settled without their annotations.
+ */
+export const WAITING_ANNOTATIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface QueueCounts {
   readonly ready: number;
@@ -259,8 +262,11 @@ export interface Queue {
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void;
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void;
 
-  /** Settles one message. Ignored if the holder does not have it (rule 3). Hot path. */
-  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): void;
+  /**
+   * Settles one message. Ignored if the holder does not have it (rule 3). Hot path.
+   * @param change only for `requeue` and `reject` in a quorum queue, which store a new copy of the message
+   */
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void;
   /** Ends the holder's subscription and requeues its messages in order. Called when its channel closes. */
   release(holder: HolderId): void;
 

@@ -10,6 +10,7 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type {
   CreditQuestion,
   HeldMessage,
+  Modification,
   QueueAnswerHandler,
   QueueQuestion,
   QueueRequestHandler,
@@ -77,8 +78,9 @@ class LoopbackRequests implements QueueRequests {
     position: number,
     outcome: number,
     count: number,
+    change?: Modification,
   ): void {
-    this.queues.onSettle(queueId, number, holder, epoch, position, outcome, count);
+    this.queues.onSettle(queueId, number, holder, epoch, position, outcome, count, change);
   }
 
   release(queueId: number, holder: number): void {

@@ -23,6 +23,7 @@ import {
   type ConsumerStatus,
   type CreditQuestion,
   type HolderId,
+  type Modification,
   PublishOutcome,
   type PublishSink,
   type QueueCounters,
@@ -263,8 +264,8 @@ export class QueueClient implements LiveQueue {
     session.requests.get(this.leader.ask(this, asker), this.id, holder, isAutoAck);
   }
 
-  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
-    this.holders.settle(holder, epoch, position, outcome);
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
+    this.holders.settle(holder, epoch, position, outcome, change);
   }
 
   release(holder: HolderId): void {

@@ -6,7 +6,13 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import { type CancelReason, type HolderId, isSettledByQueue, type SettleOutcome } from '../queue/queue.ts';
+import {
+  type CancelReason,
+  type HolderId,
+  isSettledByQueue,
+  type Modification,
+  type SettleOutcome,
+} from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 import type { QueueRequests } from './queue-session.ts';
 import { RemoteHolder } from './remote-holder.ts';
@@ -68,9 +74,9 @@ export class RemoteHolders {
     const { request, sink } = holder ?? {};
     if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
       return;
-    const { epoch, position, isRedelivered, deliveryCount } = item;
+    const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
     if (!isSettledByQueue(request)) holder.held.set(position, epoch);
-    sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount);
+    sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 
   onConsumerCancelled(id: HolderId, reason: CancelReason): void {
@@ -88,11 +94,11 @@ export class RemoteHolders {
     holder?.sink?.onAckTimeout(id, timeoutMs);
   }
 
-  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
     const known = this.holders.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
     known.held.delete(position);
-    this.settles.add(holder, epoch, position, outcome, this.queue.session?.requests ?? null);
+    this.settles.add(holder, epoch, position, outcome, this.queue.session?.requests ?? null, change);
   }
 
   onSettled(through: number): void {

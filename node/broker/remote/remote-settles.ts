@@ -6,7 +6,7 @@
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { HELD_MAX, type HeldMessage } from '../../../proto/peer/queue-frames.ts';
-import { type HolderId, SettleOutcome } from '../queue/queue.ts';
+import { type HolderId, type Modification, SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../queue/queue.ts';
 import type { QueueRequests } from './queue-session.ts';
 
 /** A run of `count` consecutive settles, whose numbers and positions rise by one. */
@@ -16,20 +16,30 @@ class SettleRun {
   readonly epoch: number;
   position: number;
   readonly outcome: SettleOutcome;
+  /** A run with a change has one settle. */
+  readonly change: Modification | undefined;
   count = 1;
 
-  constructor(number: number, holder: HolderId, epoch: number, position: number, outcome: SettleOutcome) {
+  constructor(
+    number: number,
+    holder: HolderId,
+    epoch: number,
+    position: number,
+    outcome: SettleOutcome,
+    change?: Modification,
+  ) {
     this.number = number;
     this.holder = holder;
     this.epoch = epoch;
     this.position = position;
     this.outcome = outcome;
+    this.change = change;
   }
 
   /** Adds the next settle if it continues this run. */
   extend(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): boolean {
     if (position !== this.position + this.count || holder !== this.holder || epoch !== this.epoch) return false;
-    if (outcome !== this.outcome || this.count === HELD_MAX) return false;
+    if (outcome !== this.outcome || this.count === HELD_MAX || this.change !== undefined) return false;
     this.count++;
     return true;
   }
@@ -46,6 +56,7 @@ export class RemoteSettles {
   private readonly queueId: number;
   private readonly runs = new RingQueue<SettleRun>();
   private lastNumber = 0;
+  private annotationsBytes = 0;
   /** Settles that the leader has not answered. */
   count = 0;
 
@@ -54,13 +65,29 @@ export class RemoteSettles {
   }
 
   /** Keeps and sends a settle. @param writer null while there is no link */
-  add(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, writer: QueueRequests | null): void {
+  add(
+    holder: HolderId,
+    epoch: number,
+    position: number,
+    outcome: SettleOutcome,
+    writer: QueueRequests | null,
+    change?: Modification,
+  ): void {
     const number = ++this.lastNumber;
-    if (this.runs.peekLast()?.extend(holder, epoch, position, outcome) !== true) {
-      this.runs.push(new SettleRun(number, holder, epoch, position, outcome));
+    const kept = change === undefined ? change : this.withinLimit(change);
+    if (kept !== undefined || this.runs.peekLast()?.extend(holder, epoch, position, outcome) !== true) {
+      this.runs.push(new SettleRun(number, holder, epoch, position, outcome, kept));
     }
     this.count++;
-    writer?.settle(this.queueId, number, holder, epoch, position, outcome, 1);
+    writer?.settle(this.queueId, number, holder, epoch, position, outcome, 1, kept);
+  }
+
+  /** Counts the annotations of a change, or removes them if too many are waiting. */
+  private withinLimit(change: Modification): Modification {
+    const bytes = this.annotationsBytes + (change.annotations?.length ?? 0);
+    if (bytes > WAITING_ANNOTATIONS_BYTES_MAX) return { ...change, annotations: null };
+    this.annotationsBytes = bytes;
+    return change;
   }
 
   /** Forgets the settles up to this number, which are safe. */
@@ -70,6 +97,7 @@ export class RemoteSettles {
       this.count -= answered;
       first.drop(answered);
       if (first.count > 0) return;
+      this.annotationsBytes -= first.change?.annotations?.length ?? 0;
       this.runs.shift();
     }
   }
@@ -88,12 +116,14 @@ export class RemoteSettles {
 
   /**
    * Drops the settles that return a message. Call it before `repeat`. The leader requeues unclaimed messages
-   * anyway, and may already have delivered them again.
+   * anyway, and may already have delivered them again. Settles with a change stay: their messages get new positions,
+   * so a repetition cannot affect a later delivery.
    */
   forgetReturned(): void {
     for (let left = this.runs.length; left > 0; left--) {
       const run = this.runs.shift()!;
-      if (run.outcome === SettleOutcome.requeue || run.outcome === SettleOutcome.unsent) this.count -= run.count;
+      const isReturn = run.outcome === SettleOutcome.requeue || run.outcome === SettleOutcome.unsent;
+      if (isReturn && run.change === undefined) this.count -= run.count;
       else this.runs.push(run);
     }
   }
@@ -111,14 +141,15 @@ export class RemoteSettles {
     }
     for (const holder of released) writer.attach(this.queueId, holder, this.of(holder));
     for (let i = 0; i < this.runs.length; i++) {
-      const { number, holder, epoch, position, outcome, count } = this.runs.at(i);
-      writer.settle(this.queueId, number, holder, epoch, position, outcome, count);
+      const { number, holder, epoch, position, outcome, count, change } = this.runs.at(i);
+      writer.settle(this.queueId, number, holder, epoch, position, outcome, count, change);
     }
     for (const holder of released) writer.release(this.queueId, holder);
   }
 
   clear(): void {
     this.runs.clear();
+    this.annotationsBytes = 0;
     this.count = 0;
   }
 }

@@ -9,6 +9,7 @@ import {
   type ConsumerSink,
   type CreditQuestion,
   type HolderId,
+  type Modification,
   type Queue,
   type QueueReply,
   type QueueReplySink,
@@ -99,13 +100,16 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount = 0,
   ): void {
     this.deliveredCount++;
     if (!this.isAutoAck) this.held.set(position, epoch);
     const { session } = this.clients;
     if (session === null) return; // the message is requeued when the next link reports that the client lacks it
     const lane = session.laneOf(this.queue.id, message.bodyBytes);
-    lane.answers.delivery(this.remoteId, placed(epoch, position, message, isRedelivered, deliveryCount), message);
+    const item = placed(epoch, position, message, isRedelivered, deliveryCount);
+    item.failedCount = failedCount;
+    lane.answers.delivery(this.remoteId, item, message);
     if (!lane.isOpen) this.clients.updateFlow();
   }
 
@@ -128,12 +132,12 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   }
 
   /** Settles `count` messages from `position` on. Skips messages that this holder does not have. */
-  settle(epoch: number, position: number, outcome: SettleOutcome, count: number): void {
+  settle(epoch: number, position: number, outcome: SettleOutcome, count: number, change?: Modification): void {
     const { held, queue, localId } = this;
     for (const end = position + count; position < end; position++) {
       if (held.get(position) !== epoch) continue;
       held.delete(position);
-      queue.settle(localId, epoch, position, outcome);
+      queue.settle(localId, epoch, position, outcome, change);
     }
   }
 

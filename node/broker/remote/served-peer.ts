@@ -26,6 +26,7 @@ import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type HolderId,
   isSettledByQueue,
+  type Modification,
   PublishOutcome,
   type Queue,
   type QueueReply,
@@ -319,13 +320,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     position: number,
     outcome: number,
     count: number,
+    change?: Modification,
   ): void {
     const led = this.ledOf(queueId);
     if (led !== null && !led.isOpen) {
-      this.whenOpen(led, () => this.onSettle(queueId, number, holderId, epoch, position, outcome, count));
+      this.whenOpen(led, () => this.onSettle(queueId, number, holderId, epoch, position, outcome, count, change));
       return;
     }
-    this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count);
+    this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count, change);
     // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
     if (led === null && this.find(queueId) !== 'moved')
       this.session?.laneOf(queueId).answers.settled(queueId, number + count - 1);

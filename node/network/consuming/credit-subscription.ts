@@ -61,9 +61,15 @@ export abstract class CreditSubscription extends QueueSubscription {
     this.sendCredit();
   }
 
-  /** Settles a delivery with the outcome `modified`. */
+  /** Settles a delivery with the outcome `modified`. As in RabbitMQ, only a quorum queue records the change. */
   modify(epoch: number, position: number, change: Modification & { readonly isUndeliverable: boolean }): void {
-    this.settle(epoch, position, change.isUndeliverable ? SettleOutcome.reject : SettleOutcome.requeue);
+    const outcome = change.isUndeliverable ? SettleOutcome.reject : SettleOutcome.requeue;
+    if (this.queue.definition.type !== 'quorum') {
+      this.settle(epoch, position, outcome);
+      return;
+    }
+    const annotations = change.annotations === null ? null : Buffer.from(change.annotations);
+    this.queue.settle(this.holder, epoch, position, outcome, { isFailed: change.isFailed, annotations });
   }
 
   onDelivery(
@@ -73,6 +79,7 @@ export abstract class CreditSubscription extends QueueSubscription {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount = 0,
   ): void {
     if (this.state === 'released') return; // the queue requeues the message
     this.arrivedCount++;
@@ -81,7 +88,7 @@ export abstract class CreditSubscription extends QueueSubscription {
       return;
     }
     this.credit--;
-    this.deliver(epoch, position, message, isRedelivered, deliveryCount, 0);
+    this.deliver(epoch, position, message, isRedelivered, deliveryCount, failedCount);
     if (this.request.isAutoAck) this.queue.settle(holder, epoch, position, SettleOutcome.accept);
   }
 

@@ -8,6 +8,7 @@ import {
   type CancelReason,
   type ConsumerSink,
   type CreditQuestion,
+  type Modification,
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
@@ -64,8 +65,8 @@ export class LateQueue extends WrappedQueue implements LiveQueue {
     this.ask(sink, (outer) => this.inner.get(holder, isAutoAck, outer, token));
   }
 
-  settle(holder: number, epoch: number, position: number, outcome: SettleOutcome): void {
-    this.requests.add(() => this.inner.settle(holder, epoch, position, outcome));
+  settle(holder: number, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
+    this.requests.add(() => this.inner.settle(holder, epoch, position, outcome, change));
   }
 
   release(holder: number): void {
@@ -109,8 +110,9 @@ class LateConsumer implements ConsumerSink {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount?: number,
   ): void {
-    this.emit(() => this.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount));
+    this.emit(() => this.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount));
   }
 
   onCancelled(holder: number, reason: CancelReason): void {

@@ -9,6 +9,7 @@ import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
   type ConsumerSink,
   type CreditQuestion,
+  type Modification,
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
@@ -104,8 +105,8 @@ export class MovedQueue extends WrappedQueue implements LiveQueue {
     this.inner.get(holder, isAutoAck, this.outerReplySink(this, sink, this.emit), token);
   }
 
-  settle(holder: number, epoch: number, position: number, outcome: SettleOutcome): void {
-    this.inner.settle(holder, epoch, position, outcome);
+  settle(holder: number, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
+    this.inner.settle(holder, epoch, position, outcome, change);
   }
 
   release(holder: number): void {
