@@ -7,14 +7,13 @@
 import { TABLE_VALUES_MAX, valuesIn } from '../amqp091/field-table-codec.ts';
 import { headersOf, PROPERTIES_BYTES_MAX, rewriteProperties } from '../amqp091/properties.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import type { Message } from '../entry/message.ts';
+import { type Message, SectionFlag } from '../entry/message.ts';
 import { Amqp10Error } from './errors.ts';
 import { fieldsOf, headerValueOfEncoded } from './header-values.ts';
 import {
   beginAnnotations,
   type Entries,
-  endAnnotations,
-  HAS_ANNOTATIONS,
+  endCompound,
   readEntries,
   SECTIONS_BYTES_MAX,
   StoredSections,
@@ -67,11 +66,11 @@ function sectionsWith(message: Message, added: Entries): Buffer {
   const { flags, footerStart, footerEnd, bareStart } = new StoredSections().read(message);
   const entries = new Map([...storedEntries(message, 'message-annotations'), ...added]);
   const out = new ByteWriter();
-  out.u8(flags | HAS_ANNOTATIONS);
+  out.u8(flags | SectionFlag.annotations);
   out.raw(message.bytes, footerStart, footerEnd);
   const sizeAt = beginAnnotations(out);
   writeAnnotations(out, entries);
-  endAnnotations(out, sizeAt, entries.size);
+  endCompound(out, sizeAt, 2 * entries.size);
   out.raw(message.bytes, bareStart, message.bodyStart);
   return out.finish();
 }

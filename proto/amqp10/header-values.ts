@@ -12,7 +12,7 @@ import { type Pair, textOf, typed, type Value } from './values.ts';
 
 export const SHORT_STRING_BYTES_MAX = 255;
 /** The last second of the year 9999. The date types of several client libraries end there. */
-const SECONDS_MAX = 253_402_300_799;
+export const SECONDS_MAX = 253_402_300_799;
 const TAGS = { byte: 'b', ubyte: 'B', short: 's', ushort: 'u', int: 'I', uint: 'i', float: 'f', double: 'd' } as const;
 const TYPES = { b: 'byte', B: 'ubyte', s: 'short', u: 'ushort', I: 'int', i: 'uint', f: 'float', d: 'double' } as const;
 

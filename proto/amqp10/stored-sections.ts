@@ -1,23 +1,20 @@
 /**
  * What a Message from an AMQP 1.0 client keeps between its properties and its body. This is a stored format.
  *
- *   [flags u8][footer][message-annotations][properties][application-properties][descriptor and size of data]
- *                     ^ footerEnd          ^ bareStart
+ *   [SectionFlag][footer][message-annotations][properties][application-properties][descriptor and size of data]
+ *                        ^ footerEnd          ^ bareStart
  *
  * Everything after the flags is optional, and has the publisher's encoding. So the bare message is one range, from
  * `bareStart` to the end of the body. The sections were checked when they were published.
  */
 import type { ByteWriter } from '../base/byte-writer.ts';
-import type { Message } from '../entry/message.ts';
+import { type Message, SectionFlag } from '../entry/message.ts';
 import { ValueReader } from './value-reader.ts';
 import { writeValue } from './value-writer.ts';
 import { Descriptor, textOf, typed } from './values.ts';
 
 /** Maximum size of the sections besides the body. An entry contains them twice: as they came, and converted. */
 export const SECTIONS_BYTES_MAX = 64 * 1024;
-/** The flags besides `SECTIONS_STALE`. */
-export const HAS_ANNOTATIONS = 2;
-export const HAS_FOOTER = 4;
 
 /** The encoded values of a map, by the text of their keys. */
 export type Entries = Map<string, Buffer>;
@@ -37,10 +34,10 @@ export class StoredSections {
     const reader = this.reader.reset(bytes, propertiesEnd, bodyStart);
     this.flags = reader.code();
     this.footerStart = reader.at;
-    if ((this.flags & HAS_FOOTER) !== 0) reader.skip();
+    if ((this.flags & SectionFlag.footer) !== 0) reader.skip();
     this.footerEnd = this.annotationsStart = this.bareStart = reader.at;
     this.annotationsCount = 0;
-    if ((this.flags & HAS_ANNOTATIONS) !== 0) {
+    if ((this.flags & SectionFlag.annotations) !== 0) {
       reader.descriptor();
       this.annotationsCount = enterMap(reader);
       this.annotationsStart = reader.at;
@@ -81,7 +78,7 @@ export function enterMap(reader: ValueReader): number {
   return 0;
 }
 
-/** Begins a message-annotations section, and returns the offset for `endAnnotations`. */
+/** Begins a message-annotations section, and returns the offset for `endCompound`. */
 export function beginAnnotations(out: ByteWriter): number {
   out.u32(0x0053_72d1);
   return out.reserve(8);
@@ -94,7 +91,8 @@ export function writeAnnotations(out: ByteWriter, entries: Entries): void {
   }
 }
 
-export function endAnnotations(out: ByteWriter, sizeAt: number, count: number): void {
+/** Completes a list or map. The count includes keys. */
+export function endCompound(out: ByteWriter, sizeAt: number, count: number): void {
   out.bytes.writeUInt32BE(out.at - sizeAt - 4, sizeAt);
-  out.bytes.writeUInt32BE(2 * count, sizeAt + 4);
+  out.bytes.writeUInt32BE(count, sizeAt + 4);
 }

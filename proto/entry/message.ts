@@ -25,13 +25,23 @@ import type { Address } from './address.ts';
 
 export const NO_PARTS: readonly Buffer[] = Object.freeze([]);
 export const NO_KEYS: readonly string[] = Object.freeze([]);
+const NO_BYTES = Buffer.alloc(0);
 
 /** Size of a header frame up to the properties: frame header 7, class 2, weight 2, body size 8. */
 export const HEADER_FRAME_PREFIX_BYTES = 19;
 /** Estimated memory of a message in addition to its bytes. Limits use it; it is not exact. */
 export const MESSAGE_OVERHEAD_BYTES = 400;
-/** A flag in the first byte of the sections: their annotations must be brought in line with the headers. */
-export const SECTIONS_STALE = 1;
+/** The flags in the first byte of the sections. */
+export const SectionFlag = {
+  /** The annotations must be brought in line with the headers before a delivery. */
+  stale: 1,
+  annotations: 2,
+  footer: 4,
+  encodedBody: 8,
+} as const;
+/** How other protocols mark a body that consists of encoded AMQP 1.0 sections, as in RabbitMQ. */
+export const ENCODED_TYPE = 'amqp-1.0';
+export const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
 /** The lowest id of an idempotent publisher. Ids have at most 48 bits. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
@@ -150,6 +160,11 @@ export class Message {
     return this.isFramed ? 0 : this.bodyStart - this.propertiesEnd;
   }
 
+  /** True if an AMQP 1.0 client sent something other than one data section. The body is then the encoded sections. */
+  get hasEncodedBody(): boolean {
+    return this.sectionsBytes > 0 && (this.bytes[this.propertiesEnd]! & SectionFlag.encodedBody) !== 0;
+  }
+
   /** Size of the properties and the sections. */
   get headBytes(): number {
     return (this.isFramed ? this.propertiesEnd : this.bodyStart) - this.propertiesStart;
@@ -230,7 +245,7 @@ export class Message {
 
   /** Returns the AMQP 1.0 sections as a view. */
   sections(): Buffer {
-    return this.bytes.subarray(this.propertiesEnd, this.propertiesEnd + this.sectionsBytes);
+    return this.sectionsBytes === 0 ? NO_BYTES : this.bytes.subarray(this.propertiesEnd, this.bodyStart);
   }
 
   /** Returns the body as views. The first one may be empty. */
@@ -265,7 +280,7 @@ export class Message {
 /** Returns the `bytes` of a message whose properties were changed. */
 export function joinContent(properties: Buffer, sections: Buffer, body: Buffer): Buffer {
   const bytes = Buffer.concat([properties, sections, body]);
-  if (sections.length > 0) bytes[properties.length] = sections[0]! | SECTIONS_STALE;
+  if (sections.length > 0) bytes[properties.length] = sections[0]! | SectionFlag.stale;
   return bytes;
 }
 

@@ -27,7 +27,7 @@ class BodyParts implements BodyFrames {
     this.kind = kind;
     this.type = type;
     this.bytes = message.bodyBytes;
-    this.ranges = [message.bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail];
+    this.ranges = message.bodyParts();
   }
 
   /** Returns the next frame, or null after the last one. */

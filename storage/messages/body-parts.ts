@@ -42,7 +42,7 @@ export class BodyWriter {
   constructor(item: QueuedMessage, message: Message, parts: KeySpace) {
     this.item = item;
     this.parts = parts;
-    this.segments = [message.bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail];
+    this.segments = message.bodyParts();
     this.left = message.bodyBytes;
   }
 

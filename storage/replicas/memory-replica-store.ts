@@ -109,7 +109,7 @@ class MemoryReplicaLog implements ReplicaLog {
     invariant(message !== null, 'a store gives content back');
     const entry = Buffer.allocUnsafe(entryBytes(item, message));
     writeEntry(entry, 0, item, message, 0);
-    const body = [message.bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail];
+    const body = message.bodyParts();
     this.listOf(lane).add(position, true, entry, hasParts(message.bodyBytes) ? body : NO_PARTS);
   }
 

@@ -14,7 +14,7 @@ export type PayloadEncoding = 'auto' | 'base64';
 export function bodyRange(message: Message, start: number, end: number): Buffer {
   const pieces: Buffer[] = [];
   let at = 0;
-  for (const part of [message.bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail]) {
+  for (const part of message.bodyParts()) {
     if (at >= end) break;
     if (at + part.length > start) pieces.push(part.subarray(Math.max(0, start - at), end - at));
     at += part.length;

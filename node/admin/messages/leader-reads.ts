@@ -164,6 +164,7 @@ function peeked({ item, message, isRedelivered }: BrowsedMessage, bodyBytesMax: 
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,
     propertiesBase64: message.properties().toString('base64'),
+    ...(message.sectionsBytes > 0 && { sectionsBase64: message.sections().toString('base64') }),
     bodyBytes: message.bodyBytes,
     bodyBase64: bodyRange(message, 0, bodyBytesMax).toString('base64'),
   };

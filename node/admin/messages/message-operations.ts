@@ -78,6 +78,8 @@ export interface PeekedMessage {
   readonly isPersistent: boolean;
   readonly arrivedAtMs: number;
   readonly propertiesBase64: string;
+  /** Only for a message of AMQP 1.0. */
+  readonly sectionsBase64?: string;
   readonly bodyBytes: number;
   /** May be only the beginning of the body. */
   readonly bodyBase64: string;

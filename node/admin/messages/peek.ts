@@ -32,7 +32,9 @@ export async function peek(source: SourceQueue, request: Omit<PeekRequest, 'queu
     if (answer.next === null) return { messages, next: null };
     from = answer.next;
     skipCount -= answer.skippedCount;
-    for (const message of answer.messages) bytes += message.propertiesBase64.length + message.bodyBase64.length;
+    for (const { propertiesBase64, sectionsBase64 = '', bodyBase64 } of answer.messages) {
+      bytes += propertiesBase64.length + sectionsBase64.length + bodyBase64.length;
+    }
   } while (messages.length < count && bytes < PAGE_BYTES_MAX && performance.now() < untilMs);
   return { messages, next: `${from.lane}.${from.position}.${skipCount}` };
 }

@@ -134,7 +134,8 @@ export class TransferTarget {
 
 function messageOf(address: Address, peeked: PeekedMessage, properties: Properties, body: readonly Buffer[]): Message {
   const raw = Buffer.from(peeked.propertiesBase64, 'base64');
-  const bytes = Buffer.concat([raw, ...body.slice(0, 1)]);
+  const sections = Buffer.from(peeked.sectionsBase64 ?? '', 'base64');
+  const bytes = Buffer.concat([raw, sections, ...body.slice(0, 1)]);
   return new Message(
     address,
     NO_KEYS,
@@ -144,7 +145,7 @@ function messageOf(address: Address, peeked: PeekedMessage, properties: Properti
     bytes,
     0,
     raw.length,
-    raw.length,
+    raw.length + sections.length,
     bytes.length,
     body.slice(1),
     body.reduce((sum, chunk) => sum + chunk.length, 0),

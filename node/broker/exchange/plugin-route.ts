@@ -71,8 +71,7 @@ export class PluginRoute implements api.Route {
   get body(): Buffer {
     if (this.#body !== null) return this.#body;
     const message = this.#readMessage();
-    const parts =
-      message === null ? [] : [message.bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail];
+    const parts = message === null ? [] : message.bodyParts();
     this.#body = Buffer.concat(parts);
     return this.#body;
   }

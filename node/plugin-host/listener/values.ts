@@ -85,7 +85,7 @@ export function outcomeOf(name: string, rethrow?: (refusal: Refusal) => never): 
 export function contentOf(message: Message): Omit<Delivery, 'isRedelivered' | 'settle'> {
   const { address, bytes } = message;
   const { headers, ...properties } = decodeProperties(bytes, message.propertiesStart, message.propertiesEnd);
-  const body = Buffer.concat([bytes.subarray(message.bodyStart, message.bodyEnd), ...message.bodyTail]);
+  const body = Buffer.concat(message.bodyParts());
   return {
     exchange: address.exchange,
     routingKey: address.routingKey,

@@ -57,11 +57,7 @@ export async function ledPage({ topology }: Broker, { queueId, from, removedIds 
     const { address, extraRoutingKeys: keys, bodyBytes } = message;
     const { exchange, routingKey } = address;
     const at = message.propertiesEnd - message.propertiesStart;
-    const parts = [
-      message.properties(),
-      message.bytes.subarray(message.bodyStart, message.bodyEnd),
-      ...message.bodyTail,
-    ];
+    const parts = [message.properties(), ...message.bodyParts()];
     const base64 = Buffer.concat(parts, at + Math.min(bodyBytes, BODY_BYTES_MAX)).toString('base64');
     return { exchange, routingKey, keys, base64, at, position: item.position, bodyBytes };
   });

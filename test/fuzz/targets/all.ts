@@ -1,5 +1,6 @@
 /** The fuzz targets of all parsers, ordered by layer: wire, storage, metadata, configuration, admin. */
 
+import { amqp10Mapping, amqp10Messages } from '../../plugins/amqp10/fuzz/messages.ts';
 import type { Target } from '../core/target.ts';
 import { adminRequests } from './admin.ts';
 import { argumentTables } from './arguments.ts';
@@ -38,6 +39,8 @@ export const targets: readonly Target[] = [
   properties,
   mqttPackets,
   mqttMapping,
+  amqp10Messages,
+  amqp10Mapping,
   ...ofPlugins.flatMap(({ parsers }) => parsers),
   webSocketRequests,
   httpUrls,

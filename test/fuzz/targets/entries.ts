@@ -69,7 +69,8 @@ function sample(
   body: Buffer,
   tail: number,
 ): Entry {
-  const bytes = Buffer.concat([propertiesOf, body]);
+  const sections = Buffer.alloc(extraKeys.length);
+  const bytes = Buffer.concat([propertiesOf, sections, body]);
   const message = new Message(
     new Address('exchange', routingKey),
     extraKeys,
@@ -79,7 +80,7 @@ function sample(
     bytes,
     0,
     propertiesOf.length,
-    propertiesOf.length,
+    propertiesOf.length + sections.length,
     bytes.length,
     tail > 0 ? [Buffer.alloc(tail)] : NO_PARTS,
     body.length + tail,

@@ -32,14 +32,21 @@ const messages = fc
     deaths: fc.constantFrom(0, 1, 255),
     expirationMs: fc.constantFrom(-1, 0, 60_000, 4_294_967_295),
     properties: fc.uint8Array({ minLength: 2, maxLength: 60 }),
+    sections: fc.uint8Array({ maxLength: 3 }),
     body: fc.uint8Array({ maxLength: 200 }),
     tail: fc.uint8Array({ maxLength: 50 }),
     publisherId: fc.oneof(fc.constant(0), number48),
     sequence: fc.oneof(fc.constant(0), number48),
   })
   .map((fields) => {
-    const bytes = Buffer.concat([Buffer.alloc(3, 9), fields.properties, fields.body, Buffer.alloc(2, 9)]);
-    const bodyStart = 3 + fields.properties.length;
+    const bytes = Buffer.concat([
+      Buffer.alloc(3, 9),
+      fields.properties,
+      fields.sections,
+      fields.body,
+      Buffer.alloc(2, 9),
+    ]);
+    const bodyStart = 3 + fields.properties.length + fields.sections.length;
     const bodyEnd = bodyStart + fields.body.length;
     const tail = fields.tail.length === 0 ? [] : [Buffer.from(fields.tail)];
     const message = new Message(
@@ -50,7 +57,7 @@ const messages = fc
       fields.expirationMs,
       bytes,
       3,
-      bodyStart,
+      bodyStart - fields.sections.length,
       bodyStart,
       bodyEnd,
       tail,
@@ -117,6 +124,7 @@ function fieldsOf(item: QueuedMessage) {
     exchange: message.address.exchange,
     routingKey: message.address.routingKey,
     extraRoutingKeys: [...message.extraRoutingKeys],
+    sections: message.sections().toString('hex'),
     isMessagePersistent: message.isPersistent,
     priority: message.priority,
     expirationMs: message.expirationMs,

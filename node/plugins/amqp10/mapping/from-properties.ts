@@ -20,12 +20,15 @@ import { type Properties, rawText } from '../../../../proto/amqp091/properties.t
 import { PropertyPlace } from '../../../../proto/amqp091/property-layout.ts';
 import type { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
+import { TIME_HEADER } from '../../../broker/message-stamp.ts';
 import { QUEUE_PREFIX } from './to-properties.ts';
 
 const ID_HEADERS = { messageId: 'x-message-id', correlationId: 'x-correlation-id' } as const;
+/** The time from the message interceptor, which must not change the bare message. */
+const RECEIVED_TIME = 'x-opt-rabbitmq-received-time';
 const REPLY_TOPIC_HEADER = 'x-reply-to-topic';
-/** Headers that begin with `x-`, but are no annotations. */
-const OTHER_HEADERS = new Set([...Object.values(ID_HEADERS), REPLY_TOPIC_HEADER, 'x-cc']);
+/** Headers that begin with `x-`, but do not become annotations of the same name. */
+export const OTHER_HEADERS = new Set([...Object.values(ID_HEADERS), REPLY_TOPIC_HEADER, 'x-cc', 'x-death']);
 const URN = /^urn:uuid:[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 /** A symbol consists of ASCII characters. */
 const SYMBOL = /^\p{ASCII}*$/u;
@@ -37,7 +40,7 @@ export function annotationsOf(message: Message, { headers, type }: Properties): 
   const table = headers ?? EMPTY_TABLE;
   const set = (name: string, value: Value) => entries.set(name, encodeValues(value));
   for (const [name, field] of new Map(table)) {
-    if (!isAnnotation(name) || OTHER_HEADERS.has(name) || name === 'x-death') continue;
+    if (!isAnnotation(name) || OTHER_HEADERS.has(name)) continue;
     if (!isSource(entries.get(name), field) && !isSource(application.get(name), field)) set(name, valueOfHeader(field));
   }
   const deaths = findField(table, 'x-death');
@@ -45,6 +48,8 @@ export function annotationsOf(message: Message, { headers, type }: Properties): 
     const maps = deaths.v.flatMap((death) => (death.t === 'F' ? [deathOf(death.v)] : []));
     if (maps.length > 0) set('x-opt-deaths', typed('array', maps));
   }
+  const receivedMs = application.has(TIME_HEADER) ? null : naturalOf(findField(table, TIME_HEADER));
+  if (receivedMs !== null && message.sectionsBytes > 0) set(RECEIVED_TIME, typed('timestamp', BigInt(receivedMs)));
   const copies = findField(table, 'CC');
   if (copies === null) entries.delete('x-cc');
   else set('x-cc', typed('list', stringsOf(copies)));
@@ -54,14 +59,19 @@ export function annotationsOf(message: Message, { headers, type }: Properties): 
 }
 
 /** Writes the sections properties and application-properties, unless they would be empty. */
-export function writeProperties(out: ByteWriter, message: Message, properties: Properties, mqttExchange: string): void {
+export function writeProperties(
+  out: ByteWriter,
+  message: Message,
+  properties: Properties,
+  replyExchange: string,
+): void {
   const { userId, contentType, contentEncoding, timestamp, appId, headers } = properties;
   const fields = [
     idOf(message, properties, 'messageId'),
     userId === null ? null : typed('binary', Buffer.from(userId)),
     null, // to
     null, // subject
-    replyAddressOf(properties, mqttExchange),
+    replyAddressOf(properties, replyExchange),
     idOf(message, properties, 'correlationId'),
     symbolOf(contentType),
     symbolOf(contentEncoding),
@@ -74,6 +84,10 @@ export function writeProperties(out: ByteWriter, message: Message, properties: P
   const simple = headers?.filter(([name, { t }]) => !isAnnotation(name) && t !== 'A' && t !== 'F') ?? EMPTY_TABLE;
   if (simple.length === 0) return;
   writeValue(out, described(Descriptor['application-properties'], typed('map', pairsOfTable(simple))));
+}
+
+export function queueAddressOf(name: string): Value {
+  return typed('string', QUEUE_PREFIX + encodeURIComponent(name));
 }
 
 function isAnnotation(name: string): boolean {
@@ -96,11 +110,11 @@ function idOf(message: Message, properties: Properties, name: keyof typeof ID_HE
   return typed('string', text);
 }
 
-function replyAddressOf({ headers, replyTo }: Properties, mqttExchange: string): Value {
+function replyAddressOf({ headers, replyTo }: Properties, replyExchange: string): Value {
   const key = stringOf(findField(headers ?? EMPTY_TABLE, REPLY_TOPIC_HEADER));
   if (key !== null)
-    return typed('string', `/exchanges/${encodeURIComponent(mqttExchange)}/${encodeURIComponent(key.value)}`);
-  return replyTo === null ? null : typed('string', QUEUE_PREFIX + encodeURIComponent(replyTo));
+    return typed('string', `/exchanges/${encodeURIComponent(replyExchange)}/${encodeURIComponent(key.value)}`);
+  return replyTo === null ? null : queueAddressOf(replyTo);
 }
 
 /** Converts an entry of x-death, which records only the time of the first death. */

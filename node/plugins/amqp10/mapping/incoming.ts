@@ -6,13 +6,12 @@
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { LEADING_BYTES, MessageLayout } from '../../../../proto/amqp10/message-layout.ts';
-import { HAS_ANNOTATIONS, HAS_FOOTER } from '../../../../proto/amqp10/stored-sections.ts';
 import { TABLE_VALUES_MAX } from '../../../../proto/amqp091/field-table-codec.ts';
 import { PROPERTIES_BYTES_MAX } from '../../../../proto/amqp091/properties.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import { hasParts } from '../../../../proto/entry/entry-codec.ts';
-import { type Message, NO_PARTS, SECTIONS_STALE } from '../../../../proto/entry/message.ts';
+import { type Message, NO_PARTS, SectionFlag } from '../../../../proto/entry/message.ts';
 import type { MessageValidator } from '../../../broker/message-validator.ts';
 import { isReadable } from '../../../broker/readable-properties.ts';
 import { Refusal } from '../../../broker/refusal.ts';
@@ -87,15 +86,16 @@ export class IncomingMessage {
   }
 
   private assemble(address: Address, validator: MessageValidator): Message | Refusal {
-    const { keptStart, bodyStart, bodyEnd, annotationsAt, reader } = this.layout;
+    const { keptStart, bodyStart, bodyEnd, annotationsAt, isEncoded, reader } = this.layout;
     const { out, hasDeliveryAnnotations } = this.converter;
     const source = reader.bytes;
     const bodyBytes = bodyEnd - bodyStart;
     const footerBytes = this.end - bodyEnd;
     const flags =
-      (annotationsAt < 0 ? 0 : HAS_ANNOTATIONS) |
-      (footerBytes === 0 ? 0 : HAS_FOOTER) |
-      (hasDeliveryAnnotations ? SECTIONS_STALE : 0);
+      (annotationsAt < 0 ? 0 : SectionFlag.annotations) |
+      (footerBytes === 0 ? 0 : SectionFlag.footer) |
+      (isEncoded ? SectionFlag.encodedBody : 0) |
+      (hasDeliveryAnnotations ? SectionFlag.stale : 0);
     const isLarge = hasParts(bodyBytes);
     const inlineEnd = isLarge ? bodyStart : bodyEnd;
     const addedBytes = out.at + 1 + footerBytes;

@@ -3,15 +3,14 @@
  *
  *   [head: header, annotations, converted sections][message.bytes: stored sections, body][tail of the body]...[footer]
  *
- * Hot path: a message of AMQP 1.0 that the broker has not changed, and any message without properties, allocate nothing.
- * Consecutive messages with the same address and header share their head.
+ * Hot path: a message of AMQP 1.0 that the broker has not changed, and any message with simple properties, allocate
+ * nothing. Consecutive messages with the same address and header share their head.
  */
 import { MessageLayout } from '../../../../proto/amqp10/message-layout.ts';
 import {
   beginAnnotations,
   type Entries,
-  endAnnotations,
-  HAS_ANNOTATIONS,
+  endCompound,
   StoredSections,
   writeAnnotations,
 } from '../../../../proto/amqp10/stored-sections.ts';
@@ -27,15 +26,20 @@ import {
 import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
-import { type Message, NO_PARTS, SECTIONS_STALE } from '../../../../proto/entry/message.ts';
+import {
+  ENCODED_CONTENT_TYPE,
+  ENCODED_TYPE,
+  type Message,
+  NO_PARTS,
+  SectionFlag,
+} from '../../../../proto/entry/message.ts';
 import type { Outbox } from '../../../network/output/outbox.ts';
 import { annotationsOf, writeProperties } from './from-properties.ts';
-import { ENCODED_TYPE } from './to-properties.ts';
+import { SimpleProperties } from './simple-properties.ts';
 
 /** A larger body of another protocol is always sent as data, because each delivery would have to check it. */
 export const CHECKED_BODY_BYTES_MAX = 1024 * 1024;
 
-const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
 const HEADER_FLAGS = FLAG_DELIVERY_MODE | FLAG_PRIORITY | FLAG_EXPIRATION;
 const UINT_MAX = 0xffff_ffff;
 const NO_BYTES = Buffer.alloc(0);
@@ -47,10 +51,11 @@ const DELIVERY_COUNT_KEY = keyOf('x-delivery-count', 0x81);
 
 /** One per node, reused for each message. */
 export class OutgoingMessage {
-  private readonly mqttExchange: string;
+  private readonly replyExchange: string;
   private readonly stored = new StoredSections();
   private readonly layout = new MessageLayout();
   private readonly head = new ByteWriter();
+  private readonly simple = new SimpleProperties(this.head);
   /** [0, sharedEnd) of the head is valid for this address and header. It ends in the open map of annotations. */
   private address: Address | null = null;
   private header = -1;
@@ -66,9 +71,9 @@ export class OutgoingMessage {
   private parts = NO_PARTS;
   private partIndex = 0;
 
-  /** @param mqttExchange the exchange to which replies to MQTT clients are published */
-  constructor(mqttExchange = 'amq.topic') {
-    this.mqttExchange = mqttExchange;
+  /** @param replyExchange the exchange of the routing key in the header x-reply-to-topic */
+  constructor(replyExchange = 'amq.topic') {
+    this.replyExchange = replyExchange;
   }
 
   /** Returns the size of the payload. The same arguments always give the same payload. */
@@ -151,10 +156,10 @@ export class OutgoingMessage {
   /** Returns the size of the sections that are sent from the message's own bytes. */
   private addStored(message: Message, count: number): number {
     const { flags, footerStart, footerEnd, annotationsStart, annotationsCount, bareStart } = this.stored.read(message);
-    if ((flags & SECTIONS_STALE) !== 0) this.addAnnotations(annotationsOf(message, propertiesOf(message)), count);
+    if ((flags & SectionFlag.stale) !== 0) this.addAnnotations(annotationsOf(message, propertiesOf(message)), count);
     else {
-      if ((flags & HAS_ANNOTATIONS) !== 0) this.copy(message.bytes, annotationsStart, bareStart);
-      endAnnotations(this.head, this.sizeAt, count + annotationsCount);
+      this.copy(message.bytes, annotationsStart, bareStart);
+      this.endAnnotations(count + annotationsCount);
     }
     this.at = bareStart;
     if (footerEnd > footerStart) this.parts = [...this.parts, message.bytes.subarray(footerStart, footerEnd)];
@@ -164,15 +169,17 @@ export class OutgoingMessage {
   private addConverted(message: Message, count: number): void {
     const { head } = this;
     const { bytes, propertiesStart, propertiesEnd, bodyBytes } = message;
-    if ((readFlags(bytes, propertiesStart, propertiesEnd) & ~HEADER_FLAGS) === 0)
-      endAnnotations(head, this.sizeAt, count);
-    else {
+    if ((readFlags(bytes, propertiesStart, propertiesEnd) & ~HEADER_FLAGS) === 0) this.endAnnotations(count);
+    else if (this.simple.read(message)) {
+      this.endAnnotations(count + this.simple.writeAnnotations(bytes));
+      this.simple.writeProperties(bytes);
+    } else {
       let properties = propertiesOf(message);
       const marker = markerOf(properties);
       const isEncoded = marker !== null && bodyBytes <= CHECKED_BODY_BYTES_MAX && this.layout.isBody(message.body());
       if (isEncoded) properties = { ...properties, [marker]: null };
       this.addAnnotations(annotationsOf(message, properties), count);
-      writeProperties(head, message, properties, this.mqttExchange);
+      writeProperties(head, message, properties, this.replyExchange);
       if (isEncoded) return;
     }
     head.u32(0x0053_75b0);
@@ -181,7 +188,11 @@ export class OutgoingMessage {
 
   private addAnnotations(entries: Entries, count: number): void {
     writeAnnotations(this.head, entries);
-    endAnnotations(this.head, this.sizeAt, count + entries.size);
+    this.endAnnotations(count + entries.size);
+  }
+
+  private endAnnotations(count: number): void {
+    endCompound(this.head, this.sizeAt, 2 * count);
   }
 
   private copy(bytes: Buffer, start = 0, end = bytes.length): void {

@@ -18,9 +18,8 @@ import { flagOf, PropertyPlace } from '../../../../proto/amqp091/property-layout
 import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import { equalsRange } from '../../../../proto/base/equals-range.ts';
+import { ENCODED_TYPE } from '../../../../proto/entry/message.ts';
 
-/** The `type` of a message whose body consists of encoded sections. */
-export const ENCODED_TYPE = 'amqp-1.0';
 export const QUEUE_PREFIX = '/queues/';
 
 /** The places in the properties section. `type` is ours, for the annotation x-basic-type. */
@@ -246,7 +245,7 @@ export class PropertyConverter {
     const { bytes, at } = this.reader;
     if (at - start <= SHORT_STRING_BYTES_MAX) writeShort(this.begin(place), bytes, start, at);
     else if (field === Field.userId) {
-      // Moves and shovels check the property, so it must not be left out.
+      // A move checks the property, so it must not be left out.
       throw new Amqp10Error('invalid-field', `user-id has ${at - start} bytes, expected at most 255`);
     }
   }

@@ -24,6 +24,7 @@ export interface Envelope {
   readonly isExpired: boolean;
   /** Encoded for MQTT 5, without a topic alias. */
   readonly properties: Buffer;
+  readonly payloadStart: number;
 }
 
 interface Cached {
@@ -53,6 +54,7 @@ export class Envelopes {
   /** Returns the envelope of a message, or null if the client must not get it from this source. Hot path. */
   of(message: Message): Envelope | null {
     if (this.generation !== this.source.generation) this.clear();
+    if (message.hasEncodedBody) return this.create(message); // its envelope depends on the body
     const { address } = message;
     const plainQos = plainQosOf(message);
     const cached = this.last?.address === address ? this.last : this.byKey.get(address.routingKey);
@@ -125,6 +127,7 @@ function envelopeOf(
     isRetain: publication.isRetain && match.isRetainAsPublished,
     isExpired: publication.isExpired,
     properties: joinProperties(publication.properties, identifiers),
+    payloadStart: publication.payloadStart,
   };
 }
 

@@ -42,15 +42,23 @@ export class PublishWriter {
 
   private writePacket(message: Message, envelope: Envelope, packetId: number, flags: number): boolean {
     const { outbox, terms } = this;
-    const { bodyBytes, bodyTail } = message;
+    const { bodyTail } = message;
+    const bodyBytes = message.bodyBytes - envelope.payloadStart;
     const properties = terms.version === 5 ? envelope.properties : null;
     const headBytes = publishHeadBytes(envelope.qos, envelope.topicBytes, properties, bodyBytes);
     if (headBytes + bodyBytes > terms.packetBytesMax) return false;
     outbox.reserve(headBytes);
     writePublishHead(outbox.buffer, outbox.at, flags, envelope.topicBytes, packetId, properties, bodyBytes);
     outbox.wroteContent(headBytes);
-    outbox.appendContent(message.bytes, message.bodyStart, message.bodyEnd);
-    for (let i = 0; i < bodyTail.length; i++) outbox.appendContent(bodyTail[i]!, 0, bodyTail[i]!.length);
+    let skipped = this.append(message.bytes, message.bodyStart + envelope.payloadStart, message.bodyEnd);
+    for (let i = 0; i < bodyTail.length; i++) skipped = this.append(bodyTail[i]!, skipped, bodyTail[i]!.length);
     return true;
+  }
+
+  /** Appends a part of the body. Returns how far `start` reaches into the next part. */
+  private append(bytes: Buffer, start: number, end: number): number {
+    if (start >= end) return start - end;
+    this.outbox.appendContent(bytes, start, end);
+    return 0;
   }
 }

@@ -6,6 +6,7 @@
  *
  * Source: MQTT 5.0 §3.3.2.3; RabbitMQ 3.13 for the conversion of headers.
  */
+
 import { EMPTY_TABLE, type FieldTable, type FieldValue, findField } from '../../../../proto/amqp091/field-table.ts';
 import { decodeProperties, rawText } from '../../../../proto/amqp091/properties.ts';
 import { flagOf, PropertyPlace, readFlags } from '../../../../proto/amqp091/property-layout.ts';
@@ -22,6 +23,7 @@ import {
   type UserProperty,
 } from '../../../../proto/mqtt/properties.ts';
 import { topicProblem } from '../../../../proto/mqtt/topics.ts';
+import { encodedPayloadOf, replyKeyOf } from './from-amqp10.ts';
 import { Header, isMappingHeader, PLAIN_PROPERTIES } from './headers.ts';
 import type { TopicMapping } from './topic-mapping.ts';
 
@@ -36,6 +38,8 @@ export interface Publication {
   readonly isExpired: boolean;
   /** The encoded properties for MQTT 5, with the remaining expiry interval. */
   readonly properties: Buffer;
+  /** The payload begins at this offset of the body. */
+  readonly payloadStart: number;
 }
 
 const MAPPED_FLAGS =
@@ -60,13 +64,14 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
   const amqp = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   const headers = amqp.headers ?? EMPTY_TABLE;
   const exact = exactProperties(headers);
-  const replyKey = textOf(findField(headers, Header.replyToTopic)) ?? amqp.replyTo ?? '';
+  const replyKey = textOf(findField(headers, Header.replyToTopic)) ?? replyKeyOf(amqp.replyTo ?? '');
   const topic = textOf(findField(headers, Header.topic));
   // Use the topic only if it agrees with the routing key. Permissions were checked for the key, and dead-lettering can
   // change it.
   const isTopicValid =
     topic !== null && topicProblem(topic) === null && mapping.routingKeyOf(topic) === message.address.routingKey;
   const remainingMs = remainingMsOf(message, headers, nowMs);
+  const encoded = message.hasEncodedBody ? encodedPayloadOf(message) : null;
   return {
     qos: qosWith(message, headers),
     isRetain: textOf(findField(headers, Header.retain)) === 'true',
@@ -83,7 +88,9 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
           ? correlationHeader(headers)
           : rawText(message.properties(), PropertyPlace.correlationId),
       userProperties: exact.userProperties ?? userPropertiesOf(headers),
+      ...encoded?.properties,
     }),
+    payloadStart: encoded?.start ?? 0,
   };
 }
 

@@ -1,0 +1,51 @@
+/** Measures in nanoseconds of processor time how AMQP 1.0 messages of 1 KiB are read, and prepared for a delivery. */
+import { MessageValidator } from '../../node/broker/message-validator.ts';
+import { Refusal } from '../../node/broker/refusal.ts';
+import { IncomingMessage } from '../../node/plugins/amqp10/mapping/incoming.ts';
+import { OutgoingMessage } from '../../node/plugins/amqp10/mapping/outgoing.ts';
+import { composite } from '../../proto/amqp10/composites.ts';
+import { encodeValues } from '../../proto/amqp10/value-writer.ts';
+import { Descriptor, described, pairsOf, typed } from '../../proto/amqp10/values.ts';
+import { Address } from '../../proto/entry/address.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('[MILLION-MESSAGES]', 'Measures the conversion of AMQP 1.0 messages.');
+
+const count = Number(process.argv[2] ?? 0.5) * 1e6;
+const header = described(Descriptor.header, typed('list', [typed('boolean', true)]));
+const data = described(Descriptor.data, typed('binary', Buffer.alloc(1024)));
+const properties = composite('properties', {
+  messageId: typed('string', 'order-1234567'),
+  contentType: 'application/json',
+  creationTime: 1_700_000_000_000n,
+});
+const pairs = pairsOf('string', { tenant: typed('string', 'acme'), attempt: typed('int', 1) });
+const application = described(Descriptor['application-properties'], typed('map', pairs));
+const address = new Address('', 'orders');
+const validator = new MessageValidator('guest', []);
+const incoming = new IncomingMessage();
+const outgoing = new OutgoingMessage();
+
+function measure(name: string, step: () => unknown): void {
+  for (let i = 0; i < count / 5; i++) step();
+  const before = process.cpuUsage();
+  for (let i = 0; i < count; i++) step();
+  const { user, system } = process.cpuUsage(before);
+  console.log(`${name.padEnd(50)}${(((user + system) * 1000) / count).toFixed(0).padStart(6)} ns`);
+}
+
+for (const [name, sections] of Object.entries({ plain: [], 'five properties': [properties, application] })) {
+  const payload = encodeValues(header, ...sections, data);
+  const overwritten = encodeValues(header);
+  const read = () => {
+    payload.set(overwritten);
+    incoming.read(null, payload, 0, payload.length);
+    return incoming.toMessage(address, validator);
+  };
+  measure(`${name}: read`, read);
+  const message = read();
+  if (message instanceof Refusal) throw message;
+  const foreign = message.with({ sections: Buffer.alloc(0) });
+  measure(`${name}: prepare`, () => outgoing.prepare(message, false, 0, 0));
+  measure(`${name}: prepare from AMQP 0-9-1`, () => outgoing.prepare(foreign, false, 0, 0));
+}
