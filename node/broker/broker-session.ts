@@ -75,6 +75,11 @@ export class BrokerSession implements Session {
     return queueForDeleting(this.context, this.identity, name);
   }
 
+  async findQueue(name: string): Promise<Queue | null> {
+    if (!this.vhost.queues.has(name)) await this.context.metadata.catchUp();
+    return this.vhost.queues.get(name)?.queue ?? null;
+  }
+
   findAgain(queue: Queue): Queue | null {
     const { topology } = this.context;
     const { vhost, name } = queue.definition;

@@ -47,6 +47,8 @@ export interface DeclareExchange {
 export interface DeclareQueue {
   /** With '', the broker generates a name (amq.gen-...). */
   readonly name: string;
+  /** The protocol has generated the name, so it may have the reserved prefix. */
+  readonly isGenerated?: boolean;
   readonly isPassive: boolean;
   readonly isDurable: boolean;
   readonly isExclusive: boolean;
@@ -163,6 +165,8 @@ export interface Session {
    * @throws Refusal, Undecided
    */
   queueForDeleting(name: string): Queue | null;
+  /** Looks a queue up without checking permissions. It may be exclusive to another connection. */
+  findQueue(name: string): Promise<Queue | null>;
   /** Looks a queue up after it answered `moved` or `gone`, first by id, then by name. Returns null if it is deleted. */
   findAgain(queue: Queue): Queue | null;
 

@@ -16,21 +16,22 @@ const HASH_CHARACTERS = 11;
 
 export function propertiesKey(binding: Properties): string {
   const key = formEncoded(binding.routingKey);
-  const hash = hashOf(binding);
+  const hash = argumentsHash(binding);
   return hash === '' && key !== '' ? key : `${key}~${hash}`;
 }
 
 /** Compares the decoded routing key, because clients differ in which characters they encode. */
 export function hasPropertiesKey(binding: Properties, text: string): boolean {
   const [key = '', ...hash] = text.split('~');
-  return percentDecoded(key.replaceAll('+', ' ')) === binding.routingKey && hash.join('~') === hashOf(binding);
+  return percentDecoded(key.replaceAll('+', ' ')) === binding.routingKey && hash.join('~') === argumentsHash(binding);
 }
 
 function formEncoded(text: string): string {
   return new URLSearchParams({ '': text }).toString().slice(1).replaceAll('*', '%2A');
 }
 
-function hashOf(binding: Properties): string {
+/** Returns '' for a binding without arguments. */
+export function argumentsHash(binding: Properties): string {
   if (binding.arguments.length === 0) return '';
   return createHash('sha256')
     .update(canonicalArguments(binding.arguments))

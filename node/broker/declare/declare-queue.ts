@@ -53,7 +53,7 @@ export async function declareQueue(
   if (asked === '') checkServerNamed(context, vhostOf(context, identity.vhost), request);
   const name = asked === '' ? generatedName(context) : asked;
   // As in RabbitMQ, this also applies to an existing queue: a server-generated name cannot be declared again.
-  if (asked !== '') checkNotReserved('queue', name);
+  if (asked !== '' && request.isGenerated !== true) checkNotReserved('queue', name);
   checkPermission(identity, 'configure', 'queue', name);
   let deletedId = gone?.id ?? null;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {

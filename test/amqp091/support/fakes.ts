@@ -378,6 +378,10 @@ export class FakeSession implements Session {
     return this.queues.get(name) ?? null;
   }
 
+  findQueue(): never {
+    throw new Error('AMQP 0-9-1 does not call findQueue');
+  }
+
   findAgain(): Queue | null {
     return this.moved;
   }
