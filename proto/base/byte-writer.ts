@@ -109,11 +109,12 @@ export class ByteWriter {
   }
 }
 
-/** Writes the low 32 bits of an integer part. Queue frames need this per message, and Buffer's checks are slow. */
-function writeLow32(bytes: Buffer, at: number, value: number): void {
+/** Writes the low 32 bits of an integer part, without the slow checks of Buffer. Returns the next offset. */
+export function writeLow32(bytes: Buffer, at: number, value: number): number {
   const bits = value >>> 0;
   bytes[at] = bits >>> 24;
   bytes[at + 1] = bits >>> 16;
   bytes[at + 2] = bits >>> 8;
   bytes[at + 3] = bits;
+  return at + 4;
 }
