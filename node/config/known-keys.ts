@@ -150,7 +150,7 @@ const coreKeys: readonly KnownKeys[] = [
   },
   {
     reason: 'this protocol is not built yet',
-    patterns: ['amqp1_0.**', 'stream.**'],
+    patterns: ['stream.**'],
   },
   { reason: MANAGEMENT_REASON, patterns: ['management_agent.**', 'collect_statistics'] },
   {
@@ -160,13 +160,12 @@ const coreKeys: readonly KnownKeys[] = [
   ignoredBackendKeys('auth_cache'),
   {
     reason: 'this way to log in is not built yet',
-    patterns: ['credential_validator.**', 'anonymous_login_user', 'anonymous_login_pass'],
+    patterns: ['credential_validator.**'],
   },
   {
     reason: 'it is not built yet',
     patterns: [
       'reverse_dns_lookups',
-      'session_max_per_connection',
       'cluster_queue_limit',
       'runtime_parameters.limits.*',
       'max_consumers_per_channel',

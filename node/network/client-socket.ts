@@ -37,7 +37,7 @@ export interface ClientSocket extends Transport {
    * message. Otherwise, all messages are binary and end anywhere.
    */
   endMessage?(offset: number, isText: boolean): void;
-  /** Removes the limit on the input of a WebSocket. Its first write has the same effect. */
+  /** Removes the limit on the input of a WebSocket. */
   onLoggedIn?(): void;
   /** Replaces the listener. */
   listen(listener: SocketListener): void;

@@ -44,7 +44,11 @@ export abstract class SingleChannelClient implements ClientConnection {
     this.identity = identity;
     this.counters = counters;
     this.connectedAtMs = clock.wallMs();
-    this.channel = { number: CHANNEL_NUMBER, counters: channelCounters, status: () => this.channelStatus() };
+    this.channel = {
+      number: CHANNEL_NUMBER,
+      counters: channelCounters,
+      status: () => channelStatus(identity, this.channel, this.describeChannel()),
+    };
     this.transport = transport;
   }
 
@@ -59,29 +63,31 @@ export abstract class SingleChannelClient implements ClientConnection {
   *channels(): IterableIterator<OpenChannel> {
     yield this.channel;
   }
+}
 
-  private channelStatus(): ChannelStatus {
-    const { connectionName, user, vhost } = this.identity;
-    const { number, counters } = this.channel;
-    return {
-      connectionName,
-      number,
-      user,
-      vhost,
-      isConfirm: counters.publishToConfirm > 0,
-      isTransactional: false,
-      prefetch: 0,
-      globalPrefetch: 0,
-      consumers: 0,
-      unsettled: 0,
-      unconfirmed: 0,
-      uncommitted: 0,
-      acksUncommitted: 0,
-      state: 'running',
-      counters,
-      ...this.describeChannel(),
-    };
-  }
+export function channelStatus(
+  { connectionName, user, vhost }: Identity,
+  { number, counters }: OpenChannel,
+  own: Partial<ChannelStatus>,
+): ChannelStatus {
+  return {
+    connectionName,
+    number,
+    user,
+    vhost,
+    isConfirm: counters.publishToConfirm > 0,
+    isTransactional: false,
+    prefetch: 0,
+    globalPrefetch: 0,
+    consumers: 0,
+    unsettled: 0,
+    unconfirmed: 0,
+    uncommitted: 0,
+    acksUncommitted: 0,
+    state: 'running',
+    counters,
+    ...own,
+  };
 }
 
 export function connectionStatus(client: ListedClient, transport: ListedTransport, own: OwnStatus): ConnectionStatus {

@@ -3,6 +3,7 @@ import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { systemRepeater } from '../base/repeaters.ts';
 import { SHUTDOWN_TEXT } from '../broker/front-end.ts';
+import type { Protocol } from './accept/protocol.ts';
 import { type DescriptorStatus, RoomWatch, systemDescriptors } from './accept/room-watch.ts';
 import type { FrontEndContext } from './front-end-context.ts';
 import type { ListenerStatus } from './listener-status.ts';
@@ -20,6 +21,8 @@ export class FrontEnds {
   readonly context: FrontEndContext;
   /** The code that opens a port adds it to this set. A plugin removes its ports when it stops. */
   readonly ports = new Set<OpenPort>();
+  /** The protocols that plugins serve on the ports of AMQP 0-9-1. */
+  readonly amqpProtocols: Protocol[] = [];
   /** False while the ports for clients are closed by an operator. */
   isListening = true;
   /** Set when the admin service listens. */

@@ -3,7 +3,7 @@
  * has them checked by the backends, reports the result to the event exchange, and creates the identity for a session.
  */
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
-import type { AuthResult, LoginTarget } from '../access/access.ts';
+import { type AuthResult, type LoginTarget, whenDecided } from '../access/access.ts';
 import type { Identity } from '../broker/session.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import { connectionName, type Transport } from './client-socket.ts';
@@ -76,6 +76,25 @@ export function identityOf(
 ): Identity {
   const connectionId = broker.nextConnectionId();
   return { user, tags, rights, connectionId, connectionName: connectionName(transport), ...own };
+}
+
+/**
+ * Replaces the token or password of a connection. Returns null, or the reason why the connection must end. A new token
+ * must allow the vhost and the queues of the consumers, which are otherwise checked only when they are opened.
+ */
+export async function renewLogin(
+  { rights, vhost }: Identity,
+  secret: string,
+  consumedQueues: () => readonly string[],
+): Promise<string | null> {
+  const reason = await rights.renew(secret);
+  if (reason !== null || rights.expiresAtMs === Number.POSITIVE_INFINITY) return reason;
+  if (!(await whenDecided(() => rights.mayEnterVhost(vhost)))) return `no access to vhost '${vhost}'`;
+  for (const name of new Set(consumedQueues())) {
+    const isAllowed = await whenDecided(() => rights.isAllowed(vhost, 'read', 'queue', name));
+    if (!isAllowed) return `no read access to queue '${name}', from which the connection consumes`;
+  }
+  return null;
 }
 
 function check({ access }: FrontEndContext, credentials: Credentials, address: string, target?: LoginTarget) {

@@ -5,7 +5,7 @@
  *   new --> connecting --> running --> ended        (an error ends it in any state)
  */
 
-import type { TimerHandle } from '../base/timers.ts';
+import { every, type TimerHandle } from '../base/timers.ts';
 import { ConnectionCounters } from '../broker/front-end.ts';
 import type { PendingHandshake } from './accept/handshakes.ts';
 import type { ClientSocket } from './client-socket.ts';
@@ -114,10 +114,21 @@ export abstract class StreamConnection implements InputOwner, OutboxOwner, Pendi
   /** Completes the login. @param silentMsMax the longest time without input; 0 for no limit */
   protected beginRunning(silentMsMax: number): void {
     this.state = 'running';
+    this.socket.onLoggedIn?.();
     this.node.handshakes.end(this);
     this.timer?.cancel();
     this.timer = null;
     if (silentMsMax > 0) this.watchSilence(silentMsMax, 0);
+  }
+
+  /** Sends heartbeats while there is no other output, so that no silence lasts longer than `intervalMs`. */
+  protected whenQuiet(intervalMs: number, sendHeartbeat: () => void): TimerHandle {
+    const { outbox } = this;
+    let { writtenBytes } = outbox;
+    return every(this.node.timers, Math.floor(intervalMs / 2), () => {
+      if (outbox.writtenBytes === writtenBytes && outbox.unsentBytes === 0) sendHeartbeat();
+      writtenBytes = outbox.writtenBytes;
+    });
   }
 
   /** Closes the socket without an answer. */

@@ -81,10 +81,10 @@ export interface BuiltInHost extends Host {
   /** Serves routes on ports of their own while the plugin is enabled. */
   http(plugin: string, service: HttpService): void;
   /** Serves a client protocol. Returns its service, which the first client loads. */
-  protocol(protocol: ClientProtocol): OnDemand<PortService>;
+  protocol<Service extends PortService>(protocol: ClientProtocol<Service>): OnDemand<Service>;
 }
 
-export interface ClientProtocol {
+export interface ClientProtocol<Service = PortService> {
   /** Identifies the protocol in the counts of login attempts. */
   readonly name: string;
   readonly ports: readonly {
@@ -94,5 +94,5 @@ export interface ClientProtocol {
     readonly connectionProtocol: string;
     readonly plans: readonly PortPlan[];
   }[];
-  start(context: FrontEndContext): Promise<PortService>;
+  start(context: FrontEndContext): Promise<Service>;
 }

@@ -33,7 +33,6 @@ const MISSING_MANAGEMENT_EXTENSIONS = [
 /** Plugins whose features Warren does not have. Enabling one causes a warning, so that existing scripts continue. */
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
-  'rabbitmq_amqp1_0',
   'rabbitmq_federation',
   'rabbitmq_jms_topic_exchange',
   'rabbitmq_peer_discovery_aws',

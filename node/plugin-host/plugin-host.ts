@@ -138,7 +138,10 @@ export class PluginHost {
     };
   }
 
-  private addProtocol(parts: NodeParts & PortParts, protocol: ClientProtocol): OnDemand<PortService> {
+  private addProtocol<Service extends PortService>(
+    parts: NodeParts & PortParts,
+    protocol: ClientProtocol<Service>,
+  ): OnDemand<Service> {
     const { frontEnds, access, broker, plugins } = parts;
     const context = { ...frontEnds.context, access: access.forProtocol(protocol.name) };
     const service = new OnDemand(() => protocol.start(context));

@@ -4,6 +4,7 @@
  */
 
 import type { NodeParts } from '../admin/node-parts.ts';
+import { amqp091 } from '../amqp091/protocol.ts';
 import { ListenFault } from '../base/listen-fault.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Stops } from '../base/stops.ts';
@@ -17,14 +18,13 @@ import type { ListenerStatus } from '../network/listener-status.ts';
 import type { PortParts } from '../network/ports/protocol-ports.ts';
 import type { ServerTls } from '../network/tls/server-tls.ts';
 import type { TrustStore } from '../network/tls/trust-store.ts';
-import { protocolsOf } from './protocols.ts';
 
 /** Returns one sentence for each default port that could not be opened. @throws StartError */
 export async function openAmqpPorts(
   { config, frontEnds, sharedCertificates }: PortParts,
   stops: Stops,
 ): Promise<readonly string[]> {
-  const accept = protocolAcceptor(protocolsOf(frontEnds.context), frontEnds.context);
+  const accept = protocolAcceptor([amqp091(frontEnds.context), ...frontEnds.amqpProtocols], frontEnds.context);
   const faults: string[] = [];
   for (const { address, listenerTls } of await placesOf(config.values, sharedCertificates)) {
     const listener = await openListener(address, listenerTls, config.values, frontEnds.context, accept);

@@ -2,6 +2,7 @@
 
 import type { BuiltIn } from '../plugin-host/built-in.ts';
 import { configOf } from '../plugin-host/built-in-settings.ts';
+import { amqp10 } from '../plugins/amqp10/plugin.ts';
 import { consistentHash } from '../plugins/consistent-hash/plugin.ts';
 import { delayed } from '../plugins/delayed/plugin.ts';
 import { email } from '../plugins/email/plugin.ts';
@@ -39,6 +40,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   openTelemetry,
   events,
   tracing,
+  amqp10,
   mqtt,
   stomp,
   httpPublish,

@@ -5,17 +5,17 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
+import { amqp091 } from '../../node/amqp091/protocol.ts';
 import { ListenFault } from '../../node/base/listen-fault.ts';
 import { protocolAcceptor } from '../../node/network/accept/first-bytes.ts';
 import { Listener } from '../../node/network/listener.ts';
-import { protocolsOf } from '../../node/wiring/protocols.ts';
 import { TestClient } from '../amqp091/support/client.ts';
 
 const options = { backlog: 16, tls: null, proxy: null };
 
 test('port 0 picks a free port that speaks AMQP, and a port in use is named in the error', async () => {
   const { context } = new TestClient();
-  const accept = protocolAcceptor(protocolsOf(context), context);
+  const accept = protocolAcceptor([amqp091(context)], context);
   const listener = await Listener.open({ host: '127.0.0.1', port: 0 }, options, context, accept);
   try {
     assert.ok(listener.port > 0);

@@ -17,8 +17,6 @@ const KEYS = `
 : ssl_allow_poodle_attack ssl_cert_login_from ssl_cert_login_san_index ssl_cert_login_san_type ssl_handshake_timeout
 : ssl_options tcp_listen_options total_memory_available_override_value vhost_max vhost_restart_strategy
 : vm_memory_calculation_strategy vm_memory_high_watermark_paging_ratio
-amqp1_0.: convert_amqp091_headers_to_app_props convert_app_props_to_amqp091_headers default_user default_vhost
-amqp1_0.: protocol_strict_mode
 auth_backends.: *
 auth_backends.*.: authn authz
 auth_cache.: cache_module cache_refusals cache_ttl cached_backend

@@ -49,9 +49,14 @@ export class FirstBytes implements SocketListener, PendingHandshake {
     if (this.isDone) return;
     this.bytes = this.bytes.length === 0 ? chunk : Buffer.concat([this.bytes, chunk]);
     if (this.bytes.length < PROTOCOL_HEADER_BYTES) return;
-    this.finish();
     const header = this.bytes.subarray(0, PROTOCOL_HEADER_BYTES);
     const protocol = this.protocols.find((known) => known.matches(header));
+    const loading = protocol?.load?.() ?? null;
+    if (loading !== null) {
+      void this.continueAfter(loading);
+      return;
+    }
+    this.finish();
     if (protocol === undefined) this.refuse();
     else this.handOver(protocol, header);
   }
@@ -71,6 +76,20 @@ export class FirstBytes implements SocketListener, PendingHandshake {
   giveUp(): void {
     this.finish();
     this.socket.destroy();
+  }
+
+  private async continueAfter(loading: Promise<unknown>): Promise<void> {
+    this.socket.pause();
+    try {
+      await loading;
+    } catch (error) {
+      // A fault such as a lack of file descriptors. The next client tries again.
+      this.context.log.warning(`the protocol of a client could not be started: ${error}`);
+      this.giveUp();
+    }
+    if (this.isDone) return;
+    this.socket.resume();
+    this.onData(Buffer.alloc(0));
   }
 
   private handOver(protocol: Protocol, header: Buffer): void {

@@ -10,6 +10,8 @@ export const PROTOCOL_HEADER_BYTES = 8;
 export interface Protocol {
   /** Returns whether a client that begins with `header` speaks this protocol. Must have no side effects. */
   matches(header: Buffer): boolean;
+  /** Loads the code of the protocol, before `serve` is called. Returns null if it is loaded. */
+  load?(): Promise<unknown> | null;
   /**
    * Takes ownership of the socket. The protocol must call `socket.listen` before it returns, authenticate the client
    * through `Access`, and release its session when the socket closes. Invalid input must close only this

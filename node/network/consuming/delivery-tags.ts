@@ -134,6 +134,20 @@ export class DeliveryTags<Holding> {
     return this.base <= tag && this.base < this.next ? this.take(this.base) : null;
   }
 
+  /** Returns the unsettled tags of a range, optionally of one consumer. The time does not depend on the range's size. */
+  between(first: number, last: number, holding: Holding | null = null): number[] {
+    const tags: number[] = [];
+    for (const [tag, straggler] of this.stragglers.entries()) {
+      if (tag >= first && tag <= last && (holding === null || straggler.holding === holding)) tags.push(tag);
+    }
+    for (let tag = Math.max(first, this.base); tag <= last && tag < this.next; tag++) {
+      const page = this.pageOf(tag);
+      const held = page.holdings[tag & page.mask];
+      if (held !== null && (holding === null || held === holding)) tags.push(tag);
+    }
+    return tags;
+  }
+
   /** The tag of the latest delivery; 0 before the first one. */
   get lastTag(): number {
     return this.next - 1;

@@ -35,7 +35,7 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
   private cause = 'closed by the client';
   private isPaused = false;
   private isEnded = false;
-  /** Bytes that may still be read. Unlimited from the first write until the WebSocket begins to close. */
+  /** Bytes that may still be read. Unlimited from the login until the WebSocket begins to close. */
   private allowedBytes: number;
   /** Bytes that `ws` keeps for an incomplete message, not counting the chunk in which the previous one ended. */
   private bufferedBytes = 0;
@@ -75,7 +75,6 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     socket.cork();
     for (let i = 0; i < pieces.length; i++) this.send(pieces[i]!, i === pieces.length - 1 ? onWritten : undefined);
     socket.uncork();
-    this.onLoggedIn();
   }
 
   endMessage(offset: number, isText: boolean): void {

@@ -1,5 +1,6 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
+import { amqp091 } from '../../../node/amqp091/protocol.ts';
 import { ConnectionRoom } from '../../../node/network/accept/connection-room.ts';
 import { FirstBytes } from '../../../node/network/accept/first-bytes.ts';
 import { HANDSHAKES_MAX, Handshakes } from '../../../node/network/accept/handshakes.ts';
@@ -8,7 +9,6 @@ import type { FrontEndContext, FrontEndSettings } from '../../../node/network/fr
 import { InputTurn } from '../../../node/network/input/input-turn.ts';
 import { UnfinishedContents, unfinishedLimits } from '../../../node/network/input/unfinished-contents.ts';
 import { BufferPool } from '../../../node/network/output/buffer-pool.ts';
-import { protocolsOf } from '../../../node/wiring/protocols.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/amqp091/frame-writer.ts';
@@ -105,7 +105,7 @@ export class TestClient {
       },
       131_072,
     );
-    FirstBytes.take(this.socket, protocolsOf(this.context), this.context);
+    FirstBytes.take(this.socket, [amqp091(this.context)], this.context);
   }
 
   get session() {

@@ -11,7 +11,7 @@ import { FrameParser, type FrameSink } from '../../../../proto/stomp/frame-parse
 import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts';
 import { Undecided, whenDecided } from '../../../access/access.ts';
 import { RABBITMQ_VERSION } from '../../../amqp091/server-properties.ts';
-import { every, type TimerHandle } from '../../../base/timers.ts';
+import type { TimerHandle } from '../../../base/timers.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
@@ -116,8 +116,7 @@ export class StompConnection extends StreamConnection implements FrameSink {
     ];
     if (!settings.isServerHidden) connected.unshift(['server', `RabbitMQ/${RABBITMQ_VERSION}`]);
     if (isAnswered) this.sendFrame('CONNECTED', connected);
-    this.socket.onLoggedIn?.();
-    if (terms.sendMs > 0) this.sendHeartbeats(terms.sendMs);
+    if (terms.sendMs > 0) this.heartbeatTimer = this.whenQuiet(terms.sendMs, () => this.sendHeartbeat());
   }
 
   /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */
@@ -156,16 +155,6 @@ export class StompConnection extends StreamConnection implements FrameSink {
   sendHeartbeat(): void {
     this.send(HEARTBEAT);
     this.endFrame(true);
-  }
-
-  /** Sends heart-beats. Checks twice per interval, so that no silence lasts longer than one interval. */
-  private sendHeartbeats(intervalMs: number): void {
-    const { outbox } = this;
-    let { writtenBytes } = outbox;
-    this.heartbeatTimer = every(this.context.node.timers, Math.floor(intervalMs / 2), () => {
-      if (outbox.writtenBytes === writtenBytes && outbox.unsentBytes === 0) this.sendHeartbeat();
-      writtenBytes = outbox.writtenBytes;
-    });
   }
 
   onOutputFlow(): void {

@@ -1,0 +1,205 @@
+/**
+ * An open connection, as the broker and operators see it. It passes each frame to its session, and releases the sessions
+ * when the connection ends. A session has the same channel number in both directions.
+ */
+import { type Composite, composite, fieldsOf } from '../../../../proto/amqp10/composites.ts';
+import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import { framingError } from '../../../../proto/amqp10/frame-parser.ts';
+import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
+import { Descriptor, descriptorName, type Pair, textOf } from '../../../../proto/amqp10/values.ts';
+import { LazySet } from '../../../../proto/base/lazy-map.ts';
+import type {
+  AlarmListener,
+  ClientConnection,
+  ConnectionCounters,
+  ConnectionStatus,
+} from '../../../broker/front-end.ts';
+import { MessageValidator } from '../../../broker/message-validator.ts';
+import type { Identity, Session } from '../../../broker/session.ts';
+import { connectionStatus, runningState } from '../../../network/connection-status.ts';
+import { endingOf } from '../../../network/consuming/endings.ts';
+import { UnfinishedShare } from '../../../network/input/unfinished-contents.ts';
+import { renewLogin } from '../../../network/login.ts';
+import type { Amqp10Context } from '../context.ts';
+import { ConsumingLink } from '../links/consuming-link.ts';
+import type { Link } from '../links/link.ts';
+import { PublishingLink } from '../links/publishing-link.ts';
+import { IncomingMessage } from '../mapping/incoming.ts';
+import { Amqp10Session } from '../session/session.ts';
+import type { Amqp10Connection } from './connection.ts';
+import { Surplus } from './surplus.ts';
+
+export class Amqp10Client implements ClientConnection, AlarmListener {
+  readonly context: Amqp10Context;
+  readonly connection: Amqp10Connection;
+  /** The broker's session, which all sessions of the connection share. */
+  readonly broker: Session;
+  readonly identity: Identity;
+  readonly counters: ConnectionCounters;
+  readonly connectedAtMs: number;
+  readonly containerId: string;
+  readonly validator: MessageValidator;
+  readonly incoming = new IncomingMessage();
+  /** The bytes of messages whose last transfer has not arrived. */
+  readonly unfinished: UnfinishedShare;
+  readonly surplus = new Surplus(this);
+  /** The links of all sessions that are not released yet. */
+  readonly links = new LazySet<Link>();
+  private readonly sessions = new Map<number, Amqp10Session>();
+  private readonly mechanism: string;
+  private readonly properties: Readonly<Record<string, unknown>>;
+  private released: Promise<void> | null = null;
+
+  constructor(connection: Amqp10Connection, broker: Session, open: Composite<'open'>, mechanism: string) {
+    const { node } = connection.context;
+    this.context = connection.context;
+    this.connection = connection;
+    this.broker = broker;
+    this.identity = broker.identity;
+    this.counters = connection.counters;
+    this.connectedAtMs = node.broker.clock.wallMs();
+    this.containerId = open.containerId ?? '';
+    this.validator = new MessageValidator(this.identity.user, this.identity.tags, broker.stamp);
+    this.unfinished = new UnfinishedShare(node.unfinished, connection);
+    this.mechanism = mechanism;
+    this.properties = plainProperties(open.properties ?? []);
+  }
+
+  /** Hot path. @throws Amqp10Error, which ends the connection */
+  onFrame(channel: number, body: ValueReader): void {
+    const { at } = body;
+    const { transfer, disposition, flow } = this.context;
+    const code = body.descriptor();
+    if (code === Descriptor.transfer) this.sessionOf(channel).onTransfer(transfer.read(body), body);
+    else if (code === Descriptor.disposition) this.sessionOf(channel).onDisposition(disposition.read(body));
+    else if (code === Descriptor.flow) this.sessionOf(channel).onFlow(flow.read(body));
+    else this.onControlFrame(channel, code, body.reset(body.bytes, at, body.end));
+  }
+
+  private onControlFrame(channel: number, code: number, body: ValueReader): void {
+    const frame = body.value();
+    if (code === Descriptor.attach) this.sessionOf(channel).onAttach(fieldsOf('attach', frame));
+    else if (code === Descriptor.detach) this.sessionOf(channel).onDetach(fieldsOf('detach', frame));
+    else if (code === Descriptor.begin) this.begin(channel, fieldsOf('begin', frame));
+    else if (code === Descriptor.close) this.connection.waitFor(this.leave(fieldsOf('close', frame)), this.connection);
+    else if (code === Descriptor.end) {
+      this.sessionOf(channel).end(null);
+      this.sessions.delete(channel);
+    } else
+      throw new Amqp10Error('illegal-state', `got ${descriptorName(code)}, expected a frame of a session, or close`);
+  }
+
+  private sessionOf(channel: number): Amqp10Session {
+    const session = this.sessions.get(channel);
+    if (session === undefined)
+      throw new Amqp10Error('illegal-state', `channel ${channel} has no session, expected begin`);
+    return session;
+  }
+
+  private begin(channel: number, begin: Composite<'begin'>): void {
+    const { sessionsMax } = this.context.settings;
+    if (channel >= sessionsMax) {
+      throw framingError(`channel ${channel}, expected at most ${sessionsMax - 1} (session_max_per_connection)`);
+    }
+    if (this.sessions.has(channel)) throw new Amqp10Error('illegal-state', `channel ${channel} already has a session`);
+    this.broker.openChannel();
+    const session = new Amqp10Session(this, channel, begin);
+    this.sessions.set(channel, session);
+    session.begin();
+  }
+
+  /** Answers `close` when the unsettled messages are requeued and the exclusive queues are deleted. */
+  private async leave({ error }: Composite<'close'>): Promise<void> {
+    const { connection } = this;
+    const reason = error === null ? null : fieldsOf('error', error);
+    if (reason === null) this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
+    else connection.warn(`closed by the client: ${reason.condition} ${reason.description ?? ''}`);
+    await this.release();
+    connection.sendFrame(0, composite('close', {}));
+    connection.end();
+  }
+
+  /** Later calls have no further effect. */
+  release(): Promise<void> {
+    this.released ??= new Promise((resolve) => {
+      const { broker, endings } = this.context.node;
+      for (const session of this.channels()) session.stop();
+      broker.connections.remove(this);
+      broker.alarms.unsubscribe(this);
+      this.surplus.close();
+      endings.begin(
+        endingOf(this.links, (link) => link.release()),
+        () => resolve(this.broker.close()),
+      );
+    });
+    return this.released;
+  }
+
+  /** As in RabbitMQ, a refused token ends the connection after the response, and a login without a token ignores it. */
+  async renewToken(token: Buffer): Promise<void> {
+    if (this.identity.rights.expiresAtMs === Number.POSITIVE_INFINITY) return;
+    const reason = await renewLogin(this.identity, token.toString(), () =>
+      [...this.links.values()].flatMap((link) => (link instanceof ConsumingLink ? link.queueName : [])),
+    );
+    if (reason === null) return;
+    const { connection } = this;
+    connection.warn(`new token refused: ${reason}`);
+    connection.input.pause('token', 'its new token was refused');
+    const error = new Amqp10Error(
+      'unauthorized-access',
+      'the new token was refused; for details see the log of the broker',
+    );
+    this.context.node.timers.after(0, () => connection.fail(error));
+  }
+
+  updateFlow(): void {
+    for (const session of this.channels()) session.sending.updateFlow();
+  }
+
+  onAlarm(): void {
+    for (const session of this.channels()) session.onAlarm();
+    this.surplus.relieve();
+  }
+
+  // ClientConnection.
+
+  close(text: string): void {
+    const isExpired = this.identity.rights.expiresAtMs <= this.context.node.broker.clock.wallMs();
+    this.connection.fail(new Amqp10Error(isExpired ? 'unauthorized-access' : 'connection:forced', text));
+  }
+
+  *channels(): IterableIterator<Amqp10Session> {
+    for (const session of this.sessions.values()) if (!session.isEnded) yield session;
+  }
+
+  status(): ConnectionStatus {
+    const { socket, outbox, frameBytesMax } = this.connection;
+    const { node, settings } = this.context;
+    let heldBy: ConnectionStatus['heldBy'] = null;
+    for (const link of this.links.values()) if (link instanceof PublishingLink) heldBy ??= link.heldBy;
+    return connectionStatus(this, socket, {
+      protocol: socket.isWebSocket === true ? 'Web AMQP 1-0' : 'AMQP 1-0',
+      authMechanism: this.mechanism,
+      state: runningState(node.broker.alarms.reason !== null, heldBy !== null),
+      heldBy,
+      heartbeatSeconds: node.settings.heartbeatSeconds,
+      frameMax: frameBytesMax,
+      channelMax: settings.sessionsMax - 1,
+      channels: [...this.channels()].length,
+      sendPendingBytes: outbox.unsentBytes,
+      clientProperties: this.properties,
+      details: () => ({ container_id: this.containerId }),
+      sessions: () => [...this.channels()].map((session) => session.details()),
+    });
+  }
+}
+
+/** Returns the texts, numbers and booleans among the properties of a client. */
+function plainProperties(pairs: readonly Pair[]): Record<string, unknown> {
+  return Object.fromEntries(
+    pairs.flatMap(([key, item]) => {
+      if (item === null || typeof item.value === 'object') return [];
+      return [[textOf(key), typeof item.value === 'bigint' ? Number(item.value) : item.value]];
+    }),
+  );
+}

@@ -1,0 +1,118 @@
+/** A link that consumes from a queue. The queue's leader enforces the credit. When the link ends, its unsettled messages are requeued. */
+import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import { type HolderId, type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
+import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
+import { CreditSubscription } from '../../../network/consuming/credit-subscription.ts';
+import { Delivery } from '../session/sending.ts';
+import type { Amqp10Session } from '../session/session.ts';
+import { type Attach, sendModeOf } from './link.ts';
+import { OutgoingLink } from './outgoing-link.ts';
+
+export class ConsumingLink extends OutgoingLink {
+  readonly isSettled: boolean;
+  readonly queueName: string;
+  readonly subscription: LinkSubscription;
+  private readonly closeSource: () => void;
+
+  constructor(session: Amqp10Session, attach: Attach, queue: Queue, priority: number, closeSource: () => void) {
+    super(session, attach);
+    this.isSettled = sendModeOf(attach) === 'settled';
+    this.queueName = queue.definition.name;
+    this.closeSource = closeSource;
+    this.subscription = new LinkSubscription(this, queue, priority);
+  }
+
+  get credit(): number {
+    return this.subscription.credit;
+  }
+
+  updateFlow(): void {
+    this.subscription.updateFlow();
+  }
+
+  override nextTag({ epoch, position }: Delivery): number {
+    const { tags } = this.session.unsettled;
+    if (this.isSettled) return tags.skip();
+    this.subscription.unsettledCount++;
+    return tags.add(this.subscription, epoch, position);
+  }
+
+  override onSent(delivery: Delivery): void {
+    if (this.isSettled) this.subscription.settle(delivery.epoch, delivery.position, SettleOutcome.accept);
+    super.onSent(delivery);
+  }
+
+  protected setCredit(credit: number, isDrain: boolean, isEcho: boolean): void {
+    this.subscription.setCredit(credit, isDrain, isEcho);
+  }
+
+  protected override close(): void {
+    this.subscription.release();
+    this.session.unsettled.forget(this.subscription);
+    this.closeSource();
+    super.close();
+  }
+}
+
+export class LinkSubscription extends CreditSubscription {
+  unsettledCount = 0;
+  private readonly link: ConsumingLink;
+
+  constructor(link: ConsumingLink, queue: Queue, priority: number) {
+    const { context, broker, identity } = link.client;
+    const { connectionName, user } = identity;
+    super(context.node, broker, queue, {
+      consumerTag: link.name,
+      // Even a settled link settles a message only when it is written. The client may close its window or detach before.
+      isAutoAck: false,
+      prefetch: 0,
+      priority,
+      ackTimeoutMs: context.node.settings.consumerTimeoutMs,
+      description: { connectionName, channelNumber: link.session.number, user, arguments: {} },
+    });
+    this.link = link;
+  }
+
+  onAckTimeout(_holder: HolderId, timeoutMs: number): void {
+    this.link.fail(preconditionFailed(`a message was not settled within ${timeoutMs} ms (consumer_timeout)`));
+  }
+
+  /** Hot path. */
+  protected deliver(
+    epoch: number,
+    position: number,
+    message: Message,
+    isRedelivered: boolean,
+    deliveryCount: number,
+    failedCount: number,
+  ): void {
+    const { link } = this;
+    const { counters, number } = link.session;
+    if (link.isEnded) return;
+    if (this.session.isTraced) this.session.traceDelivery(number, link.queueName, message, isRedelivered);
+    if (isRedelivered) counters.redeliver++;
+    if (link.isSettled) counters.deliverNoAck++;
+    else counters.deliver++;
+    const delivery = new Delivery(link, message);
+    delivery.epoch = epoch;
+    delivery.position = position;
+    delivery.isRedelivered = isRedelivered;
+    delivery.deliveryCount = deliveryCount;
+    delivery.failedCount = failedCount;
+    link.send(delivery);
+  }
+
+  protected onCreditState(available: number, drained: number): void {
+    this.link.onCreditState(available, drained);
+  }
+
+  protected onLost(error: unknown): void {
+    const isDeleted = error instanceof Refusal && error.kind === 'not-found';
+    this.link.fail(isDeleted ? new Amqp10Error('resource-deleted', error.message) : error);
+  }
+
+  protected wantsDeliveries(): boolean {
+    return this.link.isOpen;
+  }
+}

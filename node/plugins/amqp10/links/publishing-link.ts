@@ -1,0 +1,195 @@
+/**
+ * Publishes the messages of one link, and answers each with its outcome:
+ *
+ *   accepted   all queues have confirmed it
+ *   released   no queue matched
+ *   rejected   a queue is full or unavailable; or, with an error, the message or its address is invalid
+ *
+ * As in RabbitMQ, an error also ends the link, except for a wrong address behind the anonymous relay.
+ */
+import { composite } from '../../../../proto/amqp10/composites.ts';
+import type { Transfer } from '../../../../proto/amqp10/delivery-frames.ts';
+import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
+import { Descriptor } from '../../../../proto/amqp10/values.ts';
+import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { Undecided } from '../../../access/access.ts';
+import type { IncomingLinkStatus } from '../../../broker/front-end.ts';
+import { Refusal, resourceText } from '../../../broker/refusal.ts';
+import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
+import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
+import type { HoldReason } from '../../../network/input/reading-gate.ts';
+import { expectedError } from '../conditions.ts';
+import { routeOfAddress } from '../nodes/addresses.ts';
+import type { openTarget } from '../nodes/termini.ts';
+import type { Amqp10Session } from '../session/session.ts';
+import { IncomingLink, SETTLED } from './incoming-link.ts';
+import type { Attach } from './link.ts';
+
+/** Routes that one link caches if its messages name their own. A full cache is emptied. */
+const ROUTES_MAX = 1024;
+const KEY_BYTES_MAX = 255;
+
+type Target = Omit<Awaited<ReturnType<typeof openTarget>>, 'terminus'>;
+
+export class PublishingLink extends IncomingLink implements PublisherSink {
+  readonly messageBytesMax: number;
+  /** The tag is the token of a publish, and the position is its delivery id. */
+  readonly unconfirmed = new DeliveryTags<PublishingLink>();
+  private readonly target: Target;
+  private readonly publisher: Publisher;
+  /** By `to` or by routing key. */
+  private readonly routes = new LazyMap<string, Route>();
+  private backPressure: HoldReason | null = null;
+
+  constructor(session: Amqp10Session, attach: Attach, target: Target) {
+    super(session, attach);
+    this.target = target;
+    this.messageBytesMax = this.client.context.node.settings.maxMessageBytes;
+    this.publisher = this.client.broker.createPublisher(this, session.number);
+  }
+
+  get heldBy(): HoldReason | null {
+    const { reason } = this.client.context.node.broker.alarms;
+    return reason === null ? this.backPressure : { what: reason, sinceMs: this.session.blockedAtMs };
+  }
+
+  /** Hot path. */
+  override onTransfer(transfer: Transfer, payload: ValueReader): void {
+    const { heldBy } = this;
+    if (heldBy !== null) this.client.surplus.add(payload.end - payload.at, heldBy.what);
+    super.onTransfer(transfer, payload);
+  }
+
+  onPublishDone(token: number, isAccepted: boolean): void {
+    const entry = this.unconfirmed.take(token);
+    if (entry === null) return;
+    this.answer(entry.position, isAccepted ? Descriptor.accepted : Descriptor.rejected);
+    this.renewCredit();
+  }
+
+  onPublisherFlow(isOpen: boolean): void {
+    const sinceMs = this.client.context.node.broker.clock.wallMs();
+    this.backPressure = isOpen ? null : { what: 'back-pressure from a queue', sinceMs };
+    if (isOpen) this.client.surplus.relieve();
+    this.renewCredit();
+  }
+
+  status(): IncomingLinkStatus {
+    return {
+      handle: this.handle,
+      link_name: this.name,
+      target_address: this.address,
+      snd_settle_mode: this.sendMode,
+      max_message_size: this.messageBytesMax,
+      delivery_count: this.deliveryCount,
+      credit: this.credit,
+      unconfirmed_messages: this.unconfirmed.count,
+    };
+  }
+
+  protected wantedCredit(): number {
+    const { linkCredit } = this.client.context.settings;
+    return this.backPressure === null && this.unconfirmed.count < linkCredit ? linkCredit : 0;
+  }
+
+  protected override close(): void {
+    super.close();
+    this.publisher.close();
+    this.target.close();
+    if (this.backPressure !== null) this.client.surplus.relieve();
+  }
+
+  /** Hot path. */
+  protected onMessage(
+    deliveryId: number,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    tail: readonly Buffer[] | null,
+  ): void {
+    try {
+      this.client.incoming.read(tail, bytes, start, end);
+      this.publish(deliveryId, this.route());
+    } catch (error) {
+      if (error instanceof Undecided) this.repeatAfter(error, deliveryId, bytes.subarray(start, end), tail);
+      else this.reject(deliveryId, expectedError(error));
+    }
+  }
+
+  private repeatAfter({ decided }: Undecided, deliveryId: number, head: Buffer, tail: readonly Buffer[] | null): void {
+    const repeat = (): void => {
+      if (!this.isEnded) this.onMessage(deliveryId, head, 0, head.length, tail);
+    };
+    this.session.connection.waitFor(decided.then(repeat), this);
+  }
+
+  /** Returns the route of the message that was just read. */
+  private route(): Route {
+    const { exchange, routingKey } = this.target;
+    const { incoming } = this.client;
+    const key = exchange === null ? incoming.to() : (routingKey ?? incoming.subject() ?? '');
+    if (key === null)
+      throw new Amqp10Error('precondition-failed', "anonymous terminus requires 'to' address to be set");
+    const known = this.routes.get(key);
+    if (known !== undefined && this.publisher.isCurrent(known)) return known;
+    const names = exchange === null ? routeOfAddress(key) : { exchange, routingKey: key };
+    const keyBytes = Buffer.byteLength(names.routingKey);
+    if (keyBytes > KEY_BYTES_MAX) {
+      throw new Amqp10Error(
+        'precondition-failed',
+        `routing key of ${keyBytes} bytes, expected at most ${KEY_BYTES_MAX}`,
+      );
+    }
+    const route = this.publisher.route(names.exchange, names.routingKey);
+    if (route instanceof Refusal) throw route;
+    if (this.routes.size >= ROUTES_MAX) this.routes.clear();
+    this.routes.set(key, route);
+    return route;
+  }
+
+  private publish(deliveryId: number, route: Route): void {
+    const { unconfirmed, publisher } = this;
+    const { counters } = this.session;
+    const message = this.client.incoming.toMessage(route.address, this.client.validator);
+    if (message instanceof Refusal) throw message;
+    counters.publish++;
+    if (deliveryId !== SETTLED) counters.publishToConfirm++;
+    const result = publisher.publish(route, message, unconfirmed.lastTag + 1);
+    if (result === PublishResult.pending && deliveryId !== SETTLED) unconfirmed.add(this, 0, deliveryId);
+    else unconfirmed.skip();
+    if (result === PublishResult.accepted) this.answer(deliveryId, Descriptor.accepted);
+    else if (result === PublishResult.unroutable) this.onUnroutable(deliveryId);
+    else if (publisher.refusal) this.reject(deliveryId, expectedError(publisher.refusal));
+    else if (result === PublishResult.rejected) this.answer(deliveryId, Descriptor.rejected);
+  }
+
+  private answer(deliveryId: number, outcome: number): void {
+    if (deliveryId === SETTLED) return;
+    if (outcome === Descriptor.accepted) this.session.counters.confirm++;
+    this.session.outcomes.add(deliveryId, outcome, this.settlesFirst);
+  }
+
+  private onUnroutable(deliveryId: number): void {
+    const { queue } = this.target;
+    this.session.counters[deliveryId === SETTLED ? 'dropped' : 'returned']++;
+    this.answer(deliveryId, Descriptor.released);
+    if (queue === null || this.client.broker.findAgain(queue) !== null) return;
+    const { name, vhost } = queue.definition;
+    this.fail(new Amqp10Error('resource-deleted', `${resourceText('queue', name, vhost)} was deleted`));
+  }
+
+  private reject(deliveryId: number, cause: Amqp10Error): void {
+    const { session, target } = this;
+    const error = session.connection.report(`message on link '${this.name}' rejected`, cause);
+    if (deliveryId !== SETTLED) {
+      const state = composite('rejected', { error });
+      session.send(
+        composite('disposition', { isReceiver: true, first: deliveryId, settled: this.settlesFirst, state }),
+      );
+      const isAddress = cause.condition === 'not-found' || cause.condition === 'precondition-failed';
+      if (target.exchange === null && isAddress && !this.publisher.refusal) return;
+    }
+    this.detach(true, error);
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * The deliveries of one session that the client has not settled, and the dispositions that settle them.
+ *
+ * Tags begin at 1 and never wrap. A delivery id is its tag minus 1, modulo 2^32. The work for a range of ids depends on
+ * the number of unsettled deliveries, not on the size of the range.
+ *
+ * Source: AMQP 1.0, 2.7.6 and 3.4.
+ */
+import { checkAnnotations } from '../../../../proto/amqp10/annotate.ts';
+import { fieldsOf } from '../../../../proto/amqp10/composites.ts';
+import type { Disposition } from '../../../../proto/amqp10/delivery-frames.ts';
+import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
+import { Descriptor, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { delay } from '../../../base/timers.ts';
+import { SettleOutcome } from '../../../broker/queue/queue.ts';
+import {
+  DeliveryTags,
+  SETTLES_PER_TURN_MAX,
+  UNSETTLED_CRITICAL_MAX,
+  UNSETTLED_MAX,
+} from '../../../network/consuming/delivery-tags.ts';
+import type { LinkSubscription } from '../links/consuming-link.ts';
+import type { Amqp10Session } from './session.ts';
+
+type Outcome = SettleOutcome | Parameters<LinkSubscription['modify']>[2];
+
+export class Unsettled {
+  readonly tags = new DeliveryTags<LinkSubscription>();
+  private readonly session: Amqp10Session;
+
+  constructor(session: Amqp10Session) {
+    this.session = session;
+  }
+
+  get isAtLimit(): boolean {
+    const { count } = this.tags;
+    if (count < UNSETTLED_CRITICAL_MAX) return false;
+    return count >= UNSETTLED_MAX || this.session.client.context.node.broker.alarms.isMemoryCritical;
+  }
+
+  /** Hot path. @throws Amqp10Error */
+  onDisposition({ first, last, isSettled, state, modified }: Disposition): void {
+    const { session, tags } = this;
+    if (!isSettled && (state === -1 || state === Descriptor.received)) return;
+    const outcome = outcomeOf(state, modified);
+    const span = (last - first) | 0;
+    if (span < 0)
+      throw new Amqp10Error('invalid-field', `disposition from ${first} to ${last}, expected last to follow first`);
+    const firstTag = tags.lastTag + ((first + 1 - tags.lastTag) | 0);
+    if (span < SETTLES_PER_TURN_MAX) {
+      for (let i = 0; i <= span; i++) this.settle(firstTag + i, outcome);
+      session.sending.updateFlow();
+    } else {
+      session.connection.waitFor(this.settleInTurns(tags.between(firstTag, firstTag + span), outcome), session);
+    }
+    if (!isSettled) session.outcomes.send(false, first, last, true, state);
+  }
+
+  /** Forgets the deliveries of a subscription whose queue has taken them back. */
+  forget(subscription: LinkSubscription): void {
+    if (subscription.unsettledCount === 0 || this.session.isEnded) return;
+    for (const tag of this.tags.between(1, this.tags.lastTag, subscription)) this.tags.take(tag);
+  }
+
+  private async settleInTurns(tags: readonly number[], outcome: Outcome): Promise<void> {
+    const { session } = this;
+    for (let start = 0; start < tags.length && !session.isEnded; start += SETTLES_PER_TURN_MAX) {
+      for (const tag of tags.slice(start, start + SETTLES_PER_TURN_MAX)) this.settle(tag, outcome);
+      session.sending.updateFlow();
+      await delay(session.client.context.node.timers, 0);
+    }
+  }
+
+  private settle(tag: number, outcome: Outcome): void {
+    const entry = this.tags.take(tag);
+    if (entry === null) return;
+    const subscription = entry.holding!;
+    subscription.unsettledCount--;
+    if (outcome === SettleOutcome.accept) this.session.counters.ack++;
+    if (typeof outcome === 'number') subscription.settle(entry.epoch, entry.position, outcome);
+    else subscription.modify(entry.epoch, entry.position, outcome);
+  }
+}
+
+function outcomeOf(state: number, modified: Value): Outcome {
+  if (state === Descriptor.accepted) return SettleOutcome.accept;
+  if (state === Descriptor.released) return SettleOutcome.requeue;
+  if (state === Descriptor.rejected) return SettleOutcome.reject;
+  if (state !== Descriptor.modified) {
+    throw new Amqp10Error(
+      'invalid-field',
+      'disposition without an outcome, expected accepted, rejected, released or modified',
+    );
+  }
+  const { deliveryFailed, undeliverableHere, messageAnnotations } = fieldsOf('modified', modified);
+  const pairs = messageAnnotations ?? [];
+  checkAnnotations(pairs);
+  const annotations = pairs.length === 0 ? null : encodeValues(typed('map', pairs));
+  return { isFailed: deliveryFailed === true, isUndeliverable: undeliverableHere === true, annotations };
+}

@@ -1,0 +1,41 @@
+/**
+ * The entry point of AMQP 1.0. Importing this file loads the code of the protocol.
+ *
+ *   connection/    socket, SASL, open and close, alarms
+ *   session/       windows, delivery ids and dispositions
+ *   links/         credit; publishers, consumers, replies, management requests
+ *   nodes/         what an address means; the management node
+ *   mapping/       sections, to and from the broker's messages
+ */
+import { Disposition, Flow, Transfer } from '../../../proto/amqp10/delivery-frames.ts';
+import type { NodeParts } from '../../admin/node-parts.ts';
+import type { ClientSocket } from '../../network/client-socket.ts';
+import type { FrontEndContext } from '../../network/front-end-context.ts';
+import { PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
+import { Amqp10Connection } from './connection/connection.ts';
+import type { Amqp10Context } from './context.ts';
+import { OutgoingMessage } from './mapping/outgoing.ts';
+import { amqp10Settings } from './settings.ts';
+
+export function startAmqp10(parts: NodeParts, node: FrontEndContext) {
+  const context: Amqp10Context = {
+    parts,
+    node,
+    settings: parts.config.read(amqp10Settings),
+    // The payload of a transfer becomes one part of a body.
+    frameBytesMax: Math.min(node.settings.frameMax || PART_BUFFER_BYTES, PART_BUFFER_BYTES),
+    transfer: new Transfer(),
+    disposition: new Disposition(),
+    flow: new Flow(),
+    outgoing: new OutgoingMessage(),
+  };
+  return {
+    /** @param received the bytes that were read to detect the protocol */
+    serve(socket: ClientSocket, handshakeMs = node.settings.handshakeTimeoutMs, received?: Buffer): void {
+      const connection = new Amqp10Connection(context, socket);
+      connection.start(handshakeMs);
+      if (received !== undefined) connection.input.onData(received);
+    },
+    stop: () => undefined, // no state outlives a connection
+  };
+}
