@@ -69,6 +69,9 @@ export interface NodePorts {
   /** STOMP over WebSocket. */
   readonly webStomp: number | null;
   readonly webStomps: number | null;
+  /** AMQP 1.0 over WebSocket. */
+  readonly webAmqp: number | null;
+  readonly webAmqps: number | null;
   readonly admin: number | null;
   /** The management API over HTTP. */
   readonly management: number | null;
@@ -91,6 +94,8 @@ export function portsOf(listeners: readonly ListenerStatus[], admin: number | nu
     stomps: portOf('stomp/ssl'),
     webStomp: portOf('http/web-stomp'),
     webStomps: portOf('https/web-stomp'),
+    webAmqp: portOf('http/web-amqp'),
+    webAmqps: portOf('https/web-amqp'),
     admin,
     management: portOf('http') ?? portOf('https'),
     prometheus: portOf('http/prometheus') ?? portOf('https/prometheus'),
