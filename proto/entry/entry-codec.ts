@@ -6,7 +6,7 @@
  *   entry   [bytes u32][flags u16][lane u8][epoch u32][position u48][previousGap u48][arrivedAt u48]
  *           [headBytes u32][inlineBodyBytes u32]
  *           flags:  [publisherId u48][sequence u48]  [expiresAt u48]  [expiration f64]  [priority u8]
- *                   [deliveryCount u32]  [deaths u8]  [sectionsBytes u32]  [bodyBytes u48]
+ *                   [deliveryCount u32]  [failedCount u32]  [deaths u8]  [sectionsBytes u32]  [bodyBytes u48]
  *           [exchange short string][routingKey short string]  [count u16 and as many short strings: extra keys]
  *           (of extra keys above 255 bytes: count u16, then length u32 and bytes of each)
  *           head (properties, AMQP 1.0 sections), inline body
@@ -49,7 +49,9 @@ const FLAG_REPEATED = 2048;
 const FLAG_DEATHS = 4096;
 /** Only clients of AMQP 1.0 cause it, and they need the feature `amqp_1_0`. */
 const FLAG_SECTIONS = 8192;
-const FLAGS_KNOWN = 16_383;
+/** Needs the same feature. */
+const FLAG_FAILED_COUNT = 16_384;
+const FLAGS_KNOWN = 32_767;
 const SHORT_KEY_BYTES_MAX = 255;
 
 /** A record or entry that is truncated, has another version, or contains impossible sizes. */
@@ -73,6 +75,7 @@ export function entryBytes(item: QueuedMessage, message: Message): number {
   if (message.expirationMs >= 0) bytes += 8;
   if (message.priority >= 0) bytes += 1;
   if (item.deliveryCount !== 0) bytes += 4;
+  if (item.failedCount !== 0) bytes += 4;
   if (message.deaths !== 0) bytes += 1;
   if (message.sectionsBytes !== 0) bytes += 4;
   if (message.extraRoutingKeys.length > 0) bytes += extraKeysBytes(message.extraRoutingKeys);
@@ -141,6 +144,7 @@ function flagsOf(item: QueuedMessage, message: Message): number {
   if (message.expirationMs >= 0) flags |= FLAG_EXPIRATION;
   if (message.priority >= 0) flags |= FLAG_PRIORITY;
   if (item.deliveryCount !== 0) flags |= FLAG_DELIVERY_COUNT;
+  if (item.failedCount !== 0) flags |= FLAG_FAILED_COUNT;
   if (message.deaths !== 0) flags |= FLAG_DEATHS;
   if (message.sectionsBytes !== 0) flags |= FLAG_SECTIONS;
   if (message.extraRoutingKeys.length > 0) {
@@ -160,6 +164,7 @@ function writeOptional(target: Buffer, at: number, item: QueuedMessage, message:
   if (message.expirationMs >= 0) at = target.writeDoubleLE(message.expirationMs, at);
   if (message.priority >= 0) at = target.writeUInt8(message.priority, at);
   if (item.deliveryCount !== 0) at = target.writeUInt32LE(item.deliveryCount, at);
+  if (item.failedCount !== 0) at = target.writeUInt32LE(item.failedCount, at);
   if (message.deaths !== 0) at = target.writeUInt8(message.deaths, at);
   if (message.sectionsBytes !== 0) at = target.writeUInt32LE(message.sectionsBytes, at);
   if (hasParts(message.bodyBytes)) at = target.writeUIntLE(message.bodyBytes, at, 6);
@@ -338,6 +343,8 @@ export class RecordReader {
     if ((flags & FLAG_PRIORITY) !== 0) at += 1;
     const deliveryCount = (flags & FLAG_DELIVERY_COUNT) === 0 ? 0 : record.readUInt32LE(at);
     if ((flags & FLAG_DELIVERY_COUNT) !== 0) at += 4;
+    const failedCount = (flags & FLAG_FAILED_COUNT) === 0 ? 0 : record.readUInt32LE(at);
+    if ((flags & FLAG_FAILED_COUNT) !== 0) at += 4;
     const message = this.decodeMessage(
       start + FIXED_BYTES + optionalBytes(flags),
       addresses,
@@ -362,6 +369,7 @@ export class RecordReader {
       expiresAtMs,
     );
     item.deliveryCount = deliveryCount;
+    item.failedCount = failedCount;
     item.isRedelivered = (flags & FLAG_REDELIVERED) !== 0;
     item.isRepeated = (flags & FLAG_REPEATED) !== 0;
     item.previousGap = this.previousGap;
@@ -408,6 +416,7 @@ function optionalBytes(flags: number): number {
   if ((flags & FLAG_EXPIRATION) !== 0) bytes += 8;
   if ((flags & FLAG_PRIORITY) !== 0) bytes += 1;
   if ((flags & FLAG_DELIVERY_COUNT) !== 0) bytes += 4;
+  if ((flags & FLAG_FAILED_COUNT) !== 0) bytes += 4;
   if ((flags & FLAG_DEATHS) !== 0) bytes += 1;
   if ((flags & FLAG_SECTIONS) !== 0) bytes += 4;
   return bytes + ((flags & FLAG_PARTS) === 0 ? 0 : 6);
