@@ -103,6 +103,7 @@ export const longTests = [
   'plugins/mqtt/operations',
   'plugins/mqtt/retained-cluster',
   'plugins/mqtt/session-cluster',
+  'plugins/amqp10/messages/cluster',
   'plugins/stomp/cluster',
   'plugins/stomp/operations',
 ];

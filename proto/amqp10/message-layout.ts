@@ -134,7 +134,7 @@ export class MessageLayout {
     throw decodeError(`got ${descriptorName(kind)}, expected a section of a message`);
   }
 
-  /** Reads the format code of a section. Some clients write null for an empty map. */
+  /** Reads the format code of a section. */
   private checkType(kind: number): number {
     const code = this.reader.code();
     const wide = code | 0x10;
@@ -142,7 +142,7 @@ export class MessageLayout {
       if (wide !== 0xd0 && code !== 0x45) throw wrongCode(descriptorName(kind), code, 'list');
     } else if (kind === Descriptor.data) {
       if (wide !== 0xb0) throw wrongCode('data', code, 'binary');
-    } else if (kind !== Descriptor['amqp-value'] && wide !== 0xd1 && code !== 0x40) {
+    } else if (kind !== Descriptor['amqp-value'] && wide !== 0xd1) {
       throw wrongCode(descriptorName(kind), code, 'map');
     }
     return code;

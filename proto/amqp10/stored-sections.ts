@@ -71,11 +71,9 @@ export function readEntries(reader: ValueReader): Entries {
   return entries;
 }
 
-/** Like `ValueReader.enter`, but it takes null for an empty map, and returns the number of pairs. */
+/** Returns the number of pairs. */
 export function enterMap(reader: ValueReader): number {
-  if (reader.hasField()) return reader.enter('map', 'a section') / 2;
-  reader.end = reader.at;
-  return 0;
+  return reader.enter('map', 'a section') / 2;
 }
 
 /** Begins a message-annotations section, and returns the offset for `endCompound`. */

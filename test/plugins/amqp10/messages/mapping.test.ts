@@ -197,6 +197,7 @@ test('an invalid message is refused with its reason', () => {
     [[BODY, FOOTER, BODY], 'decode-error', /data must not follow footer/],
     [[hex('00537740 00537740')], 'decode-error', /must not follow amqp-value/],
     [[hex('00531045')], 'decode-error', /got open/],
+    [[hex('005374 40'), BODY], 'decode-error', /expected the type map/],
     [[hex('005375 a100')], 'decode-error', /expected the type binary/],
     [[data(LARGE_BODY).subarray(0, -1)], 'decode-error', /needs 600000 more bytes/],
     [[hex('005373 c0 03 02 40 41'), BODY], 'decode-error', /properties.userId/],

@@ -39,7 +39,7 @@ export const SMALL_MESSAGES: readonly Buffer[] = [
   data('body'),
   hex('00 80 0000000000000075 b0 00000001 61'),
   encodeValues(typed('described', [typed('symbol', 'amqp:data:binary'), typed('binary', hex('61'))])),
-  hex('005373 45 005374 40 005377 40'),
+  hex('005373 45 005374 c10100 005377 40'),
   join(LEADING, data('body'), FOOTER),
   join(LEADING, data('one'), data('two')),
   join(LEADING, section('amqp-value', text('grüß')), FOOTER),
