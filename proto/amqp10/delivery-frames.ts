@@ -14,6 +14,8 @@ import { Descriptor, type Value } from './values.ts';
 /** Frame header, descriptor, and the code, size and count of a short list. */
 const HEAD_BYTES = 14;
 export const TRANSFER_HEAD_BYTES = HEAD_BYTES + 19;
+/** The first transfer of a message has at least a handle and a delivery id. */
+export const TRANSFER_HEAD_BYTES_MIN = HEAD_BYTES + 2;
 export const DISPOSITION_BYTES = HEAD_BYTES + 16;
 export const SESSION_FLOW_BYTES = HEAD_BYTES + 20;
 export const LINK_FLOW_BYTES = SESSION_FLOW_BYTES + 21;

@@ -20,7 +20,7 @@ export const SASL_HEADER = Buffer.from('AMQP\x03\x01\x00\x00', 'latin1');
 
 export interface FrameSink {
   onHeader(header: Buffer): void;
-  /** Receives a frame that is not empty. `body` is valid during the call; its bytes never change. */
+  /** Receives a frame that is not empty. `body` is valid during the call; its bytes belong to the sink. */
   onFrame(type: number, channel: number, body: ValueReader): void;
 }
 

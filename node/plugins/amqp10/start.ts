@@ -12,6 +12,7 @@ import type { NodeParts } from '../../admin/node-parts.ts';
 import type { ClientSocket } from '../../network/client-socket.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
 import { PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
+import { topicExchangeOf } from '../mqtt/plugin.ts';
 import { Amqp10Connection } from './connection/connection.ts';
 import type { Amqp10Context } from './context.ts';
 import { OutgoingMessage } from './mapping/outgoing.ts';
@@ -27,7 +28,7 @@ export function startAmqp10(parts: NodeParts, node: FrontEndContext) {
     transfer: new Transfer(),
     disposition: new Disposition(),
     flow: new Flow(),
-    outgoing: new OutgoingMessage(),
+    outgoing: new OutgoingMessage(topicExchangeOf(parts.config)),
   };
   return {
     /** @param received the bytes that were read to detect the protocol */

@@ -63,6 +63,11 @@ function serveClients(node: ServedNode, host: BuiltInHost, retained: OnDemand<Re
   });
 }
 
+/** Returns the exchange of all topics. Other protocols need it to convert a response topic. */
+export function topicExchangeOf(config: ResolvedConfig): string {
+  return config.read(mqttSettings).exchange;
+}
+
 export function portsOf(config: ResolvedConfig): ClientProtocol['ports'] {
   const own = config.read(mqttSettings);
   const webPlans = webSocketPlans('mqtt', config.read(webMqttPorts), {

@@ -8,7 +8,7 @@
  * As in RabbitMQ, an error also ends the link, except for a wrong address behind the anonymous relay.
  */
 import { composite } from '../../../../proto/amqp10/composites.ts';
-import type { Transfer } from '../../../../proto/amqp10/delivery-frames.ts';
+import { TRANSFER_HEAD_BYTES_MIN, type Transfer } from '../../../../proto/amqp10/delivery-frames.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { Descriptor } from '../../../../proto/amqp10/values.ts';
@@ -109,9 +109,11 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     tail: readonly Buffer[] | null,
   ): void {
     try {
-      this.client.incoming.read(tail, bytes, start, end);
+      // A payload that does not begin its buffer follows the head of its frame, which is not needed any more.
+      this.client.incoming.read(tail, bytes, start, end, Math.max(0, start - TRANSFER_HEAD_BYTES_MIN));
       this.publish(deliveryId, this.route());
     } catch (error) {
+      this.client.incoming.release();
       if (error instanceof Undecided) this.repeatAfter(error, deliveryId, bytes.subarray(start, end), tail);
       else this.reject(deliveryId, expectedError(error));
     }

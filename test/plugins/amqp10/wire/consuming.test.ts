@@ -61,7 +61,8 @@ test('links share a narrow window', async () => {
   const peer = await receiver(await queueOf([...'aaaa']));
   await peer.receiver(await queueOf([...'bbbb']), { name: 'other', handle: 2 });
   peer.window = 0;
-  peer.credit(0, 4, { handle: 2 });
+  peer.credit(0, 4, { handle: 2, echo: true });
+  await peer.linkState();
   peer.window = 1;
   let letters = '';
   for (let i = 0; i < 4; i++) {
