@@ -156,6 +156,7 @@ export class Dispatcher {
       this.contents.finish(item);
     } else {
       this.hold(this.unsettled.holder(holder)!, item);
+      if (consumer.credit === 1) consumer.hadCreditAtMs = this.handOverMs;
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
     }

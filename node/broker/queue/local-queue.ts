@@ -219,6 +219,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       return;
     }
     const subscription = new QueueConsumer(request, consumer);
+    subscription.hadCreditAtMs = this.context.clock.monotonicMs();
     const timeoutMs = this.settings.consumerTimeoutMs ?? request.ackTimeoutMs;
     if (!subscription.isSettledByQueue) this.unsettled.open(request.holder, subscription, timeoutMs);
     this.scheduler.add(subscription);
@@ -250,6 +251,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (consumer === null) return;
     if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.upkeep);
     this.creditQuestions?.set(holder, question);
+    if (consumer.credit && limit <= consumer.deliveredCount) consumer.hadCreditAtMs = this.context.clock.monotonicMs();
     if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();
   }
 

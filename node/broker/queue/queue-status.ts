@@ -73,6 +73,7 @@ export function consumersOf(queue: QueueParts, nowMs: number): readonly Consumer
       priority,
       prefetch,
       credit: consumer.credit,
+      noCreditMs: consumer.credit === 0 ? Math.max(0, Math.round(nowMs - consumer.hadCreditAtMs)) : null,
       unsettled: consumer.unsettledCount,
       oldestUnsettledMs: heldSinceMs === 0 ? null : Math.max(0, Math.round(nowMs - heldSinceMs)),
       ackTimeoutMs: held?.timeoutMs ?? 0,

@@ -227,6 +227,8 @@ export interface ConsumerStatus {
   readonly prefetch: number;
   /** The remaining credit; null if the consumer does not use credit. */
   readonly credit: number | null;
+  /** For how long `credit` has been 0; otherwise null. */
+  readonly noCreditMs: number | null;
   readonly unsettled: number;
   /** Age of the oldest unsettled delivery; null if there is none. */
   readonly oldestUnsettledMs: number | null;

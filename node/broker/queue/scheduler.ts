@@ -22,6 +22,8 @@ export class QueueConsumer {
   readonly isSettledByQueue: boolean;
   /** The remaining credit; null if the consumer does not use credit. */
   credit: number | null;
+  /** When the consumer subscribed or last had credit (monotonic clock). Valid while `credit` is 0. */
+  hadCreditAtMs = 0;
   /** The number of deliveries so far. Counted only for a consumer with credit. */
   deliveredCount = 0;
   /** Whether the consumer could take a message at the last `update`. */
