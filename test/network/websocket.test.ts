@@ -134,12 +134,16 @@ test('text and oversized messages close the WebSocket with their codes', async (
   assert.deepEqual(chunks, []);
 });
 
-test('a large message is read only after the first answer, and not during a pause', async (context) => {
+test('a large message is read only after the login, and not during a pause', async (context) => {
   const { open, chunks } = await startPort(context);
   const { client, socket, tcp } = await open();
   client.send(Buffer.alloc(1_000_000));
   await waitFor(() => tcp.isPaused());
+  socket.write([Buffer.from('challenge')], ignore);
+  await once(client, 'message');
+  assert.ok(tcp.isPaused());
   socket.pause();
+  socket.onLoggedIn?.();
   socket.write([Buffer.from('welcome')], ignore);
   await once(client, 'message');
   assert.ok(tcp.isPaused() && tcp.bytesRead < 300_000);

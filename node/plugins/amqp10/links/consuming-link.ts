@@ -4,10 +4,9 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { CreditSubscription } from '../../../network/consuming/credit-subscription.ts';
-import { Delivery } from '../session/sending.ts';
 import type { Amqp10Session } from '../session/session.ts';
 import { type Attach, sendModeOf } from './link.ts';
-import { OutgoingLink } from './outgoing-link.ts';
+import { Delivery, OutgoingLink } from './outgoing-link.ts';
 
 export class ConsumingLink extends OutgoingLink {
   readonly isSettled: boolean;

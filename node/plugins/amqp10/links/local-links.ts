@@ -1,8 +1,7 @@
 /** Links whose messages come from this node without a queue, so that they count their credit themselves. Their messages are settled. */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { ConsumerSink, HolderId } from '../../../broker/queue/queue.ts';
-import { Delivery } from '../session/sending.ts';
-import { OutgoingLink } from './outgoing-link.ts';
+import { Delivery, OutgoingLink } from './outgoing-link.ts';
 
 export abstract class LocalLink extends OutgoingLink {
   readonly isSettled = true;

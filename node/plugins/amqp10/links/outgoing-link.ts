@@ -6,10 +6,29 @@
  */
 import { type Flow, remaining } from '../../../../proto/amqp10/delivery-frames.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
 import type { OutgoingLinkStatus } from '../../../broker/front-end.ts';
-import type { Delivery } from '../session/sending.ts';
 import type { Amqp10Session } from '../session/session.ts';
 import { type Attach, Link } from './link.ts';
+
+export class Delivery {
+  readonly link: OutgoingLink;
+  /** A message of the broker, or encoded sections. */
+  readonly content: Message | Buffer;
+  epoch = 0;
+  position = 0;
+  isRedelivered = false;
+  deliveryCount = 0;
+  failedCount = 0;
+  /** Assigned with the first transfer, so that delivery ids have no gaps. */
+  tag = 0;
+  sentBytes = 0;
+
+  constructor(link: OutgoingLink, content: Message | Buffer) {
+    this.link = link;
+    this.content = content;
+  }
+}
 
 export abstract class OutgoingLink extends Link {
   abstract readonly credit: number;

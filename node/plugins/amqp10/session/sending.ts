@@ -14,29 +14,9 @@ import {
 } from '../../../../proto/amqp10/delivery-frames.ts';
 import { LazySet } from '../../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
-import type { Message } from '../../../../proto/entry/message.ts';
 import type { OutgoingLinkStatus } from '../../../broker/front-end.ts';
-import type { OutgoingLink } from '../links/outgoing-link.ts';
+import type { Delivery, OutgoingLink } from '../links/outgoing-link.ts';
 import type { Amqp10Session } from './session.ts';
-
-export class Delivery {
-  readonly link: OutgoingLink;
-  /** A message of the broker, or encoded sections. */
-  readonly content: Message | Buffer;
-  epoch = 0;
-  position = 0;
-  isRedelivered = false;
-  deliveryCount = 0;
-  failedCount = 0;
-  /** Assigned with the first transfer, so that delivery ids have no gaps. */
-  tag = 0;
-  sentBytes = 0;
-
-  constructor(link: OutgoingLink, content: Message | Buffer) {
-    this.link = link;
-    this.content = content;
-  }
-}
 
 export class Sending {
   readonly links = new LazySet<OutgoingLink>();
