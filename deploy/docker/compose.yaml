@@ -11,6 +11,7 @@
 # MQTT is on 1883 to 1885, and over WebSocket on 15675 to 15677, for the same user.
 # STOMP is on 61613 to 61615, and over WebSocket on 15684 to 15686, because the HTTP API uses 15674.
 # http://localhost:15684/examples/ has a page that uses STOMP and MQTT from a browser.
+# AMQP 1.0 over WebSocket is on 15687 to 15689.
 # SMTP is on 2525 to 2527. Mail for example.com goes to amq.topic.
 name: warren
 
@@ -25,10 +26,11 @@ x-node: &node
     - --set=cluster_formation.classic_config.nodes.3=rabbit@warren3
     # By default, the image accepts a user named guest from other hosts.
     - --set=loopback_users.guest=true
-    # These settings also enable the plugins of MQTT, STOMP and e-mail.
+    # These settings also enable the plugins of MQTT, STOMP, WebSocket and e-mail.
     - --set=mqtt.allow_anonymous=false
     - --set=web_mqtt.tcp.port=15675
     - --set=web_stomp.tcp.port=15674
+    - --set=web_amqp.tcp.port=15678
     - --set=plugins.rabbitmq_email.email_domains.example.com=amq.topic
   environment:
     RABBITMQ_ERLANG_COOKIE: ${WARREN_COOKIE:?has to be in .env, see the top of this file}
@@ -58,6 +60,7 @@ services:
       - '127.0.0.1:15672:15672'
       - '127.0.0.1:15675:15675'
       - '127.0.0.1:15684:15674'
+      - '127.0.0.1:15687:15678'
       - '127.0.0.1:15692:15692'
       - '127.0.0.1:61613:61613'
     volumes: ['warren1:/var/lib/warren']
@@ -71,6 +74,7 @@ services:
       - '127.0.0.1:15673:15672'
       - '127.0.0.1:15676:15675'
       - '127.0.0.1:15685:15674'
+      - '127.0.0.1:15688:15678'
       - '127.0.0.1:15693:15692'
       - '127.0.0.1:61614:61613'
     volumes: ['warren2:/var/lib/warren']
@@ -84,6 +88,7 @@ services:
       - '127.0.0.1:15674:15672'
       - '127.0.0.1:15677:15675'
       - '127.0.0.1:15686:15674'
+      - '127.0.0.1:15689:15678'
       - '127.0.0.1:15694:15692'
       - '127.0.0.1:61615:61613'
     volumes: ['warren3:/var/lib/warren']

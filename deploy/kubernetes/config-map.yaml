@@ -16,7 +16,7 @@ data:
     loopback_users.guest = true
     # For HTTP publishing: warren.http_publish.port = 15680
   # For MQTT, add rabbitmq_mqtt and rabbitmq_web_mqtt. For STOMP, add rabbitmq_stomp and rabbitmq_web_stomp.
-  # For SMTP, add rabbitmq_email.
+  # For AMQP 1.0 over WebSocket, add rabbitmq_web_amqp. For SMTP, add rabbitmq_email.
   # A plugin in one file can be a further key, NAME.js, with the setting warren.plugins_dir = /etc/warren.
   enabled_plugins: |
     [rabbitmq_management,rabbitmq_prometheus].

@@ -98,6 +98,10 @@ spec:
               containerPort: 15674
             - name: web-stomp-tls
               containerPort: 15673
+            - name: web-amqp
+              containerPort: 15678
+            - name: web-amqp-tls
+              containerPort: 15677
             - name: smtp
               containerPort: 2525
             - name: http-publish

@@ -25,7 +25,7 @@ data:
     {{- end }}
     {{- end }}
     {{- $prefixes := list "ssl_options" }}
-    {{- range $name := list "management" "web_mqtt" "web_stomp" }}
+    {{- range $name := list "management" "web_mqtt" "web_stomp" "web_amqp" }}
     {{- if has (print "rabbitmq_" $name) $.Values.plugins }}
     {{- $prefixes = append $prefixes (print $name ".ssl") }}
     {{- end }}

@@ -22,6 +22,8 @@ spec:
         - port: stomps
         - port: web-stomp
         - port: web-stomp-tls
+        - port: web-amqp
+        - port: web-amqp-tls
         - port: smtp
         - port: http-publish
         - port: https-publish

@@ -38,6 +38,12 @@ spec:
     - name: web-stomp-tls
       port: 15673
       targetPort: web-stomp-tls
+    - name: web-amqp
+      port: 15678
+      targetPort: web-amqp
+    - name: web-amqp-tls
+      port: 15677
+      targetPort: web-amqp-tls
     - name: smtp
       port: 2525
       targetPort: smtp
