@@ -1,15 +1,16 @@
-/** The names that applications give to their connections. Members of every release report the columns that hold them. */
+/** The names that applications give to their connections. */
 import { isObject } from '../../../proto/base/json.ts';
 import { Slices } from '../../base/slices.ts';
 import type { ClusterSurvey } from './cluster-survey.ts';
 
 /** The columns of a connection that `providedNameOf` reads. */
-export const PROVIDED_NAME_COLUMNS = ['protocol', 'client_properties'] as const;
+export const PROVIDED_NAME_COLUMNS = ['protocol', 'client_properties', 'container_id'] as const;
 
-/** Returns the name that the client gave to its connection. For MQTT, this is the client id. */
-export function providedNameOf({ protocol, client_properties: properties }: Record<string, unknown>): string | null {
+/** Returns the name that the client gave to its connection, its MQTT client id, or its AMQP 1.0 container id. */
+export function providedNameOf(row: Record<string, unknown>): string | null {
+  const { protocol, client_properties: properties, container_id: containerId } = row;
   const key = String(protocol).includes('MQTT') ? 'client_id' : 'connection_name';
-  const name = isObject(properties) ? properties[key] : null;
+  const name = (isObject(properties) ? properties[key] : null) ?? containerId;
   return typeof name === 'string' ? name : null;
 }
 

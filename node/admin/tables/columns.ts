@@ -27,6 +27,7 @@ import { sourcedSettings } from '../objects/queue-settings.ts';
 import { isMirrored, type QueueReplicas, type ReplicaRow, replicaState } from '../objects/replica-rows.ts';
 import type { Cell } from '../operations.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
+import { listedSessions } from './listed-sessions.ts';
 
 export interface ColumnSet<T> {
   readonly usual: readonly string[];
@@ -254,6 +255,8 @@ export const connectionColumns: ColumnSet<ConnectionStatus> = {
     held_since: (row) => row.heldBy?.sinceMs ?? null,
     protocol_details: (row) => row.details?.() ?? null,
     subscriptions: (row) => row.subscriptions?.(SUBSCRIPTIONS_LISTED_MAX) ?? null,
+    container_id: (row) => (row.sessions ? String(row.details?.()['container_id']) : null),
+    sessions: (row) => (row.sessions ? listedSessions(row.sessions()) : null),
   },
 };
 

@@ -43,30 +43,45 @@ export function connectionsCommand(name: string, protocols: readonly string[], s
 /** @throws UsageMistake */
 function columnsOf(set: ColumnSet, args: readonly string[], options: CliOptions): readonly string[] {
   const verbose = [...set.common, ...Object.keys(set.renamed), ...set.details].sort();
-  const known = [...verbose, ...set.onRequest];
+  const columns = namedColumns([...verbose, ...set.onRequest], args);
+  if (options.own['verbose'] === true) return verbose;
+  return columns.length > 0 ? columns : set.usual;
+}
+
+/** Returns the columns in the arguments of a command. @throws UsageMistake */
+export function namedColumns(known: readonly string[], args: readonly string[]): readonly string[] {
   const columns = args.flatMap((word) => word.split(',')).filter((word) => word !== '');
   const unknown = columns.filter((column) => !known.includes(column));
   if (unknown.length > 0) {
     const expected = `${known.slice(0, -1).join(', ')} or ${known.at(-1)}`;
     throw new UsageMistake(`Info key(s) ${unknown.join(',')} are not supported; expected ${expected}`);
   }
-  if (options.own['verbose'] === true) return verbose;
-  return columns.length > 0 ? columns : set.usual;
+  return columns;
 }
 
 async function list(protocols: readonly string[], set: ColumnSet, context: CommandContext): Promise<void> {
-  const { args, options, link, table, world } = context;
+  const { args, options } = context;
   const { details, renamed } = set;
   const shown = columnsOf(set, args, options);
   const sources = shown.map((column) => (details.includes(column) ? 'protocol_details' : (renamed[column] ?? column)));
   const columns = [...new Set(['protocol', ...sources])];
+  await printConnections(context, columns, shown, (cells) => {
+    if (!protocols.some((protocol) => String(cells[0]).startsWith(protocol))) return [];
+    return [shown.map((column, i) => cellOf(set, column, cells[columns.indexOf(sources[i]!)] ?? null))];
+  });
+}
+
+/** Reads `columns` of all connections, and prints the rows that `rowsOf` makes of each, under the headers `shown`. */
+export async function printConnections(
+  { link, table, world }: CommandContext,
+  columns: readonly string[],
+  shown: readonly string[],
+  rowsOf: (cells: readonly Cell[]) => Iterable<readonly Cell[]>,
+): Promise<void> {
   const notes: string[] = [];
   table.begin(shown);
   for await (const page of link.stream('ListConnections', { columns })) {
-    for (const cells of messagesOf(page, 'rows').map(cellsOf)) {
-      if (!protocols.some((protocol) => String(cells[0]).startsWith(protocol))) continue;
-      table.row(shown.map((column, i) => cellOf(set, column, cells[columns.indexOf(sources[i]!)] ?? null)));
-    }
+    for (const cells of messagesOf(page, 'rows').map(cellsOf)) for (const row of rowsOf(cells)) table.row(row);
     notes.push(...textsOf(page, 'notes'));
   }
   table.end();

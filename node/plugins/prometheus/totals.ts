@@ -45,6 +45,9 @@ export interface Totals {
   consumerCount: number;
   /** Connections that the node does not read from. */
   readonly throttled: { flow: number; alarm: number };
+  /** Sessions and links of AMQP 1.0. */
+  sessionCount: number;
+  readonly links: { incoming: number; outgoing: number };
 }
 
 const allQueueMetrics = [...queueCoarseMetrics, ...queueMetrics, ...replicaMetrics];
@@ -77,6 +80,8 @@ export class TotalsReader {
       channelCount: 0,
       consumerCount: 0,
       throttled: { flow: 0, alarm: 0 },
+      sessionCount: 0,
+      links: { incoming: 0, outgoing: 0 },
     };
     for (const [protocol, closed] of connections.closedChannels)
       addCounters(totalsOf(protocol, totals).channels, closed);
@@ -114,11 +119,16 @@ export class TotalsReader {
   private *addConnections(totals: Totals): Generator<void> {
     for (const row of connectionRows(this.sources, EVERYTHING)) {
       if (row !== null) {
-        const { counters, state, sendPendingBytes } = row.connection.status();
+        const { counters, state, sendPendingBytes, sessions } = row.connection.status();
         totals.sendPendingBytes += sendPendingBytes;
         addCounters(totals.connections, counters);
         if (state === 'flow') totals.throttled.flow++;
         if (state === 'blocked') totals.throttled.alarm++;
+        for (const session of sessions?.() ?? []) {
+          totals.sessionCount++;
+          totals.links.incoming += session.incoming_links.length;
+          totals.links.outgoing += session.outgoing_links.length;
+        }
       }
       yield;
     }

@@ -2,6 +2,7 @@
  * Converts the rows of a connection and its channels into the state that `explain connection` needs.
  */
 import type { Cell } from '../../operations.ts';
+import { sessionsOf } from '../../tables/listed-sessions.ts';
 import type { ConnectionState } from './explain-connection.ts';
 
 export const connectionStateColumns = [
@@ -13,6 +14,7 @@ export const connectionStateColumns = [
   'held_since',
   'timeout',
   'send_pend',
+  'sessions',
 ] as const;
 
 export const channelStateColumns = [
@@ -34,7 +36,7 @@ export function connectionStateOf(
   channels: readonly (readonly Cell[])[],
   nowMs: number,
 ): Omit<ConnectionState, 'alarms'> {
-  const [name, user, vhost, state, heldBy, heldSince, heartbeat, unread] = cells;
+  const [name, user, vhost, state, heldBy, heldSince, heartbeat, unread, sessions] = cells;
   return {
     name: String(name),
     nodeName,
@@ -45,6 +47,8 @@ export function connectionStateOf(
     heldMs: typeof heldSince === 'number' ? Math.max(0, nowMs - heldSince) : null,
     heartbeatSeconds: Number(heartbeat),
     unreadBytes: Number(unread),
+    sessions: sessionsOf(sessions),
+    nowMs,
     channels: channels.map((channel) => {
       const [number, consumers, unsettled, unconfirmed, uncommitted, globalPrefetch] = channel.map(Number);
       return {

@@ -3,8 +3,10 @@
  */
 
 import { count, duration } from '../../../base/words.ts';
+import type { SessionStatus } from '../../../broker/front-end.ts';
 import { explainAlarms, type NodeAlarmState } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
+import { explainLinks } from './explain-links.ts';
 
 /** A warning is given if the client has more unread output than this. */
 const UNREAD_BYTES = 64 * 1024;
@@ -34,12 +36,16 @@ export interface ConnectionState {
   readonly heartbeatSeconds: number;
   readonly unreadBytes: number;
   readonly channels: readonly ChannelState[];
+  /** Null for other protocols than AMQP 1.0. */
+  readonly sessions: readonly SessionStatus[] | null;
+  /** The wall clock, for the times in `sessions`. */
+  readonly nowMs: number;
   readonly alarms: readonly NodeAlarmState[];
 }
 
 export function explainConnection(connection: ConnectionState): Explanation {
-  const { name, nodeName } = connection;
-  const findings = rules.map((rule) => rule(connection));
+  const { name, nodeName, sessions, nowMs } = connection;
+  const findings = [...explainLinks(sessions ?? [], nowMs), ...rules.map((rule) => rule(connection))];
   return explanationOf(`connection '${name}' on node '${nodeName}'`, findings);
 }
 
@@ -159,9 +165,9 @@ function heartbeat({ heartbeatSeconds, state }: ConnectionState): Finding | null
   return warning('no-heartbeat', text, [], 'Set a heartbeat of 10 to 60 seconds in the client.');
 }
 
-function summary({ user: name, vhost, state, channels }: ConnectionState): Finding {
+function summary({ user: name, vhost, state, channels, sessions }: ConnectionState): Finding {
   const consumers = channels.reduce((sum, channel) => sum + channel.consumers, 0);
   const unsettled = channels.reduce((sum, channel) => sum + channel.unsettled, 0);
-  const text = `User '${name}' in vhost '${vhost}', state ${state}: ${count(channels.length, 'channel')}, ${count(consumers, 'consumer')}, ${count(unsettled, 'unacknowledged message')}.`;
+  const text = `User '${name}' in vhost '${vhost}', state ${state}: ${count(channels.length, sessions === null ? 'channel' : 'session')}, ${count(consumers, 'consumer')}, ${count(unsettled, 'unacknowledged message')}.`;
   return note('summary', text);
 }

@@ -10,8 +10,10 @@ import type { Fields } from '../../../admin/objects/cluster-survey.ts';
 import { byVhostAndName } from '../../../admin/objects/order.ts';
 import { PROVIDED_NAME_COLUMNS, providedNameOf } from '../../../admin/objects/provided-names.ts';
 import { channelColumns, connectionColumns, consumerColumns } from '../../../admin/tables/columns.ts';
+import { sessionsOf } from '../../../admin/tables/listed-sessions.ts';
 import { Slices } from '../../../base/slices.ts';
 import type { Wanted } from '../../../http/list-query.ts';
+import { badRequest } from '../../../http/route.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
 
 export type ClientKind = 'connections' | 'channels';
@@ -20,7 +22,7 @@ export type ClientKind = 'connections' | 'channels';
 export type Client = Readonly<Record<'pid' | 'name' | 'vhost' | 'user' | 'node', string>>;
 
 const CONNECTION_COLUMNS = Object.keys(connectionColumns.columns).filter(
-  (name) => name !== 'pid' && name !== 'subscriptions',
+  (name) => name !== 'pid' && name !== 'subscriptions' && name !== 'sessions',
 );
 const CHANNEL_COLUMNS = Object.keys(channelColumns.columns).filter((name) => name !== 'pid' && name !== 'connection');
 const CONSUMER_COLUMNS = Object.keys(consumerColumns.columns).filter(
@@ -51,8 +53,9 @@ export async function connectionObjects(
     reader.counters('connections', clients, ({ name }) => name, wanted),
   ]);
   return clients.map((client, i) => {
-    const { protocol_details = null, ...object } = clientObject(client, rows);
-    const optional = withoutNulls({ protocol_details, user_provided_name: providedNameOf(object) });
+    const { protocol_details = null, container_id = null, ...object } = clientObject(client, rows);
+    const user_provided_name = providedNameOf({ ...object, container_id });
+    const optional = withoutNulls({ protocol_details, container_id, user_provided_name });
     return { ...object, type: 'network', ...optional, ...counters[i] };
   });
 }
@@ -61,6 +64,15 @@ export async function connectionObjects(
 export async function subscriptionFields(reader: ObjectReader, { name }: Client): Promise<JsonObject> {
   const rows = await rowsByName(reader, 'connections', ['name', 'subscriptions'], [name]);
   return { subscriptions: rows.get(name)?.['subscriptions'] ?? null };
+}
+
+/** @throws ApiError 400 for another protocol than AMQP 1.0, 404 if the connection has closed */
+export async function sessionObjects(reader: ObjectReader, { name }: Client): Promise<readonly JsonObject[]> {
+  const row = (await rowsByName(reader, 'connections', ['name', 'sessions'], [name])).get(name);
+  if (row === undefined) throw reader.notFound();
+  const sessions = sessionsOf(row['sessions']);
+  if (sessions === null) throw badRequest('connection does not use AMQP 1.0');
+  return sessions.map((session) => asJson({ ...session }));
 }
 
 export async function channelObjects(
@@ -152,7 +164,7 @@ async function connectionDetails(
   const columns = ['name', 'peer_host', 'peer_port', ...moreColumns, ...PROVIDED_NAME_COLUMNS];
   const details = new Map<string, JsonObject>();
   for (const row of await survey.clients('connections', columns, connections)) {
-    const { protocol: _, client_properties: __, ...own } = row;
+    const { protocol: _, client_properties: __, container_id: ___, ...own } = row;
     details.set(String(row['name']), { ...asJson(own), ...withoutNulls({ user_provided_name: providedNameOf(row) }) });
   }
   return details;

@@ -20,6 +20,7 @@ export function globalMetrics({ broker, config }: MetricSources, totals: Totals)
   const consumers = byProtocol(totals, ({ consumerCount }) => consumerCount);
   const publishers = byProtocol(totals, ({ publisherCount }) => publisherCount);
   const throttled = Object.entries(totals.throttled).map(([reason, value]) => ({ labels: { reason }, value }));
+  const links = Object.entries(totals.links).map(([direction, value]) => ({ labels: { direction }, value }));
   return [
     gauge('rabbitmq_connections', 'Open client connections', broker.connections.count),
     gauge('rabbitmq_channels', 'Open channels', totals.channelCount),
@@ -27,6 +28,8 @@ export function globalMetrics({ broker, config }: MetricSources, totals: Totals)
     gauge('rabbitmq_queues', 'Queues that this node leads', totals.queueCount),
     gauge('rabbitmq_global_consumers', 'Consumers connected to this node', consumers),
     gauge('rabbitmq_global_publishers', 'Open channels that have published', publishers),
+    gauge('warren_amqp10_sessions', 'Open sessions of AMQP 1.0', totals.sessionCount),
+    gauge('warren_amqp10_links', 'Attached links of AMQP 1.0', links),
     gauge('warren_throttled_publishers', 'Connections paused by flow control or by an alarm', throttled),
     gauge('warren_unavailable_queues', 'Queues without a reachable leader', totals.unavailableQueueCount),
     ...publishMetrics(broker.meters, totals),

@@ -34,6 +34,7 @@ import {
   connectionObjects,
   consumerObjects,
   findClients,
+  sessionObjects,
   subscriptionFields,
   withoutNulls,
 } from '../../objects/client-objects.ts';
@@ -126,6 +127,17 @@ export const clientRoutes: readonly Route[] = [
     handle: async (request, operations) => {
       const { reader, client, queues } = await connectionWithQueues(request, operations);
       return objectAnswer(await closePreview(reader, client, queues), request.query, reader.silentNodes());
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/connections/:connection/sessions',
+    tag: 'management',
+    summary: 'Lists the sessions of an AMQP 1.0 connection, with their links.',
+    handle: async ({ params: { connection = '' }, query, user }, operations) => {
+      const reader = new ObjectReader(query, operations);
+      const client = await ownClient(reader, 'connections', connection, user, 'monitoring');
+      return objectList(await sessionObjects(reader, client), withoutPaging(query), reader.silentNodes());
     },
   },
   clientList('channels', '/api/channels', 'Lists the channels that the user may see.'),

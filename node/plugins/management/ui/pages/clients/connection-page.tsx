@@ -9,6 +9,7 @@ import { Loaded, Page, Section } from '../../components/page.tsx';
 import { type Fact, Facts, Name, Pairs } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { formatBytes, formatCount, formatTime, shellWord } from '../../format.ts';
+import { Sessions } from './amqp10/sessions.tsx';
 import { ChannelList } from './channels-page.tsx';
 import { ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
 import { CloseConnection } from './close-connection.tsx';
@@ -37,12 +38,13 @@ export function ConnectionPage({ name }: { readonly name: string }) {
             <Explain path={path`explain/connection/${name}`} />
             <Charts charts={[dataRates(connection)]} hasShortHistory />
             <MqttSession of={connection} />
+            {connection.container_id !== undefined && <Sessions of={connection} />}
             <Section title="Consumers">
               <Loaded from={consumers} what="connection">
                 {(all) => <ConsumersTable consumers={all} of="client" />}
               </Loaded>
             </Section>
-            {Boolean(connection.channels) && (
+            {Boolean(connection.channels) && connection.container_id === undefined && (
               <Section title="Channels">
                 <ChannelList path={`${call}/channels`} />
               </Section>
@@ -78,6 +80,7 @@ function detailFacts(connection: Connection): readonly Fact[] {
   const { timeout, frame_max, channel_max, protocol_details: details = {} } = connection;
   return [
     ['Address', connection.name],
+    ['Container ID', connection.container_id && <Name text={connection.container_id} />],
     ...ownerFacts(connection),
     ['State', connection.state],
     ['Throttled', throttleText(connection)],

@@ -13,6 +13,8 @@ export interface Connection extends Client {
   readonly user_provided_name?: string;
   readonly protocol?: string;
   readonly protocol_details?: { readonly session_id?: string };
+  /** Only AMQP 1.0 has it. */
+  readonly container_id?: string;
   readonly subscriptions?: readonly Subscription[];
   /** The reason why the node does not read the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
