@@ -20,6 +20,12 @@ test('each section of the tutorial quotes the program that it links to', () => {
   }
 });
 
+test('the page on AMQP 1.0 quotes its sender and its receiver', () => {
+  const blocks = [...read('docs/protocols/amqp-1.0.md').matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+  for (const [i, name] of ['send', 'receive'].entries())
+    assert.ok(read(`examples/rhea/${name}.mjs`).endsWith(blocks[i]!), name);
+});
+
 test('the guide to plugins shows the files of its package, and quotes the plugin in one file', () => {
   const blocks = [...read('docs/plugins/guide.md').matchAll(/```js(?:on)?\n(.*?)```/gs)].map(([, code]) => code!);
   const files = ['package.json', 'index.js', 'test.js'].map((name) => read(`examples/plugins/prefix-exchange/${name}`));

@@ -16,6 +16,8 @@ const RELEASES = {
   level3: { commit: '110df8bdad', variable: 'WARREN_UPGRADE_FROM_LEVEL_3' },
   /** The last one with feature level 4, which has no tasks. */
   level4: { commit: 'b0ab9bc52f', variable: 'WARREN_UPGRADE_FROM_LEVEL_4' },
+  /** The last one with feature level 5, which has no AMQP 1.0. */
+  level5: { commit: '3db8cfb156', variable: 'WARREN_UPGRADE_FROM_LEVEL_5' },
 };
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */

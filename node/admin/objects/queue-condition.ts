@@ -49,7 +49,7 @@ export function acknowledged({ ack, deliverNoAck, getNoAck }: QueueCounters): nu
   return ack + deliverNoAck + getNoAck;
 }
 
-function isStalled({ isActive, isOpen, prefetch, unsettled, oldestUnsettledMs }: ConsumerStatus): boolean {
+function isStalled({ isActive, isOpen, prefetch, unsettled, oldestUnsettledMs, noCreditMs }: ConsumerStatus): boolean {
   const isBlocked = !isOpen || (prefetch > 0 && unsettled >= prefetch);
-  return !isActive || (isBlocked && (oldestUnsettledMs ?? 0) >= SLOW_MS);
+  return !isActive || (noCreditMs ?? 0) >= SLOW_MS || (isBlocked && (oldestUnsettledMs ?? 0) >= SLOW_MS);
 }

@@ -29,6 +29,8 @@ import { AdminGate, userKey } from './admin-gate.ts';
 import { type AdminMethod, adminMethods, methodOf } from './admin-service.ts';
 
 const rowsPerPage = 200;
+/** A page also ends when its JSON cells have this many characters. One cell can list thousands of links. */
+const jsonPerPage = 1024 * 1024;
 const definitionsBytesMax = 64 * 1024 * 1024;
 const definitionsPartBytes = 256 * 1024;
 const messageBytesMax = 4 * 1024 * 1024;
@@ -283,10 +285,14 @@ function drained(call: ServerWritableStream<Fields, Fields>): Promise<void> {
 async function* pagesOf(table: Table): AsyncGenerator<Fields> {
   let rows: Fields[] = [];
   let columns: readonly string[] = table.columns;
+  let jsonLength = 0;
   for await (const row of table.rows) {
-    rows.push({ cells: row.map(cellToMessage) });
-    if (rows.length < rowsPerPage) continue;
+    const cells = row.map(cellToMessage);
+    rows.push({ cells });
+    for (const { json } of cells) if (typeof json === 'string') jsonLength += json.length;
+    if (rows.length < rowsPerPage && jsonLength < jsonPerPage) continue;
     yield { columns, rows };
+    jsonLength = 0;
     rows = [];
     columns = [];
   }

@@ -305,6 +305,8 @@ export const consumerColumns: ColumnSet<ConsumerRow> = {
     oldest_unacknowledged_ms: (row) => row.consumer.oldestUnsettledMs,
     consumer_timeout: (row) => row.consumer.ackTimeoutMs,
     accepts_messages: (row) => row.consumer.isOpen,
+    credit: (row) => row.consumer.credit,
+    no_credit_ms: (row) => row.consumer.noCreditMs,
     arguments: (row) => ({ ...row.consumer.description.arguments }),
   },
 };

@@ -6,10 +6,32 @@ import {
   type ConnectionState,
   explainConnection,
 } from '../../../node/admin/explain/connection/explain-connection.ts';
+import type { SessionStatus } from '../../../node/broker/front-end.ts';
 
 function channel(change: Partial<ChannelState>): Pick<ConnectionState, 'channels'> {
   const idle = { number: 3, consumers: 1, unsettled: 0, unconfirmed: 0, uncommitted: 0, globalPrefetch: 0 };
   return { channels: [{ ...idle, ...change }] };
+}
+
+const link = { handle: 0, link_name: 'l', max_message_size: 100, delivery_count: 0, credit: 0 };
+const sender = { ...link, target_address: '/queues/q', snd_settle_mode: 'mixed', unconfirmed_messages: 7 } as const;
+const receiver = { ...link, source_address: '/queues/q', queue_name: 'q', send_settled: false };
+
+function session(change: Partial<SessionStatus>, ...noCreditSince: (number | null)[]): Partial<ConnectionState> {
+  const idle = {
+    channel_number: 3,
+    handle_max: 255,
+    next_incoming_id: 0,
+    incoming_window: 400,
+    next_outgoing_id: 0,
+    remote_incoming_window: 400,
+    remote_outgoing_window: 400,
+    outgoing_unsettled_deliveries: 0,
+    window_closed_since: null,
+    incoming_links: [{ ...sender, credit: 1 }],
+    outgoing_links: noCreditSince.map((no_credit_since) => ({ ...receiver, no_credit_since })),
+  };
+  return { sessions: [{ ...idle, ...change }] };
 }
 
 const healthy: ConnectionState = {
@@ -23,6 +45,8 @@ const healthy: ConnectionState = {
   heartbeatSeconds: 60,
   unreadBytes: 0,
   alarms: [],
+  sessions: null,
+  nowMs: 300_000,
   ...channel({}),
 };
 const alarms = [{ nodeName: 'rabbit@a', alarms: ['disk'] }];
@@ -39,6 +63,12 @@ const situations: readonly (readonly [what: string, Partial<ConnectionState>, fo
   ['few confirms are pending', channel({ unconfirmed: 999 }), 'note unconfirmed', /999 unconfirmed/],
   ['many confirms are pending', channel({ unconfirmed: 1000 }), 'warning unconfirmed', /replicas may be missing/],
   ['heartbeats are off', { heartbeatSeconds: 0 }, 'warning no-heartbeat', /Set a heartbeat/],
+  ['all links have credit', session({}, null), '', /1 session,/],
+  ['a receiver has just used its credit', session({}, 299_990), 'note no-credit', /for 10 ms/],
+  ['a receiver gives no credit', session({}, 299_990, 0), 'warning no-credit', /'q' has given no credit for 5 minutes/],
+  ['a window stays closed', session({ window_closed_since: 0 }, null), 'problem window-closed', /3 closed for 5 min/],
+  ['a session without receivers needs no window', session({ window_closed_since: 0 }), '', /1 session,/],
+  ['a sender gets no credit', session({ incoming_links: [sender] }), 'warning credit-withheld', /q: 7 unconfirmed/],
 ];
 
 for (const [what, change, found, text] of situations) {

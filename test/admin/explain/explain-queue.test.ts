@@ -30,6 +30,7 @@ function consumer(change: Partial<ConsumerState> = {}): ConsumerState {
     oldestMs: null,
     timeoutMs: 0,
     isOpen: true,
+    noCreditMs: null,
     ...change,
   };
 }
@@ -130,6 +131,34 @@ const situations: readonly (readonly [
     'problem',
     'prefetch',
     '2 consumers, each with as many unacknowledged messages as its prefetch allows; the oldest for 3 seconds by connection X.',
+  ],
+  [
+    'a receiver gives no credit',
+    { consumers: [consumer({ noCreditMs: 5 * MINUTE })] },
+    'problem',
+    'no-credit',
+    'The receiver of connection X has given no credit for 5 minutes.',
+  ],
+  [
+    'a receiver is late with its credit',
+    { consumers: [consumer({ noCreditMs: 5000 })] },
+    'warning',
+    'no-credit',
+    'The receiver of connection X has given no credit for 5 seconds.',
+  ],
+  [
+    'one receiver gives no credit, and another one is busy',
+    { consumers: [consumer({ noCreditMs: 3 }), consumer({ noCreditMs: 5 * MINUTE })] },
+    'note',
+    'no-credit',
+    'The receiver of connection X has given no credit for 5 minutes.',
+  ],
+  [
+    'a receiver gives no credit, and another consumer is stuck',
+    { consumers: [{ ...full, oldestMs: MINUTE }, consumer({ noCreditMs: 5 * MINUTE })] },
+    'problem',
+    'no-credit',
+    'The receiver of connection X has given no credit for 5 minutes.',
   ],
   [
     'the client does not read',

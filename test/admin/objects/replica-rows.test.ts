@@ -84,6 +84,8 @@ test('the condition names the most serious problem of consumers and replicas', (
     ['a b c', [full, busy], null],
     ['a b c', [{ ...full, unsettled: 4 }], null],
     ['a b c', [{ ...full, prefetch: 0, isOpen: false }], 'stuck'],
+    ['a b c', [{ ...busy, noCreditMs: 59_999 }], null],
+    ['a b c', [{ ...busy, noCreditMs: 60_000 }], 'stuck'],
     ['a b c-', [full, { ...busy, isActive: false }], 'stuck'],
     ['a b- c-', [full], 'minority'],
     ['a b! c-', [busy], 'minority'],

@@ -25,7 +25,17 @@ export function explainConsumers(queue: QueueState): (Finding | null)[] {
   return rules.map((rule) => rule(queue, active));
 }
 
-const rules: readonly Rule[] = [noConsumers, blocked, unread, nearTimeout, slow, unlimited, singleActive, delivering];
+const rules: readonly Rule[] = [
+  noConsumers,
+  blocked,
+  noCredit,
+  unread,
+  nearTimeout,
+  slow,
+  unlimited,
+  singleActive,
+  delivering,
+];
 
 function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
   if (consumers.length > 0) return null;
@@ -79,6 +89,32 @@ function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Fin
   return finding('prefetch', text, evidence, advice, [closeConnection(oldestOf(full) ?? first, active)]);
 }
 
+/** Explains that receivers of AMQP 1.0 ask for no messages. The consumer that was served last decides the severity. */
+function noCredit({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
+  const empty = active.filter(({ noCreditMs }) => noCreditMs !== null).sort((a, b) => limitedMs(b) - limitedMs(a));
+  const [longest] = empty;
+  if ((numbers?.ready ?? 0) === 0 || longest === undefined) return null;
+  const text = `The receiver of connection ${longest.connection} has given no credit for ${duration(limitedMs(longest))}.`;
+  const evidence = empty.slice(0, 5).map((each) => `${describe(each)}, no credit for ${duration(limitedMs(each))}`);
+  if (active.some((each) => limitedMs(each) < QUICK_MS)) {
+    return note('no-credit', text, evidence, 'If the queue grows, add consumers or give more credit.');
+  }
+  const advice =
+    'A receiver gets only as many messages as it asks for. Check whether the application is busy or has paused it.';
+  const finding = active.some((each) => limitedMs(each) < SLOW_MS) ? warning : problem;
+  return finding('no-credit', text, evidence, advice, [closeConnection(longest, active)]);
+}
+
+/** Returns true if the consumer has used up its credit or its prefetch. */
+function isLimited(consumer: ConsumerState): boolean {
+  return consumer.noCreditMs !== null || isAtPrefetch(consumer);
+}
+
+/** Estimates for how long `isLimited` has been true. */
+function limitedMs(consumer: ConsumerState): number {
+  return isLimited(consumer) ? (consumer.noCreditMs ?? consumer.oldestMs ?? 0) : 0;
+}
+
 function oldestText(consumers: readonly ConsumerState[]): string {
   const oldest = oldestOf(consumers);
   return oldest === null ? '' : `; the oldest for ${duration(oldest.oldestMs ?? 0)} by connection ${oldest.connection}`;
@@ -103,13 +139,13 @@ function describe({ consumerTag, connection, unsettled, prefetch, oldestMs }: Co
  * channel.
  */
 function unread({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
-  const closed = active.filter((consumer) => !consumer.isOpen && !isAtPrefetch(consumer));
+  const closed = active.filter((consumer) => !consumer.isOpen && !isLimited(consumer));
   if ((numbers?.ready ?? 0) === 0 || closed.length === 0) return null;
   const who =
     closed.length === active.length ? 'No consumer' : `${closed.length} of ${count(active.length, 'consumer')}`;
   const rest = closed.length === active.length ? 'can take more messages' : 'cannot take more messages';
   const text = `${who} ${rest}: the client does not read from its socket, or the channel has reached its global prefetch.`;
-  const advice = `Check the application and its network. explain connection shows how much it has not read.`;
+  const advice = `Check the application and its network. explain connection shows how much it has not read, and closed session windows of AMQP 1.0.`;
   const finding = closed.length === active.length ? problem : warning;
   return finding('consumer-paused', text, closed.slice(0, 5).map(describe), advice, [
     closeConnection(closed[0]!, active),
@@ -152,7 +188,7 @@ function unlimited(_queue: QueueState, active: readonly ConsumerState[]): Findin
     'no-prefetch',
     text,
     greedy.slice(0, 5).map(describe),
-    'Set a prefetch (basic.qos) in the application.',
+    'Set a prefetch (basic.qos) in the application. With AMQP 1.0, give less credit.',
   );
 }
 
@@ -170,7 +206,7 @@ function singleActive({ settings, consumers }: QueueState, active: readonly Cons
 }
 
 function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
-  const free = active.filter((consumer) => consumer.isOpen && !isAtPrefetch(consumer));
+  const free = active.filter((consumer) => consumer.isOpen && !isLimited(consumer));
   if (free.length === 0 || numbers === null) return null;
   const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
   return note('delivering', text);

@@ -31,6 +31,7 @@ export const numberColumns = [
 ] as const;
 
 export const consumerStateColumns = [
+  'no_credit_ms',
   'consumer_tag',
   'connection',
   'user',
@@ -123,8 +124,8 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
   };
 }
 
-/** @param cells in the order of `consumerStateColumns` */
-function consumerOf(cells: readonly Cell[]): ConsumerState {
+/** The cells are in the order of `consumerStateColumns`. */
+function consumerOf([noCreditMs, ...cells]: readonly Cell[]): ConsumerState {
   const [consumerTag, connection, user, isAckRequired, isActive, prefetch, unsettled, oldestMs, timeoutMs, isOpen] =
     cells;
   return {
@@ -138,6 +139,7 @@ function consumerOf(cells: readonly Cell[]): ConsumerState {
     oldestMs: typeof oldestMs === 'number' ? oldestMs : null,
     timeoutMs: numberOf(timeoutMs),
     isOpen: isOpen !== false,
+    noCreditMs: typeof noCreditMs === 'number' ? noCreditMs : null,
   };
 }
 

@@ -21,6 +21,8 @@ export interface ConsumerState {
   readonly timeoutMs: number;
   /** False: the client's socket or its channel cannot take more. */
   readonly isOpen: boolean;
+  /** Time since the credit of an AMQP 1.0 receiver ran out. Null if it has credit, and for other protocols. */
+  readonly noCreditMs: number | null;
 }
 
 /** Numbers that only the queue's leader knows. */

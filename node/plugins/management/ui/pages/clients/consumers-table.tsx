@@ -28,7 +28,13 @@ const SIDES: Readonly<Record<ConsumersTableProps['of'], Column<Consumer>>> = {
 const COLUMNS: readonly Column<Consumer>[] = [
   { title: 'Consumer tag', priority: 2, cell: (row) => <Name text={row.consumer_tag} /> },
   { title: 'Unacked', isNumber: true, cell: (row) => <Count value={row.messages_unacknowledged} /> },
-  { title: 'Prefetch', isNumber: true, priority: 2, cell: (row) => formatPrefetch(row.prefetch_count) },
+  {
+    title: 'Prefetch',
+    isNumber: true,
+    priority: 2,
+    cell: (row) =>
+      row.credit === undefined ? formatPrefetch(row.prefetch_count) : `credit ${formatCount(row.credit)}`,
+  },
   { title: 'Oldest unacked', isNumber: true, cell: (row) => formatDuration(row.oldest_unacknowledged_ms) },
   { title: 'Timeout', isNumber: true, priority: 3, cell: (row) => formatDuration(row.consumer_timeout || null) },
   { title: 'Ack mode', priority: 3, cell: (row) => (row.ack_required ? 'manual' : 'automatic') },

@@ -79,6 +79,8 @@ export interface Consumer {
   readonly exclusive: boolean;
   readonly active: boolean;
   readonly prefetch_count: number;
+  /** AMQP 1.0 has it instead of a prefetch. */
+  readonly credit?: number;
   readonly arguments: Readonly<Record<string, unknown>>;
   readonly consumer_timeout?: number;
   readonly messages_unacknowledged?: number;
