@@ -91,6 +91,7 @@ export const longTests = [
   'clustered/web-sessions',
   'discovery/stateful-set',
   'fixtures/data-formats',
+  'plugins/amqp10/operations',
   'plugins/delayed/cluster',
   'plugins/email/cluster',
   'plugins/email/outgoing',

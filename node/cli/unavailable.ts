@@ -29,7 +29,6 @@ export const unavailableCommands: readonly (readonly [names: readonly string[], 
     ['shovel_status', 'restart_shovel', 'delete_shovel'],
     "Warren has no shovels; use 'move_messages', or a shovel on a RabbitMQ node",
   ],
-  [['list_amqp10_connections'], "Warren does not serve AMQP 1.0; 'list_connections' shows all clients"],
   [
     [
       'add_replica',

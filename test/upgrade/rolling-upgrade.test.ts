@@ -12,6 +12,7 @@ import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Load, POLICIES } from '../chaos/load.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { writeFiles } from '../plugin-host/support.ts';
+import { data, Peer } from '../plugins/amqp10/wire/peer.ts';
 import { HttpPublisher, pathOf, publishOnce } from '../plugins/http-publish/support/client.ts';
 import { takeAll } from '../plugins/http-publish/support/node.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
@@ -181,6 +182,36 @@ test(
     assert.deepEqual(await takeAll((await amqpClient(last.place.amqp, '/')).channel, 'orders'), ['early', 'keyed']);
   },
 );
+
+test('AMQP 1.0 clients are refused with the reason until every node is upgraded, then read older messages', async (context) => {
+  const nodes = await startOldCluster(context, 3, oldRelease('level5'));
+  const [first, second, last] = nodes;
+  assert.ok(first !== undefined && second !== undefined && last !== undefined);
+  const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
+  const channelTo = async (node: UpgradedNode) => (await amqpClient(node.place.amqp, '/')).channel;
+  await eventually('', () => featuresDisabled(last));
+  const old = await channelTo(last);
+  await old.assertQueue('work', { arguments: { 'x-queue-type': 'quorum' } });
+  await publish(old, 'work', ['a']);
+
+  for (const node of [first, second]) {
+    await upgrade(node);
+    const refused = await Peer.open(node.place.amqp);
+    assert.match(await refused.error('close'), /^amqp:not-implemented: .*amqp_1_0: upgrade all/);
+    await publish(await channelTo(node), 'work', ['b']);
+    assert.equal(await node.control('-s', 'list_amqp10_links'), '');
+  }
+
+  await upgrade(last);
+  for (const node of nodes) await eventually('', () => featuresDisabled(node));
+  const sender = await (await Peer.begin(first.place.amqp)).sender('work');
+  for (const [id, body] of ['c', 'd'].entries()) sender.transfer(id, data(body));
+  assert.deepEqual(await sender.outcomes(2), ['0 accepted', '1 accepted']);
+  const receiver = await (await Peer.begin(last.place.amqp)).receiver('work');
+  receiver.credit(0, 4);
+  assert.equal(await receiver.letters(4), 'abbc');
+  assert.deepEqual(await takeAll(await channelTo(second), 'work'), ['d']);
+});
 
 for (const release of ['level3', 'level4'] as const) {
   test(`exchange types and tasks of plugins work once every node supports them, from ${release}`, (context) =>

@@ -15,6 +15,7 @@ export const amqp10: BuiltIn = {
     node.setDefault('web_amqp.tcp.ip', node.host);
     node.setDefault('web_amqp.tcp.port', '0');
   },
+  commands: async () => (await import('./commands.ts')).amqp10Commands,
   serve(node, host) {
     const { config, frontEnds } = node;
     const plans = webSocketPlans('amqp', config.read(webAmqpPorts), {

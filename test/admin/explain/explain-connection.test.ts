@@ -63,6 +63,12 @@ const situations: readonly (readonly [what: string, Partial<ConnectionState>, fo
   ['few confirms are pending', channel({ unconfirmed: 999 }), 'note unconfirmed', /999 unconfirmed/],
   ['many confirms are pending', channel({ unconfirmed: 1000 }), 'warning unconfirmed', /replicas may be missing/],
   ['heartbeats are off', { heartbeatSeconds: 0 }, 'warning no-heartbeat', /Set a heartbeat/],
+  [
+    'a queue throttles a link',
+    { sessions: [], heldBy: 'back-pressure from a queue' },
+    'warning held',
+    /a sender.*explain queue/,
+  ],
   ['all links have credit', session({}, null), '', /1 session,/],
   ['a receiver has just used its credit', session({}, 299_990), 'note no-credit', /for 10 ms/],
   ['a receiver gives no credit', session({}, 299_990, 0), 'warning no-credit', /'q' has given no credit for 5 minutes/],

@@ -94,10 +94,9 @@ describe('handshake', { concurrency: true }, () => {
       const connection = await broker.dial(t);
       connection.send(Buffer.from(header, 'latin1'));
       const answer = await connection.protocolHeaders.take('a protocol header', DEFAULT_WAIT_MS);
-      // RabbitMQ 3.10 speaks AMQP 1.0 only with a plugin. Without it, RabbitMQ refuses the header as Warren
-      // does.
-      assert.equal(answer, PROTOCOL_HEADER);
-      await connection.expectDropped();
+      // RabbitMQ 3.10 speaks AMQP 1.0 only with a plugin.
+      assert.equal(answer, broker.kind === 'rabbit' ? PROTOCOL_HEADER : 'AMQP\x03\x01\0\0');
+      if (answer !== header) await connection.expectDropped();
     });
   }
 

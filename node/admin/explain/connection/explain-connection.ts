@@ -60,7 +60,7 @@ const rules: readonly ((connection: ConnectionState) => Finding | null)[] = [
   summary,
 ];
 
-function held({ state, heldBy, heldMs, alarms }: ConnectionState): Finding | null {
+function held({ state, heldBy, heldMs, alarms, sessions }: ConnectionState): Finding | null {
   if (state === 'blocked' || state === 'blocking') {
     const alarm = explainAlarms(alarms);
     const text =
@@ -76,7 +76,8 @@ function held({ state, heldBy, heldMs, alarms }: ConnectionState): Finding | nul
     );
   }
   if (heldBy === null) return null;
-  const text = `The node does not read from the connection${since(heldMs)}. Reason: ${heldBy}.`;
+  const action = sessions === null ? 'does not read from' : 'throttles a sender of';
+  const text = `The node ${action} the connection${since(heldMs)}. Reason: ${heldBy}.`;
   return warning('held', text, [`state ${state}`], adviceFor(heldBy));
 }
 
@@ -85,7 +86,7 @@ function since(ms: number | null): string {
 }
 
 function adviceFor(heldBy: string): string {
-  if (heldBy.startsWith('a queue'))
+  if (heldBy.includes('a queue'))
     return 'The queue takes messages more slowly than they are published. Use explain queue for it.';
   if (heldBy.includes('does not read')) return 'Check whether the application is stopped or busy, and its network.';
   if (heldBy.includes('unconfirmed')) return 'Use explain queue for the queues that it publishes to.';
