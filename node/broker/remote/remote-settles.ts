@@ -37,7 +37,8 @@ class SettleRun {
   }
 
   /** Adds the next settle if it continues this run. */
-  extend(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): boolean {
+  extend(number: number, holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): boolean {
+    if (number !== this.number + this.count) return false; // `forgetReturned` leaves gaps
     if (position !== this.position + this.count || holder !== this.holder || epoch !== this.epoch) return false;
     if (outcome !== this.outcome || this.count === HELD_MAX || this.change !== undefined) return false;
     this.count++;
@@ -75,7 +76,7 @@ export class RemoteSettles {
   ): void {
     const number = ++this.lastNumber;
     const kept = change === undefined ? change : this.withinLimit(change);
-    if (kept !== undefined || this.runs.peekLast()?.extend(holder, epoch, position, outcome) !== true) {
+    if (kept !== undefined || this.runs.peekLast()?.extend(number, holder, epoch, position, outcome) !== true) {
       this.runs.push(new SettleRun(number, holder, epoch, position, outcome, kept));
     }
     this.count++;

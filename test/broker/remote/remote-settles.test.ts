@@ -1,7 +1,7 @@
 /** Settles that wait for the answer of a queue's leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../../../node/broker/queue/queue.ts';
 import type { QueueRequests } from '../../../node/broker/remote/queue-session.ts';
 import { RemoteSettles } from '../../../node/broker/remote/remote-settles.ts';
 
@@ -56,4 +56,27 @@ test('requeues are not resent, because the messages may have been delivered agai
   assert.equal(settles.count, 2);
   settles.answer(4);
   assert.equal(settles.count, 0);
+});
+
+test('a settle keeps its number if it follows a forgotten requeue', () => {
+  const settles = new RemoteSettles(1);
+  settles.add(3, 1, 10, SettleOutcome.accept, null);
+  settles.add(3, 1, 11, SettleOutcome.requeue, null);
+  settles.forgetReturned();
+  for (const position of [11, 12]) settles.add(3, 1, position, SettleOutcome.accept, null);
+  settles.answer(3);
+  assert.deepEqual(settles.of(3), [{ epoch: 1, position: 12 }]);
+});
+
+test('a settle is sent without its annotations while too many wait for the leader', () => {
+  const settles = new RemoteSettles(1);
+  const change = { isFailed: true, annotations: Buffer.alloc(WAITING_ANNOTATIONS_BYTES_MAX / 2) };
+  const kept: boolean[] = [];
+  const settle: QueueRequests['settle'] = (...fields) => kept.push(fields[7]?.annotations === change.annotations);
+  const add = (position: number) =>
+    settles.add(3, 1, position, SettleOutcome.requeue, { settle } as QueueRequests, change);
+  for (const position of [1, 2, 3]) add(position);
+  settles.answer(1);
+  add(4);
+  assert.deepEqual(kept, [true, true, false, true]);
 });
