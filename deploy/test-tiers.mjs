@@ -69,6 +69,7 @@ export const longTests = [
   'clustered/administration',
   'clustered/certificate-warnings',
   'clustered/cluster',
+  'clustered/credit',
   'clustered/damaged-replicas',
   'clustered/down-queues',
   'clustered/events-and-traces',

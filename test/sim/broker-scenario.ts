@@ -20,6 +20,7 @@ import { moveLeaders } from './support/sim-moves.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
 import { SimPublisher } from './support/sim-publisher.ts';
+import { SimReceiver } from './support/sim-receiver.ts';
 import { SimTemporary } from './support/sim-temporary.ts';
 
 const NAMES = ['a@h', 'b@h', 'c@h', 'd@h', 'e@h'];
@@ -40,7 +41,10 @@ const SLOW_DISK_MS = 60;
 
 /** The differences between a scenario and `brokers`. The functions at the end of this file explain them. */
 type Variant = Partial<
-  Record<'isAlone' | 'hasDepartures' | 'isPeaceful' | 'hasDamage' | 'hasSingleCopies' | 'hasMoves', boolean>
+  Record<
+    'isAlone' | 'hasDepartures' | 'isPeaceful' | 'hasDamage' | 'hasSingleCopies' | 'hasMoves' | 'hasCredit',
+    boolean
+  >
 >;
 
 export async function brokers(seed: number, variant: Variant = {}): Promise<BrokerWorld> {
@@ -66,7 +70,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   if (isAlone) await world.liveUntil(() => world.brokerOf(nodes[0]!) !== null, 15_000, 'founding alone');
   else await world.liveUntil(isServing, 15_000, 'founding');
   await declareAll(world, random, more, hasSingleCopies);
-  const clients = startClients(world, random, largeOneIn);
+  const clients = startClients(world, random, largeOneIn, variant.hasCredit === true);
   if (isAlone) await join(world, nodes, isServing);
   world.watchReplicas();
   const untilMs = world.nowMs + 3000;
@@ -178,10 +182,11 @@ function planOf(random: Random, name: string): QueuePlan {
 interface Clients {
   readonly publishers: readonly SimPublisher[];
   readonly takers: readonly (SimConsumer | SimGetter)[];
+  readonly receivers: readonly SimReceiver[];
   readonly operators: readonly (SimOperator | SimTemporary)[];
 }
 
-function startClients(world: BrokerWorld, random: Random, largeOneIn: number): Clients {
+function startClients(world: BrokerWorld, random: Random, largeOneIn: number, hasCredit: boolean): Clients {
   const seeded = (): Random => new Random(random.next(), 22);
   const publishers = Array.from({ length: 1 + random.below(4) }, () => new SimPublisher(world, seeded(), largeOneIn));
   const takers = world.plans.flatMap((plan) =>
@@ -195,8 +200,11 @@ function startClients(world: BrokerWorld, random: Random, largeOneIn: number): C
     () => new SimTemporary(world, seeded(), users),
   );
   const operators = [...(random.oneIn(4) ? [new SimOperator(world, seeded())] : []), ...temporaries];
-  for (const client of [...publishers, ...takers, ...operators]) client.start();
-  return { publishers, takers, operators };
+  const receivers = (hasCredit ? [...world.plans, ...world.plans] : []).map(
+    (plan) => new SimReceiver(world, seeded(), plan),
+  );
+  for (const client of [...publishers, ...takers, ...receivers, ...operators]) client.start();
+  return { publishers, takers, receivers, operators };
 }
 
 function fault(world: BrokerWorld, random: Random, nodes: readonly SimNode[], excluded: readonly string[]): void {
@@ -316,7 +324,7 @@ function leaderOfSome(world: BrokerWorld): SimNode | null {
 async function settle(
   world: BrokerWorld,
   nodes: readonly SimNode[],
-  { publishers, takers, operators }: Clients,
+  { publishers, takers, receivers, operators }: Clients,
 ): Promise<void> {
   world.network.unblockAll();
   world.network.delayMs = 0.3;
@@ -338,7 +346,12 @@ async function settle(
   const first = (): Copy | undefined => publishers.find((publisher) => !publisher.isIdle)?.firstUnanswered ?? undefined;
   await world.liveUntil(() => first() === undefined, 6000, null);
   if (first() !== undefined) assert.fail(`a publish has no answer: ${first()}${world.describe()}`);
-  for (const taker of takers) taker.stop();
+  for (const receiver of receivers) {
+    const question = receiver.awaited;
+    if (question !== null)
+      await world.liveUntil(() => receiver.awaited !== question, 6000, 'the answer to a drain or echo');
+  }
+  for (const taker of [...takers, ...receivers]) taker.stop();
   await world.live(1300); // deliveries that no client claims return after GATHER_MS
   await declareMissing(world); // the last command of an operator may have arrived late
   world.isResting = true;
@@ -397,4 +410,9 @@ export function deferrals(seed: number): Promise<BrokerWorld> {
 /** Leaderships move many times a second, often to the node that already leads, beside the other faults. */
 export function moves(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasMoves: true });
+}
+
+/** Each queue also has consumers with credit. In every second life, leaderships move many times a second. */
+export function credits(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, { hasCredit: true, hasMoves: seed % 2 === 0 });
 }

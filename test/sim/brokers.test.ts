@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adoption, brokers, cancels, damage, departures, moves } from './broker-scenario.ts';
+import { adoption, brokers, cancels, credits, damage, departures, moves } from './broker-scenario.ts';
 import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
@@ -16,6 +16,7 @@ const ADOPTIONS = 10;
 const LIVES_WITH_DEPARTURES = 15;
 const LIVES_WITH_CANCELS = 15;
 const LIVES_WITH_DAMAGE = 10;
+const LIVES_WITH_CREDIT = 10;
 const LIVES_WITH_MOVES = 25;
 /** A node was removed while its link seemed to be up. Its clients kept their deliveries for ten more seconds. */
 const LATE_LINK_SEED = 5140;
@@ -89,4 +90,9 @@ test('leaderships that move in quick succession lose no message, also if they re
   for (const what of ['move to the same leader', 'move to another leader']) {
     assert.ok((counts.get(what) ?? 0) > LIVES_WITH_MOVES, `${counts.get(what)} times '${what}'`);
   }
+});
+
+test('consumers get exactly their credit, and their drains are answered, whatever fails', async () => {
+  const counts = await live(credits, fromOne(LIVES_WITH_CREDIT));
+  for (const what of ['credit drained', 'delivery beyond a lowered credit']) assert.ok(counts.has(what), what);
 });

@@ -1,11 +1,11 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|departures|damage|deferrals|moves|tasks] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|moves|tasks] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
 import { argument } from './arguments.ts';
-import { adoption, brokers, cancels, damage, deferrals, departures, moves } from './broker-scenario.ts';
+import { adoption, brokers, cancels, credits, damage, deferrals, departures, moves } from './broker-scenario.ts';
 import { SCENARIOS } from './metadata-scenario.ts';
 import { replicas } from './replication-scenario.ts';
 import { lastTexts } from './support/broker-world.ts';
@@ -19,6 +19,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   brokers,
   adoption,
   cancels,
+  credits,
   damage,
   deferrals,
   departures,

@@ -235,3 +235,25 @@ test('a full queue confirms the repetition of an accepted publish, but not that 
     [pending, pending, rejected, rejected],
   );
 });
+
+for (const [name, isCommitted] of [
+  ['a drain waits for the commit of earlier publishes, but not of later ones', true],
+  ['a drain is answered after 5 s if the commit does not come', false],
+] as const) {
+  test(name, () => {
+    const { bench, log } = replicated({ definition: { type: 'quorum' } });
+    const { consumer, holder } = bench.subscribe({ hasCredit: true });
+    const answeredAfter: string[][] = [];
+    Object.assign(consumer, { onCreditAnswer: () => answeredAfter.push(consumer.bodies) });
+    bench.publish('earlier');
+    bench.queue.setCredit(holder, 5, { token: 1, isDrain: true });
+    bench.turn();
+    bench.advance(4999);
+    assert.equal(answeredAfter.length, 0);
+    if (isCommitted) log.commit();
+    else bench.advance(1);
+    if (isCommitted) bench.publish('later');
+    bench.turn();
+    assert.deepEqual(answeredAfter, [isCommitted ? ['earlier'] : []]);
+  });
+}

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DYING_COUNT_MAX } from '../../../node/broker/queue/dying.ts';
-import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../../../node/broker/queue/queue.ts';
 import { messageOf, TestBench } from '../../support/queues/test-bench.ts';
 
 const DLX = { 'x-dead-letter-exchange': 'dlx' };
@@ -157,4 +157,24 @@ test('a quorum queue evicts delivered messages from memory, and reads them back 
   bench.settle();
   assert.deepEqual(consumer.bodies.toSorted(), given.map(({ body }) => body).toSorted());
   assert.ok(consumer.deliveries.every(({ deliveryCount, isRedelivered }) => deliveryCount === 1 && isRedelivered));
+});
+
+test('a message is dead-lettered without its annotations while too many wait for the exchange', (context) => {
+  const bench = new TestBench({ definition: { type: 'quorum' }, arguments: { 'x-dead-letter-exchange': 'dlx' } });
+  const published = context.mock.method(bench.deadLetters, 'publish');
+  const annotations = Buffer.alloc(WAITING_ANNOTATIONS_BYTES_MAX / 2);
+  annotations.write('c10802a303782d615001', 'hex'); // the map { 'x-a': 1 }, followed by padding
+  const { consumer, holder } = bench.subscribe();
+  bench.publishAll('a', 'b', 'c', 'd');
+  bench.settle();
+  for (const count of [3, 1]) {
+    bench.deadLetters.isOpen = false;
+    for (const { epoch, position } of consumer.deliveries.splice(0, count)) {
+      bench.queue.settle(holder, epoch, position, SettleOutcome.reject, { isFailed: false, annotations });
+    }
+    bench.deadLetters.isOpen = true;
+    bench.settle();
+  }
+  const kept = published.mock.calls.map((call) => call.arguments[1].properties().includes('x-a'));
+  assert.deepEqual(kept, [true, true, false, true]);
 });

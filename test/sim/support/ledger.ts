@@ -9,6 +9,7 @@
  * - If a client holds or has settled a message, no other client gets it while the first client stays connected.
  *   Exceptions: the leader failed before the message was confirmed, or a partition outlasted the grace period.
  * - No message has expired before its TTL.
+ * - The consumer has credit, if it uses credit (`CreditAccount`).
  *
  * Checks at the end, with the contents of the queues: no confirmed message is missing, and the messages of each
  * publisher are in order.
@@ -327,6 +328,50 @@ export class Ledger {
       const isAfter = copy.epoch === before.epoch ? copy.position > before.position : copy.epoch > before.epoch;
       if (!isAfter) assert.fail(`out of order: ${before}; ${copy}`);
     }
+  }
+}
+
+/** The credit of one consumer as its client counts it (rule 47). */
+export class CreditAccount {
+  /** The unanswered drain or echo. */
+  question: { readonly isDrain: boolean; readonly isEcho: boolean } | null = null;
+  private credit = 0;
+  private wasLowered = false;
+  private readonly world: { tally(what: string): void; check(assertAll: () => void): void };
+
+  constructor(world: CreditAccount['world']) {
+    this.world = world;
+  }
+
+  onGrant(credit: number, isDrain: boolean, asksForEcho: boolean): void {
+    const isEcho = asksForEcho || this.question?.isEcho === true;
+    this.wasLowered ||= credit < this.credit;
+    this.credit = credit;
+    this.question = isDrain || isEcho ? { isDrain, isEcho } : null;
+  }
+
+  /** Called when a delivery reaches the client's node. */
+  onArrival(): void {
+    if (this.credit > 0) return;
+    this.must(this.wasLowered, 'a leader has exceeded a credit that was never lowered');
+    this.world.tally('delivery beyond a lowered credit');
+  }
+
+  onDelivery(): void {
+    this.must(this.credit-- > 0, 'a client got more than its credit');
+  }
+
+  onAnswer(available: number, drained: number): void {
+    this.must(this.question !== null, 'an answer without a drain or echo');
+    this.must(drained === (this.question?.isDrain ? this.credit : 0), `${drained} of ${this.credit} credits drained`);
+    this.must(drained === 0 || available === 0, `credit was drained although ${available} messages were ready`);
+    if (drained > 0) this.world.tally('credit drained');
+    this.credit -= drained;
+    this.question = null;
+  }
+
+  private must(isTrue: boolean, text: string): void {
+    this.world.check(() => assert.ok(isTrue, text));
   }
 }
 

@@ -14,14 +14,14 @@ import { type Copy, holdOf, type QueuePlan } from './ledger.ts';
 import type { SimConnection } from './sim-connection.ts';
 import type { ClientWorld } from './sim-publisher.ts';
 
-const AGAIN_MS = 100;
+export const AGAIN_MS = 100;
 
 function copyOf(world: ClientWorld, message: Message): Copy {
   const { messageId } = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   return world.ledger.copyOf(messageId);
 }
 
-abstract class Taker {
+export abstract class Taker {
   protected readonly world: ClientWorld;
   protected readonly random: Random;
   protected readonly plan: QueuePlan;

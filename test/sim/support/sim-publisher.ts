@@ -18,6 +18,8 @@ export interface ClientWorld {
   /** Returns null if no node accepts connections now. */
   connect(): SimConnection | null;
   after(delayMs: number, run: () => void): void;
+  /** Lets promise callbacks run between events until the promise is settled. */
+  onPromise(part: SimConnection['part'], promise: Promise<unknown>): void;
   tally(what: string): void;
   check(assertAll: () => void): void;
 }
