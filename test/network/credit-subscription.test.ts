@@ -7,7 +7,6 @@ import { test } from 'node:test';
 import { SystemTimers } from '../../node/base/timers.ts';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { CreditSubscription } from '../../node/network/consuming/credit-subscription.ts';
-import type { OwnRequest } from '../../node/network/consuming/queue-subscription.ts';
 import { headersOf } from '../../proto/amqp091/properties.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import { Client } from '../broker/support/client.ts';
@@ -33,7 +32,9 @@ class Receiver extends CreditSubscription {
   ): void {
     this.last = [epoch, position];
     const headers = headersOf(message.bytes, message.propertiesStart, message.propertiesEnd) ?? [];
-    const notes = headers.filter(([name]) => name.length === 3).map(([name, { v }]) => ` ${name}=${v}`);
+    const notes = headers
+      .filter(([name]) => name.length === 3)
+      .map(([name, field]) => ` ${name}=${'v' in field && field.v}`);
     this.events.push(`${message.body()}${isAgain ? ` again ${count}/${failed}` : ''}${notes.sort().join('')}`);
   }
 
@@ -59,10 +60,10 @@ async function setUp(node: 'a' | 'b', count: number, values: Parameters<typeof t
   const client = new Client(two.a);
   for (let i = 1; i <= count; i++) client.publish(i);
   two.settle();
-  const attach = (own: Partial<OwnRequest> = {}, name = 'q'): Receiver => {
+  const attach = (own: { priority?: number } = {}, name = 'q'): Receiver => {
     const session = two[node].session();
     const context = { broker: two[node].broker, timers: new SystemTimers() };
-    const request = { consumerTag: 't', isAutoAck: false, prefetch: 0, ackTimeoutMs: 0, ...own };
+    const request = { consumerTag: 't', isAutoAck: false, prefetch: 0, ackTimeoutMs: 0, ...own } as const;
     const receiver = new Receiver(context, session, session.queueForReading(name), request);
     void receiver.subscribe();
     return receiver;
@@ -116,13 +117,12 @@ for (const [node, where] of [
 
   test(`a drain waits for messages on disk and then uses up the credit, ${where}`, async () => {
     const { client, attach, seen, grant } = await setUp(node, 200, {}, 3000);
-    const receiver = attach({ isAutoAck: true });
+    const receiver = attach();
     assert.deepEqual(grant(receiver, 1, 'drain'), ['1', 'available 199, drained 0']);
     assert.deepEqual(grant(receiver, 206, 'drain').slice(198), ['200', 'available 0, drained 7']);
     client.publish('late');
     assert.deepEqual(seen(receiver), []);
-    const { diskReads, deliverNoAck, ack } = client.queue().counters;
-    assert.deepEqual([diskReads > 0, deliverNoAck, ack, client.queue().status().unsettled], [true, 200, 0, 0]);
+    assert.ok(client.queue().counters.diskReads > 0);
   });
 
   test(`a drain waits while the receiver is paused, and new credit replaces it, ${where}`, async () => {
@@ -191,17 +191,15 @@ for (const [node, where] of [
   });
 }
 
-for (const isAutoAck of [false, true]) {
-  test(`deliveries beyond a lowered credit return uncounted, ${isAutoAck ? 'without' : 'with'} settles`, async () => {
-    const { attach, seen, grant, reachLeader } = await setUp('b', 4, { ...QUORUM, 'x-delivery-limit': 0 });
-    const receiver = attach({ isAutoAck });
-    seen(receiver);
-    receiver.setCredit(3, false, false);
-    reachLeader();
-    assert.deepEqual(grant(receiver, 1, 'echo'), ['1', 'available 3, drained 0']);
-    assert.deepEqual(grant(attach(), 9), ['2', '3', '4']);
-  });
-}
+test('deliveries beyond a lowered credit return unchanged, and do not count for the delivery limit', async () => {
+  const { attach, seen, grant, reachLeader } = await setUp('b', 4, { ...QUORUM, 'x-delivery-limit': 0 });
+  const receiver = attach();
+  seen(receiver);
+  receiver.setCredit(3, false, false);
+  reachLeader();
+  assert.deepEqual(grant(receiver, 1, 'echo'), ['1', 'available 3, drained 0']);
+  assert.deepEqual(grant(attach(), 9), ['2', '3', '4']);
+});
 
 test('a delivery in flight does not overtake a returned one when the credit rises again', async () => {
   const { two, attach, seen, grant, reachLeader } = await setUp('b', 4);
@@ -218,14 +216,14 @@ test('a delivery in flight does not overtake a returned one when the credit rise
 
 test('deliveries that are lost with a link cost no credit, and the drain is answered on the next link', async () => {
   const { two, client, attach, seen, grant, reachLeader } = await setUp('b', 5);
-  const receiver = attach({ isAutoAck: true });
+  const receiver = attach();
   grant(receiver, 1);
   receiver.setCredit(2, true, false);
   reachLeader();
   two.cut();
   two.connect();
   assert.deepEqual(seen(receiver), ['2 again 0/0', '3 again 0/0', 'available 2, drained 0']);
-  assert.equal(client.queue().counters.deliverNoAck, 5);
+  assert.equal(client.queue().counters.deliver, 5);
 });
 
 for (const lost of ['request', 'answer']) {

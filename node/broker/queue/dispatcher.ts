@@ -148,13 +148,13 @@ export class Dispatcher {
     this.contents.flow.drain(message.memoryBytes);
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;
-    if (isAutoAck) this.counters.deliverNoAck++;
-    else this.counters.deliver++;
-    if (consumer.isSettledByQueue) {
+    if (isAutoAck) {
+      this.counters.deliverNoAck++;
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
       this.contents.finish(item);
     } else {
+      this.counters.deliver++;
       this.hold(this.unsettled.holder(holder)!, item);
       if (consumer.credit === 1) consumer.hadCreditAtMs = this.handOverMs;
       this.scheduler.onDelivered(consumer);

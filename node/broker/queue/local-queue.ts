@@ -221,7 +221,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const subscription = new QueueConsumer(request, consumer);
     subscription.hadCreditAtMs = this.context.clock.monotonicMs();
     const timeoutMs = this.settings.consumerTimeoutMs ?? request.ackTimeoutMs;
-    if (!subscription.isSettledByQueue) this.unsettled.open(request.holder, subscription, timeoutMs);
+    if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, timeoutMs);
     this.scheduler.add(subscription);
     this.touch();
     sink.onQueueReply(this, token, { type: 'subscribed' });
@@ -291,7 +291,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       this.unsettled.close(held); // its subscription has ended
     }
     if (outcome === SettleOutcome.accept) {
-      if (consumer === null || !consumer.request.isAutoAck) this.counters.ack++;
+      this.counters.ack++;
       this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected', change?.annotations);

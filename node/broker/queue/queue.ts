@@ -53,7 +53,7 @@ export interface SubscribeRequest {
   /** Cancels the consumer when the leader changes. Otherwise, the subscription continues with the new leader. */
   readonly isCancelledOnFailover: boolean;
   readonly consumerTag: string;
-  /** The client does not settle its messages. See `isSettledByQueue`. */
+  /** Messages are settled when they are delivered. */
   readonly isAutoAck: boolean;
   readonly isExclusive: boolean;
   /** Consumers with a higher priority are served first, as long as they can take messages. Default 0. */
@@ -66,14 +66,6 @@ export interface SubscribeRequest {
   readonly ackTimeoutMs: number;
   /** Shown to operators: connection and channel, user, consumer arguments. */
   readonly description: ConsumerDescription;
-}
-
-/**
- * Returns whether the queue settles messages when it delivers them. The sink of a consumer with credit always settles,
- * because it may have to return a delivery as `unsent`.
- */
-export function isSettledByQueue(request: Pick<SubscribeRequest, 'isAutoAck' | 'hasCredit'>): boolean {
-  return request.isAutoAck && request.hasCredit !== true;
 }
 
 export interface ConsumerDescription {

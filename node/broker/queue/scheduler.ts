@@ -6,7 +6,7 @@
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
-import { type ConsumerSink, isSettledByQueue, type SubscribeRequest } from './queue.ts';
+import type { ConsumerSink, SubscribeRequest } from './queue.ts';
 
 export class QueueConsumer {
   readonly request: SubscribeRequest;
@@ -19,7 +19,6 @@ export class QueueConsumer {
   next: QueueConsumer | null = null;
   previous: QueueConsumer | null = null;
   readonly unsettledMax: number;
-  readonly isSettledByQueue: boolean;
   /** The remaining credit; null if the consumer does not use credit. */
   credit: number | null;
   /** When the consumer subscribed or last had credit (monotonic clock). Valid while `credit` is 0. */
@@ -32,7 +31,6 @@ export class QueueConsumer {
   constructor(request: SubscribeRequest, sink: ConsumerSink) {
     this.request = request;
     this.sink = sink;
-    this.isSettledByQueue = isSettledByQueue(request);
     this.credit = request.hasCredit === true ? 0 : null;
     this.unsettledMax = request.isAutoAck || request.prefetch === 0 ? Number.POSITIVE_INFINITY : request.prefetch;
   }

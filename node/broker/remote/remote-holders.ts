@@ -6,13 +6,7 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import {
-  type CancelReason,
-  type HolderId,
-  isSettledByQueue,
-  type Modification,
-  type SettleOutcome,
-} from '../queue/queue.ts';
+import type { CancelReason, HolderId, Modification, SettleOutcome } from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 import type { QueueRequests } from './queue-session.ts';
 import { RemoteHolder } from './remote-holder.ts';
@@ -75,7 +69,7 @@ export class RemoteHolders {
     if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
       return;
     const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
-    if (!isSettledByQueue(request)) holder.held.set(position, epoch);
+    if (!request.isAutoAck) holder.held.set(position, epoch);
     sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 

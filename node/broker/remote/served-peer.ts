@@ -25,7 +25,6 @@ import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type HolderId,
-  isSettledByQueue,
   type Modification,
   PublishOutcome,
   type Queue,
@@ -219,7 +218,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const holder = this.holderFor(fields.holder, queue);
     holder.isAttached = true;
     holder.isFlowOpen = fields.isFlowOpen;
-    holder.isAutoAck = isSettledByQueue(fields);
+    holder.isAutoAck = fields.isAutoAck;
     this.compareHeld(holder, fields.held);
     if (holder.isSubscribed) {
       if (fields.hasCredit) holder.resetCredit();

@@ -30,7 +30,13 @@ export abstract class CreditSubscription extends QueueSubscription {
   /** While a surplus is being returned: the question whose answer follows the last delivery in flight. */
   private surplusEnd: CreditQuestion | null = null;
 
-  constructor(node: SubscriptionContext, session: Session, queue: Queue, own: OwnRequest) {
+  /** The protocol must settle every delivery. With `isAutoAck`, a surplus would be lost. */
+  constructor(
+    node: SubscriptionContext,
+    session: Session,
+    queue: Queue,
+    own: OwnRequest & { readonly isAutoAck: false },
+  ) {
     super(node, session, queue, { ...own, hasCredit: true });
   }
 
@@ -73,7 +79,7 @@ export abstract class CreditSubscription extends QueueSubscription {
   }
 
   onDelivery(
-    holder: HolderId,
+    _holder: HolderId,
     epoch: number,
     position: number,
     message: Message,
@@ -89,7 +95,6 @@ export abstract class CreditSubscription extends QueueSubscription {
     }
     this.credit--;
     this.deliver(epoch, position, message, isRedelivered, deliveryCount, failedCount);
-    if (this.request.isAutoAck) this.queue.settle(holder, epoch, position, SettleOutcome.accept);
   }
 
   onCreditAnswer(_holder: HolderId, token: number, available: number): void {

@@ -19,14 +19,14 @@ class Link extends CreditSubscription {
   private readonly world: ClientWorld;
   private readonly owner: SimReceiver;
 
-  constructor(world: ClientWorld, owner: SimReceiver, connection: SimConnection, queue: Queue, isAutoAck: boolean) {
+  constructor(world: ClientWorld, owner: SimReceiver, connection: SimConnection, queue: Queue) {
     const timers: Timers = {
       after: (delayMs, run) => {
         connection.later(delayMs, run);
         return { cancel: () => {} };
       },
     };
-    const own = { consumerTag: 't', isAutoAck, prefetch: 0, ackTimeoutMs: 0 };
+    const own = { consumerTag: 't', isAutoAck: false, prefetch: 0, ackTimeoutMs: 0 } as const;
     super({ broker: connection.part.broker!, timers }, connection.session, queue, own);
     this.owner = owner;
     this.connection = connection;
@@ -82,7 +82,7 @@ export class SimReceiver extends Taker {
       connection.later(AGAIN_MS, () => this.begin(connection));
       return;
     }
-    const link = new Link(this.world, this, connection, queue, this.random.oneIn(3));
+    const link = new Link(this.world, this, connection, queue);
     this.link = link;
     link.subscribe().catch((error: unknown) => link.onLost(error));
     this.grant(link);
@@ -109,11 +109,6 @@ export class SimReceiver extends Taker {
     const { connection, holder } = link;
     const copy = this.take(message, place, isRedelivered, connection, holder);
     if (copy === null) return;
-    if (link.request.isAutoAck) {
-      copy.settled = 'accepted';
-      copy.wasAccepted = true;
-      return;
-    }
     this.settleLater(copy, connection, holder, place, (outcome) => {
       const change = { isFailed: true, isUndeliverable: outcome === SettleOutcome.reject, annotations: null };
       if (outcome === SettleOutcome.accept || this.random.oneIn(2)) link.settle(place.epoch, place.position, outcome);
