@@ -157,16 +157,16 @@ for (const [node, where] of [
     ['in memory', 1e6],
     ['on disk', 100],
   ] as const) {
-    test(`a quorum queue keeps the annotations of a message ${place}, ${where}`, async () => {
+    test(`a quorum queue keeps annotations and failures of a message ${place}, ${where}`, async () => {
       const { attach, grant } = await setUp(node, 1, { ...QUORUM, ...DEAD }, windowBytesMax);
       const receiver = attach();
       grant(receiver, 1);
       receiver.modify(...receiver.last, change('x-a', 1));
       assert.deepEqual(grant(receiver, 2, 'drain'), ['1 again 1/0 x-a=1', 'available 0, drained 1']);
-      receiver.modify(...receiver.last, change('x-b', 2));
+      receiver.modify(...receiver.last, change('x-b', 2, true));
       grant(receiver, 1);
       receiver.settle(...receiver.last, SettleOutcome.requeue);
-      assert.deepEqual(grant(receiver, 1), ['1 again 3/0 x-a=1 x-b=2']);
+      assert.deepEqual(grant(receiver, 1), ['1 again 3/1 x-a=1 x-b=2']);
       receiver.modify(...receiver.last, change('x-a', 3, true, true));
       assert.deepEqual(grant(attach({}, 'dead'), 1), ['1 x-a=3 x-b=2']);
     });
@@ -231,10 +231,10 @@ for (const lost of ['request', 'answer']) {
     const { two, attach, grant, reachLeader } = await setUp('b', 1, QUORUM);
     const receiver = attach();
     grant(receiver, 1);
-    receiver.modify(...receiver.last, change('x-a', 1));
+    receiver.modify(...receiver.last, change('x-a', 1, true));
     if (lost === 'answer') reachLeader();
     two.cut();
     two.connect();
-    assert.deepEqual(grant(receiver, 5), ['1 again 1/0 x-a=1']);
+    assert.deepEqual(grant(receiver, 5), ['1 again 1/1 x-a=1']);
   });
 }

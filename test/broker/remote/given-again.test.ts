@@ -48,5 +48,5 @@ test('F2: an ack of the lost message settles nothing', () => {
   holder.settle(1, 0, SettleOutcome.accept, 1);
   assert.deepEqual(settled, []);
   holder.settle(2, 0, SettleOutcome.accept, 1);
-  assert.deepEqual(settled, [[9, 2, 0, SettleOutcome.accept]]);
+  assert.deepEqual(settled, [[9, 2, 0, SettleOutcome.accept, undefined]]);
 });
