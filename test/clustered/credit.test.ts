@@ -60,7 +60,8 @@ test('AMQP 1.0 across the failure of a leader', async (context) => {
   const { channel: onLeader } = await clientOf(context, leader!);
   for (const queue of ['shared', 'idle', 'retried']) {
     await onLeader.assertQueue(queue, { arguments: { 'x-queue-type': 'quorum' } });
-    await eventually('warren1>warren2,warren3 running', () => placesOf(others[0]!, queue));
+    // The state is `unsynchronised` until all replicas are in sync. Quorum queues list no mirrors.
+    await eventually('warren1> running', () => placesOf(others[0]!, queue));
   }
   const connections = others.map((node) => connect(context, node));
   const { channel } = await clientOf(context, others[0]!);

@@ -247,6 +247,7 @@ function copyOf(item: QueuedMessage): QueuedMessage {
   const { epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
   const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
+  copy.failedCount = item.failedCount;
   copy.storeState = StoreState.stored;
   return copy;
 }
