@@ -13,7 +13,7 @@
 // - dead letters, TTLs and priorities
 // - connections, channels, queues and bindings that come and go; some connections are cut
 // - a backlog that grows and is drained, twelve times in the run
-// - with --protocols: MQTT, STOMP, WebSocket, HTTP and the management API (soak/protocols.mjs). Their messages are
+// - with --protocols: AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API (soak/protocols.mjs). Their messages are
 //   not in the columns; the summary has a line for them
 //
 // Every message is recorded. A message that is lost, repeated, out of order or changed is a finding. Every

@@ -1,5 +1,7 @@
-// The load of MQTT, STOMP, WebSocket, HTTP and the management API. The steady clients and their book are those of
-// `npm run chaos`. Visitors add connections, sessions and subscriptions that come and go.
+// The load of AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API. The steady clients and their book are those
+// of `npm run chaos`. Visitors add connections, sessions and subscriptions that come and go.
+import { once } from 'node:events';
+import { connectAmqp10 } from '../../dist/test/chaos/protocols/amqp10-clients.js';
 import { dial, freeProtocolPorts, settingsOf } from '../../dist/test/chaos/protocols/endpoint.js';
 import { ProtocolLoad } from '../../dist/test/chaos/protocols/protocol-load.js';
 import { ConsumeClient } from '../../dist/test/plugins/http-consume/support/client.js';
@@ -20,6 +22,8 @@ const visits = [
   (node, number) => visitMqtt(dial(node, 'webMqtt'), number),
   (node, number) => visitStomp(dial(node, 'stomp'), number),
   (node, number) => visitStomp(dial(node, 'webStomp'), number),
+  (node, number) => visitAmqp10(dial(node, 'amqp'), number),
+  (node, number) => visitAmqp10(dial(node, 'webAmqp'), number),
   visitHttp,
 ];
 
@@ -95,6 +99,22 @@ async function visitStomp(stream, number) {
   await client.request('BEGIN', { transaction: 't' });
   if (number % 2 === 0) await client.request('DISCONNECT');
   client.destroy();
+}
+
+/** Every second visitor is cut off. Each has a dynamic queue, and does not settle its message. */
+async function visitAmqp10(stream, number) {
+  const connection = connectAmqp10(stream, patienceMs);
+  const inTime = { signal: AbortSignal.timeout(patienceMs) };
+  const source = { dynamic: true, capabilities: ['temporary-queue'] };
+  const receiver = connection.open_receiver({ source, autoaccept: false });
+  await once(receiver, 'receiver_open', inTime);
+  connection.open_sender(receiver.source.address).once('sendable', ({ sender }) => sender.send({ body: 'hello' }));
+  await once(receiver, 'message', inTime);
+  if (number % 2 === 0) {
+    connection.close();
+    await once(connection, 'connection_close', inTime);
+  }
+  stream.destroy();
 }
 
 /** Publishes on a new connection, and cuts off an event stream that has unacknowledged messages. */

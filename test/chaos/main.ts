@@ -21,7 +21,7 @@ if (process.argv.includes('--help')) {
   --rate N         messages a second to each queue (100)
   --wires KIND     namespaces (root, Linux) or relay; by default what is possible
   --consume last   publish only, and take everything out at the end
-  --protocols      add clients of MQTT, STOMP, WebSocket, HTTP and the management API
+  --protocols      add clients of AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API
   --exchanges      add messages through exchanges with state: delayed, deduplication, last value
   --keep           leave the nodes' logs there`);
   process.exit(0);

@@ -36,7 +36,7 @@ export interface RunOptions {
   readonly pauseMsMax: number;
   /** Whether the consumers start only at the end. */
   readonly consumesLast: boolean;
-  /** Whether there are also clients of MQTT, STOMP, WebSocket, HTTP and the management API. */
+  /** Whether there are also clients of AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API. */
   readonly hasProtocols: boolean;
   readonly hasExchanges: boolean;
   /** Null: namespaces if possible, otherwise the relay. */

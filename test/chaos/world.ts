@@ -14,7 +14,7 @@ export const READY_MS = 60_000;
 
 export interface World {
   readonly nodes: readonly ChaosNode[];
-  /** The listeners of `nodes` for the protocols other than AMQP. */
+  /** The listeners of `nodes` for the protocols other than AMQP 0-9-1. */
   readonly endpoints: readonly Endpoint[];
   /** Stopped nodes, which join and leave. */
   readonly spares: readonly ChaosNode[];

@@ -1,4 +1,4 @@
-/** The listeners of a node for the protocols other than AMQP: their settings, and connections to them. */
+/** The listeners of a node for the protocols other than AMQP 0-9-1: their settings, and connections to them. */
 
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -6,7 +6,7 @@ import { createWebSocketStream, WebSocket } from 'ws';
 import { freePort } from '../../support/broker/ports.ts';
 import { builtSettings } from '../../support/stomp/presence.ts';
 
-const LISTENERS = ['mqtt', 'webMqtt', 'stomp', 'webStomp', 'httpPublish', 'management'] as const;
+const LISTENERS = ['amqp', 'webAmqp', 'mqtt', 'webMqtt', 'stomp', 'webStomp', 'httpPublish', 'management'] as const;
 
 export type ProtocolPorts = Readonly<Record<(typeof LISTENERS)[number], number>>;
 
@@ -16,18 +16,28 @@ export interface Endpoint {
 }
 
 /** The listeners with a stream of bytes, and their sub-protocol of WebSocket. */
-const STREAM_LISTENERS = { mqtt: null, stomp: null, webMqtt: 'mqtt', webStomp: 'v12.stomp' } as const;
+const STREAM_LISTENERS = {
+  amqp: null,
+  webAmqp: 'amqp',
+  mqtt: null,
+  stomp: null,
+  webMqtt: 'mqtt',
+  webStomp: 'v12.stomp',
+} as const;
 
 export type StreamListener = keyof typeof STREAM_LISTENERS;
 
 export async function freeProtocolPorts(): Promise<ProtocolPorts> {
-  const ports = { mqtt: 0, webMqtt: 0, stomp: 0, webStomp: 0, httpPublish: 0, management: 0 };
+  const ports = { amqp: 0, webAmqp: 0, mqtt: 0, webMqtt: 0, stomp: 0, webStomp: 0, httpPublish: 0, management: 0 };
   for (const listener of LISTENERS) ports[listener] = await freePort();
   return ports;
 }
 
 export function settingsOf({ host, ports }: Endpoint): Readonly<Record<string, string | number>> {
   return builtSettings({
+    'listeners.tcp.other': `${host}:${ports.amqp}`,
+    'web_amqp.tcp.ip': host,
+    'web_amqp.tcp.port': ports.webAmqp,
     'mqtt.listeners.tcp.default': `${host}:${ports.mqtt}`,
     'mqtt.prefetch': 50,
     'stomp.listeners.tcp.default': `${host}:${ports.stomp}`,

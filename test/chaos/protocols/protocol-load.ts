@@ -1,12 +1,13 @@
 /**
- * The load of MQTT, STOMP, WebSocket, HTTP and the management API, for `npm run chaos` and the soak test. Each protocol
- * has its own queue with publishers and a consumer. The nodes need the settings of `settingsOf`.
+ * The load of AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API, for `npm run chaos` and the soak test. Each
+ * protocol has its own queue with publishers and a consumer. The nodes need the settings of `settingsOf`.
  */
 import { isBuilt } from '../../support/stomp/presence.ts';
 import { WAIT_MS_MAX, waitFor } from '../../support/wait-for.ts';
 import { Book } from '../book.ts';
 import { patiently } from '../patiently.ts';
 import { untilDelivered, untilServing } from '../progress.ts';
+import { Amqp10Consumer, Amqp10Publisher } from './amqp10-clients.ts';
 import {
   ApiOperator,
   ApiPublisher,
@@ -37,9 +38,13 @@ const STOMP = (
     { queue: 'quorum.web-stomp', listener: 'webStomp' },
   ] as const
 ).filter(({ listener }) => isBuilt(listener));
+const AMQP10 = [
+  { queue: 'quorum.amqp10', listener: 'amqp' },
+  { queue: 'all.web-amqp10', listener: 'webAmqp' },
+] as const;
 const KEYED_QUEUE = 'quorum.http';
 const API_QUEUE = 'all.management';
-const DECLARED = [...STOMP.map(({ queue }) => queue), KEYED_QUEUE, API_QUEUE];
+const DECLARED = [...[...STOMP, ...AMQP10].map(({ queue }) => queue), KEYED_QUEUE, API_QUEUE];
 const QUEUES = [...MQTT.map(({ queue }) => queue), ...DECLARED];
 
 export interface ProtocolLoadOptions extends Pick<Job, 'nodes' | 'perSecond' | 'patienceMs'> {
@@ -71,6 +76,7 @@ export class ProtocolLoad {
     this.consumers = [
       ...subscribers,
       ...STOMP.map((plan, i) => new StompConsumer({ ...job(plan.queue, i + 2), ...plan })),
+      ...AMQP10.map((plan, i) => new Amqp10Consumer({ ...job(plan.queue, i), ...plan })),
       new StreamingConsumer(job(KEYED_QUEUE, 1)),
       new PollingConsumer(job(API_QUEUE, 0)),
     ];
@@ -81,6 +87,7 @@ export class ProtocolLoad {
     this.publishers = [
       ...MQTT.map((plan, i) => new MqttPublisher({ ...job(plan.queue, i), ...plan })),
       ...STOMP.map((plan, i) => new StompPublisher({ ...job(plan.queue, i + 1), ...plan })),
+      ...AMQP10.map((plan, i) => new Amqp10Publisher({ ...job(plan.queue, i + 2), ...plan })),
       ...Array.from({ length: KEYED_PUBLISHERS }, (_, i) => new KeyedPublisher({ ...job(KEYED_QUEUE, i), perSecond })),
       new ApiPublisher(job(API_QUEUE, 2)),
       new ApiOperator({ ...job('operator', 1), perSecond: OPERATOR_ROUNDS_PER_SECOND }),

@@ -1,6 +1,6 @@
 /**
- * The common part of the clients of all protocols other than AMQP. A client uses one node until something fails or the
- * node is silent, and then moves to the next one.
+ * The common part of the clients of all protocols other than AMQP 0-9-1. A client uses one node until something fails
+ * or the node is silent, and then moves to the next one.
  */
 import type { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
