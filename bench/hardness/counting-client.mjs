@@ -1,5 +1,5 @@
-// The base class of the MQTT and STOMP connections of offenders (misbehaving clients). It counts the received packets
-// or frames by type, and waits for them. A subclass parses the input and calls `note`.
+// The base class of the AMQP 1.0, MQTT and STOMP connections of offenders (misbehaving clients). It counts the
+// received packets or frames by type, and waits for them. A subclass parses the input and calls `note`.
 import { setTimeout as delay } from 'node:timers/promises';
 
 const waitMsMax = 60_000;

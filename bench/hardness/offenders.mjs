@@ -1,4 +1,5 @@
 // All offenders (misbehaving clients) by name, in the order in which they run.
+import { amqp10 } from './amqp10/offenders.mjs';
 import { connecting } from './connecting.mjs';
 import { consuming } from './consuming.mjs';
 import { declaring } from './declaring.mjs';
@@ -23,6 +24,7 @@ export const offenders = {
   ...consuming,
   ...declaring,
   ...shapes,
+  ...amqp10,
   ...mqtt,
   ...stomp,
   ...httpConsuming,
