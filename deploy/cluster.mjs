@@ -166,7 +166,7 @@ async function startAgain(plan, cookieFile) {
 async function reusablePorts({ name }) {
   const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
   const free = {};
-  for (const service of ['amqp', 'httpPublish', 'mqtt', 'stomp', ...Object.keys(httpServices)]) {
+  for (const service of ['amqp', 'webAmqp', 'httpPublish', 'mqtt', 'stomp', ...Object.keys(httpServices)]) {
     if (ports[service] && (await isFree(ports[service]))) free[service] = ports[service];
   }
   return free;
@@ -212,7 +212,12 @@ function start(node, plan, cookieFile, ports = {}) {
     ...['mqtt', 'stomp'].map((service) => `${service}.listeners.tcp.default=127.0.0.1:${ports[service] ?? 0}`),
     // A program given with --program may be an earlier release, which would refuse these keys.
     ...(values.program === ownProgram
-      ? ['warren.http_publish.ip=127.0.0.1', `warren.http_publish.port=${ports.httpPublish ?? 0}`]
+      ? [
+          'web_amqp.tcp.ip=127.0.0.1',
+          `web_amqp.tcp.port=${ports.webAmqp ?? 0}`,
+          'warren.http_publish.ip=127.0.0.1',
+          `warren.http_publish.port=${ports.httpPublish ?? 0}`,
+        ]
       : []),
     'log.console.level=warning',
     // The demo has no spare node. The long timeout prevents a busy machine from looking like a second node failure.

@@ -17,7 +17,7 @@ export function withLongFlags(command: string, words: readonly string[]): readon
     // Here, `--address` with an IP address and no port means the address of listeners, not that of the admin service.
     const address = word === '--address' ? words[index + 1] : /^--address=(.*)/.exec(word)?.[1];
     if (command === 'check_port_connectivity' && isIP(address ?? '') !== 0) return word.replace('--', '--listener-');
-    if (word === '-V' && /^list_\w+_connections$/.test(command)) return '--verbose';
+    if (word === '-V' && /^list_\w+_(connections|sessions|links)$/.test(command)) return '--verbose';
     return FLAGS.get(`${command} ${word}`) ?? word;
   });
 }

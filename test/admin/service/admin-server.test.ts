@@ -208,6 +208,16 @@ test('a long list arrives in pages, complete and in order', async () => {
   link.close();
 });
 
+test('a page ends after 1 MiB of JSON cells', async () => {
+  const rows = Array.from({ length: 5 }, () => [['x'.repeat(512 * 1024)]]);
+  operations.tableByKind.set('connections', { columns: ['sessions'], rows });
+  const link = await open();
+  const sizes: number[] = [];
+  for await (const page of link.stream('ListConnections', {})) sizes.push(messagesOf(page, 'rows').length);
+  link.close();
+  assert.deepEqual(sizes, [2, 2, 1]);
+});
+
 test('a refused list contains the reason', async () => {
   const link = await open();
   const read = async (): Promise<void> => {

@@ -71,6 +71,7 @@ export function ConnectionPage({ name }: { readonly name: string }) {
 
 function ClientProperties({ connection }: { readonly connection: Connection }) {
   const { capabilities, ...properties } = connection.client_properties ?? {};
+  if (Object.keys(connection.client_properties ?? {}).length === 0) return <p class="dim">None</p>;
   if (connection.protocol_details) return <Pairs of={properties} />;
   const supported = Object.entries(capabilities ?? {}).flatMap(([name, value]) => (value === true ? [name] : []));
   return <Pairs of={{ ...properties, capabilities: supported.join(', ') || 'none' }} />;
