@@ -168,7 +168,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
 
   private answer(deliveryId: number, outcome: number): void {
     if (deliveryId === SETTLED) return;
-    if (outcome === Descriptor.accepted) this.session.counters.confirm++;
+    this.session.counters.confirm++;
     this.session.outcomes.add(deliveryId, outcome, this.settlesFirst);
   }
 
