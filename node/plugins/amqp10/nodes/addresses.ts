@@ -8,7 +8,7 @@
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { SHORT_STRING_BYTES_MAX } from '../../../../proto/amqp10/header-values.ts';
-import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/declare/names.ts';
+import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/declare/names.ts';
 
 export interface QueueAddress {
   readonly kind: 'queue';
@@ -72,6 +72,13 @@ export function decodedName(segment: string): string {
 export function shortName(name: string): string {
   if (Buffer.byteLength(name) <= SHORT_STRING_BYTES_MAX) return name;
   throw invalid('name', name, `at most ${SHORT_STRING_BYTES_MAX} bytes`);
+}
+
+/** Returns the name that a declared queue gets. Refuses an empty one, for which the broker would generate a name. */
+export function declaredName(text: string): string {
+  const name = withoutLineEnds(text);
+  if (name === '') throw invalid('queue name', name, 'at least one character');
+  return name;
 }
 
 /** The error quotes only the beginning of a long text. */

@@ -3,11 +3,11 @@ import type { QueueDefinition } from '../../../../cluster/metadata/definitions.t
 import { pairsOfTable } from '../../../../proto/amqp10/header-values.ts';
 import { typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { whenDecided } from '../../../access/access.ts';
-import { notFound, withoutLineEnds } from '../../../broker/declare/names.ts';
+import { notFound } from '../../../broker/declare/names.ts';
 import type { Queue, QueueCounts, QueueReply, QueueReplySink } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { askQueue } from '../../../network/consuming/ask-queue.ts';
-import { decodedName, invalid } from './addresses.ts';
+import { declaredName, decodedName } from './addresses.ts';
 import { type ManagementClient, mapOf, RequestBody, type Response } from './management-request.ts';
 
 type Described = Omit<QueueDefinition, 'id' | 'type' | 'user' | 'owner' | 'epoch'> & { readonly type: string };
@@ -41,14 +41,13 @@ export async function putQueue(client: ManagementClient, segment: string, conten
   const { session, node } = client;
   const fields = new RequestBody(content, ['durable', 'exclusive', 'auto_delete', 'arguments']);
   const request = {
-    name: withoutLineEnds(decodedName(segment)),
+    name: declaredName(decodedName(segment)),
     isPassive: false,
     isDurable: fields.flag('durable', true),
     isExclusive: fields.flag('exclusive', false),
     isAutoDelete: fields.flag('auto_delete', false),
     arguments: fields.table('arguments'),
   };
-  if (request.name === '') throw invalid('queue name', segment, 'at least one character');
   const existing = node.broker.topology.vhosts.get(session.identity.vhost)?.queues.get(request.name)?.queue;
   let queue: Queue | null = null;
   for (let attempt = 0; attempt < DECLARE_ATTEMPTS_MAX; attempt++) {
@@ -104,7 +103,7 @@ function queueMap({ node }: ManagementClient, queue: Described, counts: Omit<Que
     auto_delete: typed('boolean', queue.isAutoDelete),
     exclusive: typed('boolean', queue.isExclusive),
     type: typed('string', queue.type),
-    arguments: typed('map', pairsOfTable([...queue.arguments, ['x-queue-type', { t: 'S', v: queue.type }]])),
+    arguments: typed('map', pairsOfTable(queue.arguments)),
     ...(queue.leader === '' ? {} : { leader: nameOf(queue.leader), replicas: typed('array', replicas.map(nameOf)) }),
     message_count: typed('ulong', BigInt(counts.ready)),
     consumer_count: typed('uint', counts.consumers),

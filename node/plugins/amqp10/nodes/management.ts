@@ -8,8 +8,9 @@
 import { type Composite, codeOf, composite, fieldsOf } from '../../../../proto/amqp10/composites.ts';
 import { Amqp10Error, decodeError } from '../../../../proto/amqp10/errors.ts';
 import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
-import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
+import { encodeValues, writeValue } from '../../../../proto/amqp10/value-writer.ts';
 import { Descriptor, described, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import { Refusal, type RefusalKind } from '../../../broker/refusal.ts';
 import { invalid } from './addresses.ts';
 import { deleteQueue, getQueue, purgeQueue, putQueue } from './management-queues.ts';
@@ -45,15 +46,34 @@ const STATUSES: Readonly<Record<RefusalKind, number>> = {
   'internal-error': 500,
 };
 
+/** The descriptor of the section, and the format code map32. */
+const MAP_BODY_START = Buffer.of(0x00, 0x53, Descriptor['amqp-value'], 0xd1);
+const WIDE_BOOLEAN = 0x56;
+
 /** Executes an encoded request and returns the encoded response. @throws Amqp10Error if it cannot be decoded */
 export async function manage(client: ManagementClient, request: Buffer): Promise<Buffer> {
   const { properties, body } = decodeRequest(request);
   const response = await execute(client, `${properties.subject ?? ''} ${properties.to ?? ''}`, body);
-  return encodeValues(
+  const head = encodeValues(
     composite('properties', { subject: String(response.status), correlationId: properties.messageId }),
     described(Descriptor['application-properties'], mapOf({ 'http:response': typed('string', '1.1') })),
-    described(Descriptor['amqp-value'], response.body),
   );
+  return Buffer.concat([head, encodeBody(response.body)]);
+}
+
+/** The flags in a map get the two-byte encoding. RabbitMQ's JavaScript client reads the short form of true as false. */
+function encodeBody(body: Value): Buffer {
+  if (body?.type !== 'map') return encodeValues(described(Descriptor['amqp-value'], body));
+  const out = new ByteWriter();
+  out.raw(MAP_BODY_START);
+  const sizeAt = out.reserve(4);
+  out.u32(body.value.length * 2);
+  for (const item of body.value.flat()) {
+    if (item?.type === 'boolean') out.raw(Buffer.of(WIDE_BOOLEAN, Number(item.value)));
+    else writeValue(out, item);
+  }
+  out.bytes.writeUInt32BE(out.at - sizeAt - 4, sizeAt);
+  return out.finish();
 }
 
 function decodeRequest(request: Buffer): { readonly properties: Composite<'properties'>; readonly body: Value } {

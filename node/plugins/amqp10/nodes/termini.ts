@@ -14,7 +14,7 @@ import { checkPermission } from '../../../broker/declare/permissions.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Session } from '../../../broker/session.ts';
-import { addressOfQueue, invalid, parseSource, parseTarget, type QueueAddress } from './addresses.ts';
+import { addressOfQueue, declaredName, invalid, parseSource, parseTarget, type QueueAddress } from './addresses.ts';
 
 export interface TerminusRequest {
   readonly session: Session;
@@ -146,7 +146,7 @@ async function queueAt(session: Session, { name, isDeclared }: QueueAddress, { d
   const queue = await session.findQueue(name);
   if (queue !== null) return queue;
   if (!isDeclared) throw notFound('queue', name, session.identity.vhost);
-  return session.declareQueue({ ...PLAIN_QUEUE, name, isDurable: (durable ?? 0) > 0 });
+  return session.declareQueue({ ...PLAIN_QUEUE, name: declaredName(name), isDurable: (durable ?? 0) > 0 });
 }
 
 async function boundQueue(session: Session, source: string, routingKey: string) {
