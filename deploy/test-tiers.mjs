@@ -106,6 +106,7 @@ export const longTests = [
   'plugins/mqtt/retained-cluster',
   'plugins/mqtt/session-cluster',
   'plugins/amqp10/messages/cluster',
+  'plugins/amqp10/nodes/cluster',
   'plugins/stomp/cluster',
   'plugins/stomp/operations',
 ];
