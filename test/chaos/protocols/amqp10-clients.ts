@@ -11,6 +11,8 @@ import { type Job, RoamingClient, WINDOW } from './roaming-client.ts';
 /** The credit that the consumer gives in turn. Small amounts make sure that messages often wait for credit. */
 const CREDITS = [1, 50, 3, 50, 10];
 const DRAIN_ONE_IN = 3;
+/** The consumer stays without credit for as long as the publisher needs for this many messages. */
+const PAUSE_MESSAGES = 3;
 
 export interface Amqp10Job extends Job {
   readonly listener: 'amqp' | 'webAmqp';
@@ -97,10 +99,12 @@ export class Amqp10Consumer extends Amqp10Client {
     const receiver = connection.open_receiver({ source: this.address, credit_window: 0, autoaccept: false });
     let credit = 0;
     let grants = 0;
+    let grantAtMs = 0;
     receiver.on('message', ({ message, delivery }: EventContext) => {
       const number = recordDelivery(book, queue, message!.body.content, message!.first_acquirer !== true);
       if (credit > 0) credit--;
       else book.onWrongAnswer(`${this.name} got message ${number} without credit`);
+      grantAtMs = performance.now() + (PAUSE_MESSAGES * 1000) / this.job.perSecond;
       delivery!.accept();
       book.onAck(number);
     });
@@ -111,8 +115,8 @@ export class Amqp10Consumer extends Amqp10Client {
     });
     // After a drain without an answer, the queue delivers nothing more, which the run reports.
     return () => {
-      if (credit > 0 || receiver.drain || !receiver.is_open()) return;
-      credit = CREDITS[++grants % CREDITS.length]!;
+      if (credit > 0 || receiver.drain || !receiver.is_open() || performance.now() < grantAtMs) return;
+      credit = CREDITS[grants++ % CREDITS.length]!;
       receiver.drain = grants % DRAIN_ONE_IN === 0;
       receiver.add_credit(credit);
     };
