@@ -7,7 +7,7 @@ import { whenDecided } from '../access/access.ts';
 import type { ClientEvents } from './client-events.ts';
 import { bind, unbind } from './declare/bindings.ts';
 import { declareExchange, deleteExchange } from './declare/declare-exchange.ts';
-import { declareQueue, queueForDeleting, queueForReading } from './declare/declare-queue.ts';
+import { declareQueue, namedRequest, queueForDeleting, queueForReading } from './declare/declare-queue.ts';
 import { notFound } from './declare/names.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { BrokerPublisher } from './publish.ts';
@@ -61,7 +61,8 @@ export class BrokerSession implements Session {
     // A reply address is not a queue. Protocols answer for existing addresses themselves (behaviour 127).
     if (isReplyName(request.name)) throw notFound('queue', request.name, this.identity.vhost);
     if (request.isExclusive) this.mayOwnQueues = true;
-    const queue = await whenDecided(() => declareQueue(this.context, this.identity, request, gone));
+    const named = namedRequest(this.context, this.identity, request);
+    const queue = await whenDecided(() => declareQueue(this.context, this.identity, named, gone));
     // The connection ended during the declaration, so `close` may have missed this queue.
     if (this.isClosed && request.isExclusive) await this.context.ended.end(this.identity.connectionId);
     return queue;

@@ -47,7 +47,7 @@ export interface DeclareExchange {
 export interface DeclareQueue {
   /** With '', the broker generates a name (amq.gen-...). */
   readonly name: string;
-  /** The protocol has generated the name, so it may have the reserved prefix. */
+  /** The client did not choose the name, so it may have the reserved prefix. */
   readonly isGenerated?: boolean;
   readonly isPassive: boolean;
   readonly isDurable: boolean;

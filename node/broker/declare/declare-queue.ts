@@ -33,8 +33,19 @@ const GENERATED_BYTES = 16;
 const ATTEMPTS_MAX = 10;
 
 /**
+ * Generates the name if the request has none. This is a separate step, because `declareQueue` is repeated after an
+ * external backend has decided on the name.
+ */
+export function namedRequest(context: SessionContext, identity: Identity, request: DeclareQueue): DeclareQueue {
+  if (request.isPassive || withoutLineEnds(request.name) !== '') return request;
+  checkServerNamed(context, vhostOf(context, identity.vhost), request);
+  return { ...request, name: generatedName(context), isGenerated: true };
+}
+
+/**
  * Creates a queue, or returns the existing one if it is equivalent.
  *
+ * @param request from `namedRequest`
  * @param gone see `Session.declareQueue`
  * @throws Refusal
  */
@@ -44,16 +55,14 @@ export async function declareQueue(
   request: DeclareQueue,
   gone: Queue | null,
 ): Promise<Queue> {
-  const asked = withoutLineEnds(request.name);
+  const name = withoutLineEnds(request.name);
   if (request.isPassive) {
     await context.metadata.catchUp();
-    await waitForFormerOwner(context, identity, asked);
-    return passiveQueue(context, identity, asked);
+    await waitForFormerOwner(context, identity, name);
+    return passiveQueue(context, identity, name);
   }
-  if (asked === '') checkServerNamed(context, vhostOf(context, identity.vhost), request);
-  const name = asked === '' ? generatedName(context) : asked;
   // As in RabbitMQ, this also applies to an existing queue: a server-generated name cannot be declared again.
-  if (asked !== '' && request.isGenerated !== true) checkNotReserved('queue', name);
+  if (request.isGenerated !== true) checkNotReserved('queue', name);
   checkPermission(identity, 'configure', 'queue', name);
   let deletedId = gone?.id ?? null;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
