@@ -13,7 +13,8 @@ import { Descriptor, descriptorName } from '../../dist/proto/amqp10/values.js';
 import { list, message, WIDE_WINDOW } from '../../dist/test/proto/amqp10/client-frames.js';
 import { LinkClient } from './client.mjs';
 
-const batchCount = 128;
+/** A whole confirm window fits into one write. */
+const batchCount = 256;
 const numberBytes = 4;
 
 /** Sends as fast as link credit, session window and socket allow. */

@@ -6,7 +6,8 @@
  *
  * Source: AMQP 1.0, 2.7.4 to 2.7.6.
  */
-import { writeLow32 } from '../base/byte-writer.ts';
+
+import { writeU32BE } from '../base/integers.ts';
 import { Amqp10Error } from './errors.ts';
 import type { ValueReader } from './value-reader.ts';
 import { Descriptor, type Value } from './values.ts';
@@ -146,7 +147,7 @@ export function writeTransferHead(
   at = writeUint(buffer, at, deliveryId);
   buffer[at] = 0xa0;
   buffer[at + 1] = 4;
-  at = writeLow32(buffer, at + 2, deliveryId);
+  at = writeU32BE(buffer, at + 2, deliveryId);
   buffer[at] = 0x43; // message format 0
   buffer[at + 1] = isSettled ? TRUE : FALSE;
   buffer[at + 2] = hasMore ? TRUE : FALSE;
@@ -199,8 +200,8 @@ function writeHead(
   bytes: number,
   payloadBytes: number,
 ): number {
-  at = writeLow32(buffer, at, bytes + payloadBytes);
-  at = writeLow32(buffer, at, 0x0200_0000 | channel);
+  at = writeU32BE(buffer, at, bytes + payloadBytes);
+  at = writeU32BE(buffer, at, 0x0200_0000 | channel);
   at = writeDescriptor(buffer, at, code);
   buffer[at] = 0xc0;
   buffer[at + 1] = bytes - HEAD_BYTES + 1;
@@ -217,7 +218,7 @@ function writeDescriptor(buffer: Buffer, at: number, code: number): number {
 
 function writeUint(buffer: Buffer, at: number, value: number): number {
   buffer[at] = 0x70;
-  return writeLow32(buffer, at + 1, value);
+  return writeU32BE(buffer, at + 1, value);
 }
 
 function mandatory(body: ValueReader, name: string): number {

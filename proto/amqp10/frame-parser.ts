@@ -7,6 +7,7 @@
  */
 import { ByteWriter } from '../base/byte-writer.ts';
 import { ChunkParser } from '../base/chunk-parser.ts';
+import { readU32BE } from '../base/integers.ts';
 import { Amqp10Error } from './errors.ts';
 import { ValueReader } from './value-reader.ts';
 import { writeValue } from './value-writer.ts';
@@ -51,7 +52,11 @@ export class FrameParser extends ChunkParser {
       this.expectsHeader = false;
       this.sink.onHeader(segment.subarray(at, this.at));
     } else if (start < this.at) {
-      this.sink.onFrame(segment[at + 5]!, segment.readUInt16BE(at + 6), this.body.reset(segment, start, this.at));
+      this.sink.onFrame(
+        segment[at + 5]!,
+        readU32BE(segment, at + 4) & 0xffff,
+        this.body.reset(segment, start, this.at),
+      );
     }
   }
 
@@ -60,16 +65,16 @@ export class FrameParser extends ChunkParser {
   }
 
   private frameSize(): number {
-    const size = this.segment.readUInt32BE(this.at);
+    const size = readU32BE(this.segment, this.at);
     const offset = this.segment[this.at + 4]! * 4;
-    if (size < HEADER_BYTES || size > this.frameBytesMax) {
-      throw framingError(`frame of ${size} bytes, expected ${HEADER_BYTES} to ${this.frameBytesMax}`);
-    }
-    if (offset < HEADER_BYTES || offset > size) {
-      throw framingError(`data offset of ${offset} bytes, expected ${HEADER_BYTES} to ${size}`);
-    }
+    if (size < HEADER_BYTES || size > this.frameBytesMax) throw wrongSize('frame', size, this.frameBytesMax);
+    if (offset < HEADER_BYTES || offset > size) throw wrongSize('data offset', offset, size);
     return size;
   }
+}
+
+function wrongSize(what: string, bytes: number, bytesMax: number): Amqp10Error {
+  return framingError(`${what} of ${bytes} bytes, expected ${HEADER_BYTES} to ${bytesMax}`);
 }
 
 export function framingError(description: string): Amqp10Error {

@@ -8,6 +8,7 @@
  * `bareStart` to the end of the body. The sections were checked when they were published.
  */
 import type { ByteWriter } from '../base/byte-writer.ts';
+import { writeU32BE } from '../base/integers.ts';
 import { type Message, SectionFlag } from '../entry/message.ts';
 import { ValueReader } from './value-reader.ts';
 import { writeValue } from './value-writer.ts';
@@ -91,6 +92,6 @@ export function writeAnnotations(out: ByteWriter, entries: Entries): void {
 
 /** Completes a list or map. The count includes keys. */
 export function endCompound(out: ByteWriter, sizeAt: number, count: number): void {
-  out.bytes.writeUInt32BE(out.at - sizeAt - 4, sizeAt);
-  out.bytes.writeUInt32BE(count, sizeAt + 4);
+  writeU32BE(out.bytes, sizeAt, out.at - sizeAt - 4);
+  writeU32BE(out.bytes, sizeAt + 4, count);
 }

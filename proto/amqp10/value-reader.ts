@@ -8,6 +8,7 @@
  * Source: AMQP 1.0, 1.2 and 1.6. The upper four bits of a format code determine the size of the value.
  */
 import { isUtf8Range } from '../base/byte-reader.ts';
+import { readU32BE } from '../base/integers.ts';
 import { type Amqp10Error, decodeError } from './errors.ts';
 import { descriptorCode, type Pair, type TypeName, typed, type Value } from './values.ts';
 
@@ -164,12 +165,13 @@ export class ValueReader {
   }
 
   private size(width: number): number {
-    return width === 1 ? this.bytes[this.take(1)]! : this.bytes.readUInt32BE(this.take(4));
+    const at = this.take(width);
+    return width === 1 ? this.bytes[at]! : readU32BE(this.bytes, at);
   }
 
   private take(count: number): number {
     const { at } = this;
-    if (count > this.end - at) throw decodeError(`a value needs ${count} more bytes, but ${this.end - at} are left`);
+    if (count > this.end - at) throw cutOff(count, this.end - at);
     this.at = at + count;
     return at;
   }
@@ -222,6 +224,10 @@ function paired(values: readonly Value[]): Pair[] {
   const pairs: Pair[] = [];
   for (let i = 0; i < values.length; i += 2) pairs.push([values[i] ?? null, values[i + 1] ?? null]);
   return pairs;
+}
+
+function cutOff(neededBytes: number, leftBytes: number): Amqp10Error {
+  return decodeError(`a value needs ${neededBytes} more bytes, but ${leftBytes} are left`);
 }
 
 function tooMany(): Amqp10Error {

@@ -5,6 +5,8 @@
  * A value that is too large for its field throws a RangeError that contains the value. This is a bug of the caller,
  * which must check values first.
  */
+import { writeU32BE } from './integers.ts';
+
 const TWO_TO_32 = 4_294_967_296;
 
 export class ByteWriter {
@@ -67,8 +69,8 @@ export class ByteWriter {
     if (!Number.isSafeInteger(value) || value < 0)
       throw new RangeError(`${value} is not an integer from 0 to 2^53 - 1`);
     const at = this.reserve(8);
-    writeLow32(this.bytes, at, value / TWO_TO_32);
-    writeLow32(this.bytes, at + 4, value);
+    writeU32BE(this.bytes, at, value / TWO_TO_32);
+    writeU32BE(this.bytes, at + 4, value);
   }
 
   f32(value: number): void {
@@ -107,14 +109,4 @@ export class ByteWriter {
   finish(): Buffer {
     return this.bytes.subarray(0, this.at);
   }
-}
-
-/** Writes the low 32 bits of an integer part, without the slow checks of Buffer. Returns the next offset. */
-export function writeLow32(bytes: Buffer, at: number, value: number): number {
-  const bits = value >>> 0;
-  bytes[at] = bits >>> 24;
-  bytes[at + 1] = bits >>> 16;
-  bytes[at + 2] = bits >>> 8;
-  bytes[at + 3] = bits;
-  return at + 4;
 }

@@ -16,6 +16,7 @@
  * into a buffer whose size was computed before.
  */
 import { isUtf8Range } from '../base/byte-reader.ts';
+import { readU16LE, readU32LE, readU48LE, writeU16LE, writeU32LE, writeU48LE } from '../base/integers.ts';
 import type { Address } from './address.ts';
 import type { AddressCache } from './address-cache.ts';
 import { Message, NO_KEYS, NO_PARTS } from './message.ts';
@@ -85,8 +86,8 @@ export function entryBytes(item: QueuedMessage, message: Message): number {
 /** Writes the header of a record with `count` entries, with an empty checksum. */
 export function writeRecordHeader(target: Buffer, count: number): void {
   target[0] = RECORD_VERSION;
-  target.writeUInt32LE(0, 1);
-  target.writeUInt32LE(count, COUNT_AT);
+  writeU32LE(target, 1, 0);
+  writeU32LE(target, COUNT_AT, count);
 }
 
 /** @returns the number of entries in the record. @throws EntryError */
@@ -95,7 +96,7 @@ export function recordCount(record: Buffer): number {
   if (record[0] !== RECORD_VERSION) {
     throw new EntryError(`record format version ${record[0]}, this version reads ${RECORD_VERSION}`);
   }
-  return record.readUInt32LE(COUNT_AT);
+  return readU32LE(record, COUNT_AT);
 }
 
 /**
@@ -113,14 +114,14 @@ export function writeEntry(
   const start = at;
   const { propertiesStart, headBytes } = message;
   const inParts = hasParts(message.bodyBytes);
-  target.writeUInt16LE(flagsOf(item, message), at + 4);
+  writeU16LE(target, at + 4, flagsOf(item, message));
   target[at + 6] = item.lane;
-  target.writeUInt32LE(item.epoch, at + 7);
-  target.writeUIntLE(item.position, at + 11, 6);
-  target.writeUIntLE(previousGap, at + 17, 6);
-  target.writeUIntLE(item.arrivedAtMs, at + 23, 6);
-  target.writeUInt32LE(headBytes, at + 29);
-  target.writeUInt32LE(inParts ? 0 : message.bodyBytes, at + 33);
+  writeU32LE(target, at + 7, item.epoch);
+  writeU48LE(target, at + 11, item.position);
+  writeU48LE(target, at + 17, previousGap);
+  writeU48LE(target, at + 23, item.arrivedAtMs);
+  writeU32LE(target, at + 29, headBytes);
+  writeU32LE(target, at + 33, inParts ? 0 : message.bodyBytes);
   at = writeOptional(target, at + FIXED_BYTES, item, message);
   at = copyRange(message.address.bytes, 0, message.address.bytes.length, target, at);
   if (message.extraRoutingKeys.length > 0) at = writeExtraKeys(target, at, message.extraRoutingKeys);
@@ -130,7 +131,7 @@ export function writeEntry(
     const tail = message.bodyTail;
     for (let i = 0; i < tail.length; i++) at = copyRange(tail[i]!, 0, tail[i]!.length, target, at);
   }
-  target.writeUInt32LE(at - start - 4, start);
+  writeU32LE(target, start, at - start - 4);
   return at;
 }
 
@@ -156,18 +157,18 @@ function flagsOf(item: QueuedMessage, message: Message): number {
 
 function writeOptional(target: Buffer, at: number, item: QueuedMessage, message: Message): number {
   if (message.publisherId !== 0 || message.sequence !== 0) {
-    target.writeUIntLE(message.publisherId, at, 6);
-    target.writeUIntLE(message.sequence, at + 6, 6);
+    writeU48LE(target, at, message.publisherId);
+    writeU48LE(target, at + 6, message.sequence);
     at += 12;
   }
   if (item.expiresAtMs !== 0) at = target.writeUIntLE(item.expiresAtMs, at, 6);
   if (message.expirationMs >= 0) at = target.writeDoubleLE(message.expirationMs, at);
   if (message.priority >= 0) at = target.writeUInt8(message.priority, at);
-  if (item.deliveryCount !== 0) at = target.writeUInt32LE(item.deliveryCount, at);
-  if (item.failedCount !== 0) at = target.writeUInt32LE(item.failedCount, at);
+  if (item.deliveryCount !== 0) at = writeU32LE(target, at, item.deliveryCount);
+  if (item.failedCount !== 0) at = writeU32LE(target, at, item.failedCount);
   if (message.deaths !== 0) at = target.writeUInt8(message.deaths, at);
-  if (message.sectionsBytes !== 0) at = target.writeUInt32LE(message.sectionsBytes, at);
-  if (hasParts(message.bodyBytes)) at = target.writeUIntLE(message.bodyBytes, at, 6);
+  if (message.sectionsBytes !== 0) at = writeU32LE(target, at, message.sectionsBytes);
+  if (hasParts(message.bodyBytes)) at = writeU48LE(target, at, message.bodyBytes);
   return at;
 }
 
@@ -191,7 +192,7 @@ function writeExtraKeys(target: Buffer, at: number, keys: readonly string[]): nu
   for (const key of keys) {
     const start = at + (areLong ? 4 : 1);
     const bytes = target.write(key, start, 'utf8');
-    if (areLong) target.writeUInt32LE(bytes, at);
+    if (areLong) writeU32LE(target, at, bytes);
     else target[at] = bytes;
     at = start + bytes;
   }
@@ -248,7 +249,7 @@ export class RecordReader {
   }
 
   get epoch(): number {
-    return this.record.readUInt32LE(this.start + 7);
+    return readU32LE(this.record, this.start + 7);
   }
 
   get isPersistent(): boolean {
@@ -273,14 +274,14 @@ export class RecordReader {
     const record = this.record;
     this.start = this.end;
     if (this.start + FIXED_BYTES > record.length) throw cutOff('entry', this.start + FIXED_BYTES, record.length);
-    const bytes = record.readUInt32LE(this.start);
+    const bytes = readU32LE(record, this.start);
     this.end = this.start + 4 + bytes;
     if (this.end > record.length) throw cutOff('entry', this.end, record.length);
-    this.flags = record.readUInt16LE(this.start + 4);
+    this.flags = readU16LE(record, this.start + 4);
     if ((this.flags & ~FLAGS_KNOWN) !== 0)
       throw new EntryError(`entry with unknown flags 0x${this.flags.toString(16)}`);
-    this.position = record.readUIntLE(this.start + 11, 6);
-    this.previousGap = record.readUIntLE(this.start + 17, 6);
+    this.position = readU48LE(record, this.start + 11);
+    this.previousGap = readU48LE(record, this.start + 17);
     this.index++;
     this.checkSizes();
     return true;
@@ -291,15 +292,15 @@ export class RecordReader {
     const record = this.record;
     let at = this.start + FIXED_BYTES + optionalBytes(this.flags);
     if (at > this.end) throw cutOff('entry fields', at, this.end);
-    const inline = record.readUInt32LE(this.start + 33);
-    this.bodyBytes = this.isInParts ? record.readUIntLE(at - 6, 6) : inline;
-    const headBytes = record.readUInt32LE(this.start + 29);
-    this.sectionsBytes = (this.flags & FLAG_SECTIONS) === 0 ? 0 : record.readUInt32LE(at - (this.isInParts ? 10 : 4));
+    const inline = readU32LE(record, this.start + 33);
+    this.bodyBytes = this.isInParts ? readU48LE(record, at - 6) : inline;
+    const headBytes = readU32LE(record, this.start + 29);
+    this.sectionsBytes = (this.flags & FLAG_SECTIONS) === 0 ? 0 : readU32LE(record, at - (this.isInParts ? 10 : 4));
     if (this.sectionsBytes > headBytes) throw cutOff('the range of sections', this.sectionsBytes, headBytes);
     for (let i = 0; i < 2; i++) at = this.stringEnd(at, false);
     if ((this.flags & FLAG_EXTRA_KEYS) !== 0) {
       if (at + 2 > this.end) throw cutOff('extra routing keys', at + 2, this.end);
-      const keys = record.readUInt16LE(at);
+      const keys = readU16LE(record, at);
       at += 2;
       const areLong = (this.flags & FLAG_LONG_KEYS) !== 0;
       for (let i = 0; i < keys; i++) at = this.stringEnd(at, areLong);
@@ -312,7 +313,7 @@ export class RecordReader {
   private stringEnd(at: number, isLong: boolean): number {
     const start = at + (isLong ? 4 : 1);
     if (start > this.end) throw cutOff('text', start, this.end);
-    const end = start + (isLong ? this.record.readUInt32LE(at) : this.record[at]!);
+    const end = start + (isLong ? readU32LE(this.record, at) : this.record[at]!);
     if (end > this.end) throw cutOff('text', end, this.end);
     return end;
   }
@@ -331,19 +332,19 @@ export class RecordReader {
     let publisherId = 0;
     let sequence = 0;
     if ((flags & FLAG_PUBLISHER) !== 0) {
-      publisherId = record.readUIntLE(at, 6);
-      sequence = record.readUIntLE(at + 6, 6);
+      publisherId = readU48LE(record, at);
+      sequence = readU48LE(record, at + 6);
       at += 12;
     }
-    const expiresAtMs = (flags & FLAG_EXPIRES) === 0 ? 0 : record.readUIntLE(at, 6);
+    const expiresAtMs = (flags & FLAG_EXPIRES) === 0 ? 0 : readU48LE(record, at);
     if ((flags & FLAG_EXPIRES) !== 0) at += 6;
     const expirationMs = (flags & FLAG_EXPIRATION) === 0 ? -1 : record.readDoubleLE(at);
     if ((flags & FLAG_EXPIRATION) !== 0) at += 8;
     const priority = (flags & FLAG_PRIORITY) === 0 ? -1 : record.readUInt8(at);
     if ((flags & FLAG_PRIORITY) !== 0) at += 1;
-    const deliveryCount = (flags & FLAG_DELIVERY_COUNT) === 0 ? 0 : record.readUInt32LE(at);
+    const deliveryCount = (flags & FLAG_DELIVERY_COUNT) === 0 ? 0 : readU32LE(record, at);
     if ((flags & FLAG_DELIVERY_COUNT) !== 0) at += 4;
-    const failedCount = (flags & FLAG_FAILED_COUNT) === 0 ? 0 : record.readUInt32LE(at);
+    const failedCount = (flags & FLAG_FAILED_COUNT) === 0 ? 0 : readU32LE(record, at);
     if ((flags & FLAG_FAILED_COUNT) !== 0) at += 4;
     const message = this.decodeMessage(
       start + FIXED_BYTES + optionalBytes(flags),
@@ -355,8 +356,8 @@ export class RecordReader {
     message.publisherId = publisherId;
     message.sequence = sequence;
     if ((flags & FLAG_DEATHS) !== 0) message.deaths = record.readUInt8(at);
-    const epoch = record.readUInt32LE(start + 7);
-    const arrivedAtMs = record.readUIntLE(start + 23, 6);
+    const epoch = readU32LE(record, start + 7);
+    const arrivedAtMs = readU48LE(record, start + 23);
     const lane = record.readUInt8(start + 6);
     const item = new QueuedMessage(
       epoch,
@@ -389,8 +390,8 @@ export class RecordReader {
     const address: Address = addresses.get(record, at, addressEnd);
     const areLong = (this.flags & FLAG_LONG_KEYS) !== 0;
     const extraKeys = (this.flags & FLAG_EXTRA_KEYS) === 0 ? NO_KEYS : readExtraKeys(record, addressEnd, areLong);
-    const headBytes = record.readUInt32LE(this.start + 29);
-    const inlineBytes = record.readUInt32LE(this.start + 33);
+    const headBytes = readU32LE(record, this.start + 29);
+    const inlineBytes = readU32LE(record, this.start + 33);
     const bodyStart = this.end - inlineBytes;
     return new Message(
       address,
@@ -423,12 +424,12 @@ function optionalBytes(flags: number): number {
 }
 
 function readExtraKeys(record: Buffer, at: number, areLong: boolean): readonly string[] {
-  const count = record.readUInt16LE(at);
+  const count = readU16LE(record, at);
   const keys: string[] = [];
   at += 2;
   for (let i = 0; i < count; i++) {
     const start = at + (areLong ? 4 : 1);
-    const end = start + (areLong ? record.readUInt32LE(at) : record[at]!);
+    const end = start + (areLong ? readU32LE(record, at) : record[at]!);
     if (!isUtf8Range(record, start, end)) throw new EntryError('an extra routing key of an entry is not UTF-8');
     keys.push(record.toString('utf8', start, end));
     at = end;

@@ -21,6 +21,7 @@
  * Source: replication rules 3, 5, 20, 31.
  */
 import { ByteWriter } from '../base/byte-writer.ts';
+import { readU32BE, readU48BE, writeU32BE, writeU48BE } from '../base/integers.ts';
 
 export const OperationKind = { publish: 1, settle: 2, purge: 3, requeue: 4, forget: 5, absent: 6 } as const;
 export type OperationKind = (typeof OperationKind)[keyof typeof OperationKind];
@@ -133,17 +134,17 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
     kind === OperationKind.publish ? 12 + entry.length : kind === OperationKind.absent ? 0 : 4 + 6 * numbers.length;
   const start = writer.reserve(HEAD_BYTES + payload);
   const bytes = writer.bytes;
-  bytes.writeUInt32BE(HEAD_BYTES - 4 + payload, start);
+  writeU32BE(bytes, start, HEAD_BYTES - 4 + payload);
   bytes[start + 4] = kind;
   bytes[start + 5] = operation.isPersistent ? FLAG_PERSISTENT : 0;
   let at = start + HEAD_BYTES;
   if (kind === OperationKind.publish) {
-    bytes.writeUIntBE(operation.publisherId, at, 6);
-    bytes.writeUIntBE(operation.sequence, at + 6, 6);
+    writeU48BE(bytes, at, operation.publisherId);
+    writeU48BE(bytes, at + 6, operation.sequence);
     entry.copy(bytes, at + 12);
   } else if (kind !== OperationKind.absent) {
-    at = bytes.writeUInt32BE(numbers.length, at);
-    for (let i = 0; i < numbers.length; i++) at = bytes.writeUIntBE(numbers[i]!, at, 6);
+    at = writeU32BE(bytes, at, numbers.length);
+    for (let i = 0; i < numbers.length; i++) at = writeU48BE(bytes, at, numbers[i]!);
   }
 }
 
@@ -183,7 +184,7 @@ export function readOperations(
 /** Returns the end of the operation at `at`. @throws RangeError */
 export function operationEnd(bytes: Buffer, at: number, end: number): number {
   if (at + HEAD_BYTES > end) throw new RangeError(`operation head cut off at byte ${at} of ${end}`);
-  const size = bytes.readUInt32BE(at);
+  const size = readU32BE(bytes, at);
   if (size < HEAD_BYTES - 4 || at + 4 + size > end)
     throw new RangeError(`operation of ${size} bytes at ${at} of ${end}`);
   return at + 4 + size;
@@ -198,8 +199,8 @@ function readOperation(bytes: Buffer, at: number, end: number, epoch: number, po
   switch (kind) {
     case OperationKind.publish: {
       if (at + 12 > end) throw new RangeError('publish without publisher and sequence');
-      const publisherId = bytes.readUIntBE(at, 6);
-      const sequence = bytes.readUIntBE(at + 6, 6);
+      const publisherId = readU48BE(bytes, at);
+      const sequence = readU48BE(bytes, at + 6);
       return Operation.publish(epoch, position, isPersistent, publisherId, sequence, bytes.subarray(at + 12, end));
     }
     case OperationKind.absent:
@@ -217,12 +218,12 @@ function readOperation(bytes: Buffer, at: number, end: number, epoch: number, po
 
 function readNumbers(bytes: Buffer, at: number, end: number, kind: OperationKind): number[] {
   if (at + 4 > end) throw new RangeError('operation without a count');
-  const count = bytes.readUInt32BE(at);
+  const count = readU32BE(bytes, at);
   if (count % 2 !== 0 || count > 2 * OPERATION_PAIRS_MAX || at + 4 + 6 * count !== end) {
     throw new RangeError(`operation with ${count} numbers in ${end - at} bytes`);
   }
   const numbers = new Array<number>(count);
-  for (let i = 0; i < count; i++) numbers[i] = bytes.readUIntBE(at + 4 + 6 * i, 6);
+  for (let i = 0; i < count; i++) numbers[i] = readU48BE(bytes, at + 4 + 6 * i);
   if (kind === OperationKind.requeue) return numbers;
   for (let i = 0; i < count; i += 2) {
     if (numbers[i]! > numbers[i + 1]!) throw new RangeError(`range ${numbers[i]} to ${numbers[i + 1]}`);

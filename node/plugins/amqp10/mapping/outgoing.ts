@@ -63,6 +63,8 @@ export class OutgoingMessage {
   private failedCount = 0;
   private sharedEnd = 0;
   private sizeAt = 0;
+  private view: Buffer = NO_BYTES;
+  private viewed: Buffer = NO_BYTES;
   /** What remains to be written: the head from `headAt`, then [at, end) of `bytes`, then `parts` from `partIndex`. */
   private headAt = 0;
   private bytes: Buffer = NO_BYTES;
@@ -101,7 +103,8 @@ export class OutgoingMessage {
     if (outbox !== null && headBytes > 0) {
       // The next message overwrites the head, so the outbox must not borrow it.
       outbox.reserve(headBytes);
-      copyBytes(outbox.buffer, outbox.at, this.head.bytes, this.headAt, this.headAt + headBytes);
+      if (headBytes === this.head.at) outbox.buffer.set(this.wholeHead(), outbox.at);
+      else copyBytes(outbox.buffer, outbox.at, this.head.bytes, this.headAt, this.headAt + headBytes);
       outbox.wroteContent(headBytes);
     }
     this.headAt += headBytes;
@@ -123,6 +126,14 @@ export class OutgoingMessage {
 
   skip(count: number): void {
     this.write(null, count);
+  }
+
+  /** Creating a view costs more than copying the head, and consecutive heads mostly have the same size. */
+  private wholeHead(): Buffer {
+    const { bytes, at } = this.head;
+    if (this.viewed !== bytes || this.view.length !== at) this.view = bytes.subarray(0, at);
+    this.viewed = bytes;
+    return this.view;
   }
 
   private beginHead(message: Message, isFirst: boolean, failedCount: number): void {

@@ -89,7 +89,7 @@ export class Sending {
     const { session } = this;
     const { outbox, counters, context, frameBytesMax } = session.connection;
     const { link, content, isRedelivered, deliveryCount, failedCount } = delivery;
-    const isEncoded = Buffer.isBuffer(content);
+    const isEncoded = content instanceof Uint8Array;
     const totalBytes = isEncoded
       ? content.length
       : context.outgoing.prepare(content, isRedelivered, deliveryCount, failedCount);

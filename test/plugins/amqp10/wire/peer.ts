@@ -19,14 +19,13 @@ import {
 } from '../../../../proto/amqp10/frame-parser.ts';
 import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
 import { Descriptor, described, descriptorName, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { list } from '../../../proto/amqp10/client-frames.ts';
 import { Inbox } from '../../../support/raw-client/inbox.ts';
 import { WAIT_MS_MAX } from '../../../support/wait-for.ts';
 import { amqpClient } from '../../management/objects/support.ts';
 import { startApiNode } from '../../management/support/api.ts';
 
 type Name = keyof typeof Descriptor;
-/** A number stands for a uint. */
-type Field = Value | number | boolean;
 
 interface Frame {
   readonly name: string;
@@ -36,13 +35,7 @@ interface Frame {
   readonly payload: Buffer;
 }
 
-export function list(name: Name, ...fields: Field[]): Value {
-  const values = fields.map((field) => {
-    if (typeof field === 'number') return typed('uint', field);
-    return typeof field === 'boolean' ? typed('boolean', field) : field;
-  });
-  return described(Descriptor[name], typed('list', values));
-}
+export { list };
 
 export function data(body: string | Buffer): Buffer {
   return encodeValues(described(Descriptor.data, typed('binary', Buffer.from(body))));
