@@ -4,7 +4,7 @@
  *
  * The network reads only the first two bytes of a frame: its kind (`FrameKind`) and the format version of
  * that kind. Integers in frames are written by `proto/base/byte-writer` or as varints. The implementations
- * are `cluster/drivers/peer-links.ts` (gRPC) and the simulated network of the simulator. This file has only
+ * are `cluster/drivers/peer-links.ts` and the simulated network of the simulator. This file has only
  * types and numbers.
  *
  * Source: docs/internals/replication.md, rule 22.
@@ -56,8 +56,9 @@ export interface FrameHandler {
    * Called for each frame of a link, between its `onLinkUp` and its `onLinkDown`. Throw a `RangeError` if the
    * frame is malformed: this ends the link and is logged. Any other exception is a bug.
    *
-   * @param frame borrowed until the method returns: copy what you keep. It has at least two bytes. The first
-   *   one is the kind for which this handler was registered.
+   * @param frame at least two bytes, of which the first is the kind of this handler. The bytes never change, so the
+   *   handler may keep views, and must not write to them. A view keeps up to 512 KiB of neighbouring frames in memory:
+   *   copy what stays much longer than they do.
    */
   onFrame(nodeId: string, link: number, frame: Uint8Array): void;
 }

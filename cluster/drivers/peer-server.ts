@@ -1,23 +1,23 @@
 /**
  * Listens for other nodes. It limits connections that have not proved that they know the cookie, and passes
- * each gRPC stream to its owner.
+ * each stream to its owner.
  *
  *   guarded listener (count, time) -> stream gate (one stream, few bytes) -> grpc-js -> onStream
+ *                                  -> bulk socket (few bytes) ------------------------> onStream
  */
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Server, type ServerDuplexStream } from '@grpc/grpc-js';
-import { keepaliveOptions, listenerOptions, WINDOW_BYTES } from './peer/grpc-options.ts';
+import { keepaliveOptions, listenerOptions } from './peer/grpc-options.ts';
+import { GrpcStream } from './peer/grpc-stream.ts';
 import { GuardedListener } from './peer/guarded-listener.ts';
-import { clusterService, LINK_MESSAGE_BYTES_MAX } from './peer/link-codec.ts';
+import { clusterService, UNPROVED_BYTES_MAX } from './peer/link-codec.ts';
 import { keepGrpcQuiet } from './peer/quiet-grpc.ts';
-import { PeerStream } from './peer/stream.ts';
-import { addressOf, cut, gateStreams, isCompressed } from './peer/stream-gate.ts';
+import { isBulkSocket, SocketStream } from './peer/socket/socket-stream.ts';
+import { type PeerStream, WINDOW_BYTES } from './peer/stream.ts';
+import { addressOf, cut, gateStreams, http2ServersOf, isCompressed } from './peer/stream-gate.ts';
 import { ListenerCredentials, type PeerTls } from './peer/tls.ts';
 import { detectTunnel } from './peer/tool-tunnel.ts';
-
-/** Two messages (a hello and a proof), each after the 5 bytes with flag and length that gRPC adds. */
-const UNPROVED_BYTES_MAX = 2 * (LINK_MESSAGE_BYTES_MAX + 5);
 
 export interface PeerServerOptions {
   /** Null: all interfaces, IPv6 and IPv4. */
@@ -61,11 +61,16 @@ export class PeerServer {
       if (socket !== null && stream.session !== undefined) this.sessions.set(socket, stream.session);
       serve();
     });
+    // TLS connections without ALPN. The server has already checked their certificates.
+    for (const server of http2ServersOf(this.grpc)) server.on('unknownProtocol', (socket) => this.beginBulk(socket));
     const { onTool, tls } = options;
     listener.serve((socket) => {
-      if (onTool === null || tls !== null) return injector.injectConnection(socket);
-      detectTunnel(socket, (isTunnel) => {
-        if (isTunnel) onTool(listener.release(socket));
+      if (tls !== null) return injector.injectConnection(socket);
+      detectTunnel(socket, (isTunnel, rest) => {
+        if (isTunnel && onTool !== null) onTool(listener.release(socket));
+        // HTTP/2 would parse all of `rest`, even after the gate has ended the connection.
+        else if (isTunnel || rest.length > UNPROVED_BYTES_MAX) socket.destroy();
+        else if (isBulkSocket(rest)) this.beginBulk(socket);
         else injector.injectConnection(socket);
       });
     });
@@ -103,7 +108,7 @@ export class PeerServer {
   }
 
   /**
-   * Call it when the other end of `stream` has proved that it knows the cookie. Raises the flow control window from the
+   * Call it when the other end of `stream` has proved that it knows the cookie. Raises the window of gRPC from the
    * 64 KiB of HTTP/2 to that of a dialer, so that both directions are equally fast.
    */
   admit(stream: PeerStream): void {
@@ -133,10 +138,14 @@ export class PeerServer {
     return true;
   }
 
+  private beginBulk(socket: Socket): void {
+    this.options.onStream(new SocketStream(socket, `${socket.remoteAddress}:${socket.remotePort}`), true);
+  }
+
   private begin(call: ServerDuplexStream<Buffer, Buffer>, isBulk: boolean): void {
     const address = call.getPeer();
     const socket = this.listener.socketAt(address);
-    const stream = new PeerStream(call, address, () => socket?.destroy());
+    const stream = new GrpcStream(call, address, () => socket?.destroy());
     if (socket === null) stream.destroy();
     else this.options.onStream(stream, isBulk);
   }

@@ -4,7 +4,7 @@
  *
  * Accepted texts: `rabbit@web2`, `rabbit@web2:25673`, `web2:25673`, `10.0.0.2`, `[fd00::2]:25672`.
  */
-import { isIP } from 'node:net';
+import { isIP, isIPv6 } from 'node:net';
 
 /** RabbitMQ's default port for nodes: the AMQP port + 20000. */
 export const USUAL_PEER_PORT = 25672;
@@ -32,6 +32,12 @@ export function parsePeerAddress(text: string, usualPort = USUAL_PEER_PORT): Pee
 /** Returns the same text for equal addresses. */
 export function addressText(address: PeerAddress): string {
   return address.host.includes(':') ? `[${address.host}]:${address.port}` : `${address.host}:${address.port}`;
+}
+
+/** Returns the host of HOST:PORT. */
+export function hostOf(address: string): string {
+  const host = address.slice(0, Math.max(0, address.lastIndexOf(':'))).replace(/^\[(.*)\]$/, '$1');
+  return host.startsWith('::ffff:') && !isIPv6(host.slice(7)) ? host.slice(7) : host;
 }
 
 /** Returns the address in the form of grpc-js, which then looks up host names again for each attempt. */

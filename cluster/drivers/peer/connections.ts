@@ -7,7 +7,6 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { isIPv6 } from 'node:net';
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { DiskStart } from '../../metadata/disk-starts.ts';
 import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL } from '../../metadata/features.ts';
@@ -15,7 +14,7 @@ import type { PeerIdentity } from '../../peer-network.ts';
 import { deriveKey } from '../peer-auth.ts';
 import type { PeerLinksOptions, PeerTimings } from '../peer-links.ts';
 import type { PeerServer } from '../peer-server.ts';
-import { addressText, type PeerAddress } from './address.ts';
+import { addressText, hostOf, type PeerAddress } from './address.ts';
 import type { PeerDial } from './dial.ts';
 import { PeerDialer } from './dialer.ts';
 import { type HandshakeContext, ListenerHandshake, type PassedHandshake, PROCESS_ID_BYTES } from './handshake.ts';
@@ -354,12 +353,6 @@ export class PeerConnections {
       return;
     }
   }
-}
-
-/** Returns the host of HOST:PORT. */
-function hostOf(address: string): string {
-  const host = address.slice(0, Math.max(0, address.lastIndexOf(':'))).replace(/^\[(.*)\]$/, '$1');
-  return host.startsWith('::ffff:') && !isIPv6(host.slice(7)) ? host.slice(7) : host;
 }
 
 /** Returns the part of a message of grpc-js that helps an operator. */

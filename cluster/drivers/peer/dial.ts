@@ -1,10 +1,15 @@
 /**
  * One attempt to link with the node at an address. It opens two connections and runs two handshakes. The
  * result is one candidate, or one reason for the failure.
+ *
+ * The control connection is first, because its handshake shows which transport the other node has for bulk data.
  */
+import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { Client } from '@grpc/grpc-js';
-import { addressText, dialTarget, type PeerAddress } from './address.ts';
+import { addressText, dialTarget, hostOf, type PeerAddress } from './address.ts';
 import { dialerOptions, keepaliveOptions } from './grpc-options.ts';
+import { GrpcStream } from './grpc-stream.ts';
 import {
   DialerHandshake,
   type HandshakeContext,
@@ -14,14 +19,18 @@ import {
 } from './handshake.ts';
 import { BULK_PATH, CONTROL_PATH, type PeerCard, passThrough } from './link-codec.ts';
 import { keepGrpcQuiet } from './quiet-grpc.ts';
-import type { Refusal } from './refusals.ts';
-import { PeerStream } from './stream.ts';
-import { dialerCredentials, type PeerTls } from './tls.ts';
+import { protocolVersionOf, type Refusal } from './refusals.ts';
+import { SocketStream } from './socket/socket-stream.ts';
+import type { PeerStream } from './stream.ts';
+import { bulkSocketOptions, dialerCredentials, type PeerTls } from './tls.ts';
+
+/** The first protocol version with bulk data on a socket (feature `bulk_sockets`). */
+const SOCKET_VERSION = 6;
 
 export interface DialListener {
   /** Called when both handshakes have succeeded. Both streams are paused. */
   onBothPassed(control: PassedHandshake, bulk: PassedHandshake): void;
-  /** Called when the first stream has identified the other node. Returns whether to open the second stream. */
+  /** Called when the handshakes have identified the other node. Returns whether a link is still needed. */
   isWanted(card: PeerCard): boolean;
   onRefused(refusal: Refusal, card: PeerCard | null, isByUs: boolean): void;
 }
@@ -29,12 +38,15 @@ export interface DialListener {
 export class PeerDial implements HandshakeListener {
   private readonly listener: DialListener;
   private readonly withinMs: number;
-  private readonly where: string;
+  private readonly address: PeerAddress;
+  private readonly tls: PeerTls | null;
+  private readonly context: HandshakeContext;
+  private readonly linkToken: string;
+  private readonly controlStream: GrpcStream;
   private readonly timer: NodeJS.Timeout;
-  private readonly handshakes: DialerHandshake[];
-  private readonly streams: PeerStream[];
+  private readonly handshakes: DialerHandshake[] = [];
+  private readonly streams: PeerStream[] = [];
   private control: PassedHandshake | null = null;
-  private bulk: PassedHandshake | null = null;
   private isOver = false;
 
   /** The listener is never called before the constructor returns, because a connection takes at least a turn. */
@@ -47,12 +59,12 @@ export class PeerDial implements HandshakeListener {
   ) {
     this.listener = listener;
     this.withinMs = withinMs;
-    this.where = addressText(address);
-    const linkToken = context.random(LINK_TOKEN_BYTES).toString('hex');
-    this.streams = [CONTROL_PATH, BULK_PATH].map((path) => openStream(address, tls, path, withinMs));
-    this.handshakes = this.streams.map(
-      (stream, index) => new DialerHandshake(stream, { linkToken, isBulk: index === 1 }, context, this),
-    );
+    this.address = address;
+    this.tls = tls;
+    this.context = { ...context, judge: (own, other) => this.judge(context, own, other) };
+    this.linkToken = context.random(LINK_TOKEN_BYTES).toString('hex');
+    this.controlStream = openGrpc(address, tls, CONTROL_PATH, withinMs);
+    this.greet(this.controlStream, false);
     this.timer = setTimeout(() => this.tooLate(), withinMs);
   }
 
@@ -67,20 +79,22 @@ export class PeerDial implements HandshakeListener {
       passed.stream.destroy();
       return;
     }
+    if (this.control === null) {
+      this.control = passed;
+      this.greet(this.openBulk(protocolVersionOf(passed.own, passed.card)), true);
+      return;
+    }
     if (!this.listener.isWanted(passed.card)) {
       this.refuse({ reason: 'duplicate', text: `there is a link with ${passed.card.name} already` });
       return;
     }
-    if (passed.isBulk) this.bulk = passed;
-    else this.control = passed;
-    if (this.control === null || this.bulk === null) return;
-    if (this.control.card.nodeId !== this.bulk.card.nodeId) {
-      const text = `${this.control.card.name} and ${this.bulk.card.name} answer at the same address ${this.where}`;
+    if (this.control.card.nodeId !== passed.card.nodeId) {
+      const text = `${this.control.card.name} and ${passed.card.name} answer at the same address ${passed.stream.address}`;
       this.refuse({ reason: 'malformed', text });
       return;
     }
     this.over();
-    this.listener.onBothPassed(this.control, this.bulk);
+    this.listener.onBothPassed(this.control, passed);
   }
 
   onRefused(refusal: Refusal, card: PeerCard | null, isByUs: boolean): void {
@@ -91,9 +105,28 @@ export class PeerDial implements HandshakeListener {
     this.listener.onRefused(refusal, card, isByUs);
   }
 
+  /** Judges both handshakes at the end of the second. The other node reads a refusal only when it has both streams. */
+  private judge(context: HandshakeContext, own: PeerCard, other: PeerCard): Refusal | null {
+    if (this.control === null) return null;
+    return context.judge(this.control.own, this.control.card) ?? context.judge(own, other);
+  }
+
+  private greet(stream: PeerStream, isBulk: boolean): void {
+    this.streams.push(stream);
+    this.handshakes.push(new DialerHandshake(stream, { linkToken: this.linkToken, isBulk }, this.context, this));
+  }
+
+  private openBulk(protocolVersion: number): PeerStream {
+    const { address, tls } = this;
+    if (protocolVersion < SOCKET_VERSION) return openGrpc(address, tls, BULK_PATH, this.withinMs);
+    // A host name can have several addresses. Use the one that has answered.
+    const target = { host: hostOf(this.controlStream.resolvedAddress), port: address.port };
+    const socket = tls === null ? connect(target) : connectTls({ ...target, ...bulkSocketOptions(tls, address.host) });
+    return new SocketStream(socket, addressText(address));
+  }
+
   private refuse(refusal: Refusal): void {
-    const { card } = this.control ?? this.bulk ?? { card: null };
-    this.onRefused(refusal, card, true);
+    this.onRefused(refusal, this.control?.card ?? null, true);
   }
 
   private tooLate(): void {
@@ -106,12 +139,12 @@ export class PeerDial implements HandshakeListener {
   }
 }
 
-function openStream(address: PeerAddress, tls: PeerTls | null, path: string, handshakeMs: number): PeerStream {
+function openGrpc(address: PeerAddress, tls: PeerTls | null, path: string, handshakeMs: number): GrpcStream {
   keepGrpcQuiet();
   const client = new Client(dialTarget(address), dialerCredentials(tls), {
     ...dialerOptions,
     ...keepaliveOptions(handshakeMs),
   });
   const call = client.makeBidiStreamRequest(path, passThrough, passThrough);
-  return new PeerStream(call, addressText(address), () => client.close());
+  return new GrpcStream(call, addressText(address), () => client.close());
 }

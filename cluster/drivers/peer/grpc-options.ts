@@ -4,13 +4,7 @@
  * Source: measured figures in bench/README.md, "Links".
  */
 import { STREAM_MESSAGE_BYTES_MAX } from './outbox.ts';
-
-/**
- * The bytes that may be in transit on one connection. About half of them arrive per round trip, which is 1 GB/s at 1 ms.
- * With less, small messages wait several round trips behind large ones. With more, they wait at a busy receiver. The
- * server of grpc-js has no option for it, so `PeerServer.admit` sets it.
- */
-export const WINDOW_BYTES = 2 * 1024 * 1024;
+import { WINDOW_BYTES } from './stream.ts';
 
 export const commonOptions = {
   // Larger frames are sent in parts. So an unauthenticated connection can't make this node buffer more than this.
@@ -41,6 +35,7 @@ export const listenerOptions = {
 
 export const dialerOptions = {
   ...commonOptions,
+  // The server of grpc-js has no such option, so `PeerServer.admit` sets its window.
   'grpc-node.flow_control_window': WINDOW_BYTES,
   // The two streams need two connections. Otherwise they would share one, and control would wait for bulk.
   'grpc.use_local_subchannel_pool': 1,

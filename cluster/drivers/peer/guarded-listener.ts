@@ -15,7 +15,7 @@ import { createServer, type Server as NetServer, type Socket } from 'node:net';
 import { descriptorOf, ownDescriptorLimits } from './descriptors.ts';
 
 /** Each chunk of received data counts as at least this many bytes, even if it has only one byte. */
-const PIECE_BYTES = 100;
+export const PIECE_BYTES = 100;
 
 export interface StrangerBounds {
   /** The maximum number of strangers. */

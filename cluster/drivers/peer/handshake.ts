@@ -120,6 +120,7 @@ abstract class LinkHandshake implements StreamSink {
   }
 
   protected passed(card: PeerCard, linkToken: string, isBulk: boolean): void {
+    this.stream.admit();
     this.stream.pause();
     this.listener.onPassed({ stream: this.stream, card, own: this.own, linkToken, isBulk });
   }

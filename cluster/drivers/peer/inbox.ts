@@ -18,7 +18,7 @@ export interface FrameSink {
   readonly isOpen: boolean;
   /**
    * Called for each complete frame.
-   * @param frame at least two bytes, valid until the method returns
+   * @param frame at least two bytes, which never change
    */
   onFrame(frame: Buffer, channel: PeerChannel): void;
 }

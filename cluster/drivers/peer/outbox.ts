@@ -8,9 +8,8 @@
  * The sum (crc32) detects corruption that TCP's 16-bit checksum misses. Without it, a replica would store corrupted
  * bytes as if they were valid.
  *
- * Every byte counts as queued until the other end's flow control has accepted it. gRPC gets only a few
- * messages at a time, so frames that arrive meanwhile are packed together. The reason for 64 KiB is in
- * docs/internals/cluster-links.md.
+ * Every byte counts as queued until the other end's flow control has accepted it. The stream provides the memory
+ * of the messages. While it has none, frames wait here and are later packed together.
  */
 import { crc32 } from 'node:zlib';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -28,7 +27,6 @@ export const MESSAGE_HEADER_BYTES = 6;
 export const PART_HEADER_BYTES = MESSAGE_HEADER_BYTES + 8;
 const PACK_BYTES = 64 * 1024;
 const LENGTH_BYTES = 4;
-const IN_FLIGHT_BYTES = 512 * 1024;
 
 export class PeerOutbox {
   private readonly stream: PeerStream;
@@ -38,9 +36,6 @@ export class PeerOutbox {
   private partOffset = 0;
   /** Bytes of frames that are in no message yet. */
   private waitingBytes = 0;
-  /** Bytes of the messages that gRPC holds, and the size of each, the oldest first. */
-  private inFlightBytes = 0;
-  private readonly inFlight: number[] = [];
   /** Number of messages passed to the stream so far. */
   sentMessages = 0;
   /** Bytes of all frames so far. */
@@ -50,10 +45,11 @@ export class PeerOutbox {
   constructor(stream: PeerStream, onTakenBytes: () => void) {
     this.stream = stream;
     this.onTakenBytes = onTakenBytes;
+    stream.onRoom = () => this.onRoom();
   }
 
   get queuedBytes(): number {
-    return this.waitingBytes + this.inFlightBytes;
+    return this.waitingBytes + this.stream.unsentBytes;
   }
 
   push(frame: Uint8Array): void {
@@ -63,23 +59,20 @@ export class PeerOutbox {
   }
 
   flush(): void {
-    while (this.inFlightBytes < IN_FLIGHT_BYTES) {
-      const message = this.nextMessage();
-      if (message === null) return;
-      this.inFlightBytes += message.length;
-      this.inFlight.push(message.length);
+    for (let message = this.nextMessage(); message !== null; message = this.nextMessage()) {
+      writeSum(message);
       this.sentMessages++;
-      this.stream.write(message, this.onTaken);
     }
+    this.stream.sendReserved();
   }
 
-  private readonly onTaken = (): void => {
-    this.inFlightBytes -= this.inFlight.shift() ?? 0;
+  private onRoom(): void {
     if (this.stream.isOver) return;
     if (this.frames.length > 0) this.flush();
     this.onTakenBytes();
-  };
+  }
 
+  /** Returns null if there is no frame, or no room in the stream. */
   private nextMessage(): Buffer | null {
     const first = this.frames.peek();
     if (first === null) return null;
@@ -99,10 +92,11 @@ export class PeerOutbox {
     return Math.max(count, 1);
   }
 
-  private pack(count: number): Buffer {
+  private pack(count: number): Buffer | null {
     let bytes = MESSAGE_HEADER_BYTES;
     for (let i = 0; i < count; i++) bytes += LENGTH_BYTES + this.frames.at(i).length;
-    const message = Buffer.allocUnsafe(bytes);
+    const message = this.stream.reserve(bytes);
+    if (message === null) return null;
     message[0] = FrameKind.packed;
     message[1] = PACKED_FORMAT;
     let at = MESSAGE_HEADER_BYTES;
@@ -113,20 +107,19 @@ export class PeerOutbox {
       at += LENGTH_BYTES + frame.length;
       this.waitingBytes -= frame.length;
     }
-    writeSum(message);
     return message;
   }
 
-  private nextPart(frame: Uint8Array): Buffer {
+  private nextPart(frame: Uint8Array): Buffer | null {
     const offset = this.partOffset;
     const count = Math.min(MESSAGE_BYTES_MAX, frame.length - offset);
-    const message = Buffer.allocUnsafe(PART_HEADER_BYTES + count);
+    const message = this.stream.reserve(PART_HEADER_BYTES + count);
+    if (message === null) return null;
     message[0] = FrameKind.part;
     message[1] = PART_FORMAT;
     message.writeUInt32BE(frame.length, MESSAGE_HEADER_BYTES);
     message.writeUInt32BE(offset, MESSAGE_HEADER_BYTES + 4);
     message.set(frame.subarray(offset, offset + count), PART_HEADER_BYTES);
-    writeSum(message);
     this.waitingBytes -= count;
     this.partOffset += count;
     if (this.partOffset === frame.length) {

@@ -20,9 +20,13 @@ export type StreamGate = (stream: ServerHttp2Stream, headers: IncomingHttpHeader
 
 /** Installs `gate`. Call it once, after `grpc` has its listeners or injectors. */
 export function gateStreams(grpc: Server, gate: StreamGate): void {
+  for (const server of http2ServersOf(grpc)) gateServer(server, gate);
+}
+
+export function http2ServersOf(grpc: Server): Iterable<Http2Server> {
   const servers: ReadonlyMap<Http2Server, unknown> = grpc['http2Servers'];
   invariant(servers instanceof Map && servers.size > 0, 'grpc-js keeps its HTTP/2 servers somewhere else');
-  for (const server of servers.keys()) gateServer(server, gate);
+  return servers.keys();
 }
 
 function gateServer(server: Http2Server, gate: StreamGate): void {

@@ -1,19 +1,24 @@
 /**
- * One stream of a link: it sends and receives messages, and reports its end once. The interface is the same
- * for the client and the server side of grpc-js.
+ * One stream of a link: it sends and receives messages, and reports its end once. `GrpcStream` and
+ * `SocketStream` add the transport.
  *
  * It does not know the meaning of messages. Each stream has its own connection. `destroy` ends that
  * connection, so that nothing waits for a silent peer.
  */
-import type { ClientDuplexStream, ServerDuplexStream } from '@grpc/grpc-js';
+
+/**
+ * The bytes that may be in transit on one connection. At least half of them arrive per round trip, which is 1 GB/s at
+ * 1 ms. With less, small messages wait several round trips behind large ones. With more, they wait at a busy receiver.
+ */
+export const WINDOW_BYTES = 2 * 1024 * 1024;
 
 export interface StreamSink {
-  /** Called for each message. The bytes belong to the sink. */
+  /** Called for each message. The bytes never change. */
   onMessage(bytes: Buffer): void;
   /**
    * Called once. Nothing follows. Not called after `destroy`.
    *
-   * @param reason a text for people from grpc-js, or '' if the other end closed the stream normally
+   * @param reason a text for people, or '' if the other end closed the stream normally
    */
   onClosed(reason: string): void;
 }
@@ -21,30 +26,42 @@ export interface StreamSink {
 /** How long the last message of a stream may take to be sent before the connection is destroyed. */
 const LAST_MESSAGE_MS = 500;
 
-export class PeerStream {
+export abstract class PeerStream {
   /** HOST:PORT of the other end, for messages. */
   readonly address: string;
-  private readonly call: ClientDuplexStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
-  private readonly cut: () => void;
+  /** Bytes of reserved messages that the connection has not accepted yet. */
+  unsentBytes = 0;
+  /** Called when `unsentBytes` has decreased, or `reserve` may succeed again. */
+  onRoom: () => void = () => {};
   private sink: StreamSink | null = null;
   private closedReason: string | null = null;
   private isDestroyed = false;
   private isFinishing = false;
   private lastTimer: NodeJS.Timeout | null = null;
 
-  /** @param cut ends the underlying connection immediately */
-  constructor(
-    call: ClientDuplexStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>,
-    address: string,
-    cut: () => void,
-  ) {
-    this.call = call;
+  constructor(address: string) {
     this.address = address;
-    this.cut = cut;
-    call.on('error', (error: Error) => this.closed(reasonOf(error)));
-    call.on('cancelled', () => this.closed('closed by the other end'));
-    call.on('end', () => this.closed(''));
-    call.on('close', () => this.closed('closed'));
+  }
+
+  /** Lifts the limits of the handshake. Call it when the other end has proved that it knows the cookie. */
+  abstract admit(): void;
+  /** Buffers further messages. Flow control then soon stops the other end from sending. */
+  abstract pause(): void;
+  /** Ends a pause. No message is passed on inside this call. */
+  abstract resume(): void;
+  /** Returns the memory for the next message, or null until `onRoom`. Fill it, and then call `sendReserved`. */
+  abstract reserve(bytes: number): Buffer | null;
+  abstract sendReserved(): void;
+
+  protected abstract startReading(): void;
+  protected abstract send(message: Buffer, onTaken?: () => void): void;
+  /** Closes the sending direction after the last message. */
+  protected abstract end(): void;
+  /** Ends the connection immediately. */
+  protected abstract cut(): void;
+
+  protected get isWritable(): boolean {
+    return !this.isOver && !this.isFinishing;
   }
 
   get isOver(): boolean {
@@ -55,26 +72,17 @@ export class PeerStream {
   listen(sink: StreamSink): void {
     const isFirst = this.sink === null;
     this.sink = sink;
-    if (isFirst) this.call.on('data', this.onData);
     if (this.closedReason !== null) sink.onClosed(this.closedReason);
-  }
-
-  /** Buffers further messages. Flow control then soon stops the other end from sending. */
-  pause(): void {
-    this.call.pause();
-  }
-
-  resume(): void {
-    this.call.resume();
+    else if (isFirst) this.startReading();
   }
 
   /**
-   * Sends a message.
-   * @param onTaken called when the other end's flow control has accepted the message, or never will
+   * Sends one message without waiting for room.
+   * @param onTaken called when the connection has accepted the message, or never will
    */
   write(bytes: Buffer, onTaken?: () => void): void {
-    if (this.isOver || this.isFinishing) onTaken?.();
-    else this.call.write(bytes, onTaken);
+    if (this.isWritable) this.send(bytes, onTaken);
+    else onTaken?.();
   }
 
   /**
@@ -83,7 +91,7 @@ export class PeerStream {
    * @param onTaken as in `write`
    */
   finish(bytes: Buffer, onTaken: () => void = () => {}): void {
-    if (this.isFinishing || this.isOver) {
+    if (!this.isWritable) {
       this.destroy();
       onTaken();
       return;
@@ -92,8 +100,8 @@ export class PeerStream {
     this.write(bytes, onTaken);
     this.isFinishing = true;
     this.sink = ignoreMessages;
-    this.call.end();
-    this.call.resume();
+    this.end();
+    this.resume();
   }
 
   /** Ends the connection immediately. The sink is not called any more. */
@@ -102,15 +110,14 @@ export class PeerStream {
     this.isDestroyed = true;
     this.sink = ignoreMessages;
     if (this.lastTimer !== null) clearTimeout(this.lastTimer);
-    if ('cancel' in this.call) this.call.cancel();
     this.cut();
   }
 
-  private readonly onData = (bytes: Buffer): void => {
-    if (!this.isDestroyed) this.sink?.onMessage(bytes);
-  };
+  protected deliver(message: Buffer): void {
+    if (!this.isDestroyed) this.sink?.onMessage(message);
+  }
 
-  private closed(reason: string): void {
+  protected closed(reason: string): void {
     if (this.closedReason !== null) return;
     this.closedReason = reason;
     if (this.isDestroyed) return;
@@ -121,7 +128,3 @@ export class PeerStream {
 }
 
 const ignoreMessages: StreamSink = { onMessage() {}, onClosed() {} };
-
-function reasonOf(error: Error): string {
-  return 'details' in error && typeof error.details === 'string' ? error.details : error.message;
-}

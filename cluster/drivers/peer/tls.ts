@@ -5,6 +5,8 @@
  * The certificate of a node must contain the host name that other nodes use. A renewed certificate applies to new
  * connections only.
  */
+import { isIP } from 'node:net';
+import { type ConnectionOptions, checkServerIdentity } from 'node:tls';
 import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js';
 import { readPem } from './pem.ts';
 
@@ -46,8 +48,7 @@ export class ListenerCredentials extends ServerCredentials {
   }
 
   renew(tls: ListenerTls): void {
-    // grpc-js reads the same variable for the credentials that the dialer uses.
-    this.updateSecureContextOptions({ ...tls, ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
+    this.updateSecureContextOptions(withCiphers(tls));
   }
 
   override _equals(other: ServerCredentials): boolean {
@@ -58,4 +59,19 @@ export class ListenerCredentials extends ServerCredentials {
 export function dialerCredentials(tls: PeerTls | null): ChannelCredentials {
   if (tls === null) return ChannelCredentials.createInsecure();
   return ChannelCredentials.createSsl(tls.ca, tls.key, tls.cert);
+}
+
+/** Returns the options for a bulk socket to the node `host`. They have no ALPN, which distinguishes it from gRPC. */
+export function bulkSocketOptions(tls: PeerTls, host: string): ConnectionOptions {
+  return {
+    ...withCiphers(tls),
+    ...(isIP(host) === 0 ? { servername: host } : {}),
+    rejectUnauthorized: true,
+    checkServerIdentity: (_address, certificate) => checkServerIdentity(host, certificate),
+  };
+}
+
+/** grpc-js reads the same variable for `dialerCredentials`. */
+function withCiphers(tls: ListenerTls) {
+  return { ...tls, ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] };
 }

@@ -1,6 +1,7 @@
 /**
  * Distinguishes connections of warrenctl from those of other nodes, so that both can use the cluster port. warrenctl
- * begins with an HTTP CONNECT request, whose target is ignored. A node begins with the preface of HTTP/2.
+ * begins with an HTTP CONNECT request, whose target is ignored. A node begins with the preface of HTTP/2, or
+ * with the hello of a bulk socket.
  *
  * The listener limits the number and the duration of connections that have not yet sent enough bytes to be classified.
  *
@@ -11,15 +12,15 @@ import type { Socket } from 'node:net';
 const REQUEST_START = 'CONNECT ';
 const REQUEST_BYTES_MAX = 1024;
 
-/** Reads the first bytes, then calls `done` with the socket paused before the first byte of HTTP/2. */
-export function detectTunnel(socket: Socket, done: (isTunnel: boolean) => void): void {
+/** Reads the first bytes, then calls `done`. The socket is paused, and `rest` is the next data that it returns. */
+export function detectTunnel(socket: Socket, done: (isTunnel: boolean, rest: Buffer) => void): void {
   let head: Buffer = Buffer.alloc(0);
   const finish = (isTunnel: boolean, rest: Buffer): void => {
     socket.off('data', onData).pause();
     if (rest.length > 0) socket.unshift(rest);
     // HTTP/2 must not take over a socket that has a write in progress.
-    if (isTunnel) socket.write('HTTP/1.1 200 OK\r\n\r\n', () => done(true));
-    else done(false);
+    if (isTunnel) socket.write('HTTP/1.1 200 OK\r\n\r\n', () => done(true, rest));
+    else done(false, rest);
   };
   const onData = (bytes: Buffer): void => {
     head = Buffer.concat([head, bytes]);

@@ -293,7 +293,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     const { from, to, link, channel, rest } = message;
     if (to !== this.nodeId) {
       if (from !== via) throw new RangeError(`a message of ${from} for ${to}, which came from ${via}`);
-      if (this.view.isSpeaker(to)) this.direct.send(to, this.direct.linkOf(to), channel, Buffer.from(frame));
+      if (this.view.isSpeaker(to)) this.direct.send(to, this.direct.linkOf(to), channel, frame);
       return;
     }
     if (this.view.find(via, from) === null) return; // left over from a link that has ended

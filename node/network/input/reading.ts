@@ -6,11 +6,9 @@
  *
  * By default, Node.js allocates 64 KiB for each read, and every 64 MiB of such buffers trigger a garbage collection.
  * Most reads are small, so copying them from a shared buffer is cheaper. Large bodies are copied in any case.
- *
- * Node.js offers its `onread` option only for outgoing sockets. `withOwnReads` therefore sets the same internal fields
- * on an accepted socket. If this version of Node.js lacks those fields, it falls back to 'data' events.
  */
-import { Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { type ReadTarget, readInto } from '../../../cluster/drivers/peer/socket/read-into.ts';
 
 export interface ReadTaker {
   onData(chunk: Buffer): void;
@@ -27,7 +25,7 @@ const LENT_READ_BYTES = 256 * 1024;
 const shared = Buffer.allocUnsafeSlow(LENT_READ_BYTES);
 const sharedForAll = shared.subarray(0, READ_BYTES);
 
-class Reading {
+class Reading implements ReadTarget {
   private readonly taker: ReadTaker;
   private next: Buffer = sharedForAll;
 
@@ -35,10 +33,11 @@ class Reading {
     this.taker = taker;
   }
 
-  readonly nextBuffer = (): Buffer => this.next;
+  nextBuffer(): Buffer {
+    return this.next;
+  }
 
-  readonly onRead = (bytes: number, buffer: Uint8Array): boolean => {
-    const read = buffer as Buffer; // the buffer that `nextBuffer` returned
+  onRead(bytes: number, read: Buffer): boolean {
     const chunk = read.subarray(0, bytes);
     if (this.taker.borrow(chunk)) {
       this.next = shared;
@@ -48,30 +47,7 @@ class Reading {
     const isHandedOver = read.buffer !== shared.buffer && bytes * 2 >= read.length;
     this.taker.onData(isHandedOver ? chunk : copyOf(chunk));
     return true;
-  };
-}
-
-/** The symbols under which a Socket keeps its `onread`. */
-interface Places {
-  readonly buffer: symbol;
-  readonly callback: symbol;
-  readonly nextBuffer: symbol;
-}
-
-const places = findPlaces();
-
-/** Returns null if this version of Node.js does not use these symbols. */
-function findPlaces(): Places | null {
-  const symbols = Object.getOwnPropertySymbols(new Socket());
-  const [buffer, callback, nextBuffer] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
-    symbols.find(({ description }) => description === name),
-  );
-  const isFound = buffer !== undefined && callback !== undefined && nextBuffer !== undefined;
-  return isFound ? { buffer, callback, nextBuffer } : null;
-}
-
-interface ReadingHandle {
-  useUserBuffer(buffer: Uint8Array): void;
+  }
 }
 
 /**
@@ -79,17 +55,7 @@ interface ReadingHandle {
  * @param accepted a socket from a server with `pauseOnConnect`
  */
 export function withOwnReads(accepted: Socket, taker: ReadTaker): void {
-  const { _handle: handle } = accepted as Socket & { _handle?: Partial<ReadingHandle> | null };
-  if (places === null || typeof handle?.useUserBuffer !== 'function') {
-    accepted.on('data', (chunk: Buffer) => taker.onData(chunk));
-  } else {
-    const reading = new Reading(taker);
-    const fields = accepted as Socket & Record<symbol, unknown>;
-    fields[places.buffer] = sharedForAll;
-    fields[places.callback] = reading.onRead;
-    fields[places.nextBuffer] = reading.nextBuffer;
-    handle.useUserBuffer(sharedForAll);
-  }
+  if (!readInto(accepted, new Reading(taker))) accepted.on('data', (chunk: Buffer) => taker.onData(chunk));
   accepted.resume();
 }
 

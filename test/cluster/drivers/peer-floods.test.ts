@@ -82,8 +82,9 @@ test('floods from clients without the cookie use few resources and end no link',
   await friend.until(() => friend.events.length > 0);
   for (const [what, bytes] of floods) {
     const all = Buffer.concat([preface, bytes]);
-    const wave = () => Promise.all(Array.from({ length: CONNECTIONS }, () => sendUntilClosed(flooded.port, all)));
-    await flooded.withstand(what, () => wave().then(wave), bounds);
+    const wave = (first: Buffer, later?: Buffer) =>
+      Promise.all(Array.from({ length: CONNECTIONS }, () => sendUntilClosed(flooded.port, first, later)));
+    await flooded.withstand(what, () => wave(all).then(() => wave(preface, bytes)), bounds);
   }
   assert.deepEqual(friend.events, ['up rabbit@flooded 1']);
 });

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WINDOW_BYTES } from '../../../cluster/drivers/peer/grpc-options.ts';
 import { LINK_QUEUE_BYTES_MAX } from '../../../cluster/drivers/peer/peer-link.ts';
+import { WINDOW_BYTES } from '../../../cluster/drivers/peer/stream.ts';
 import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES, PEER_QUEUE_REST_BYTES } from '../../../cluster/peer-network.ts';
 import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { framesIn, RawDialer, type RawStream } from './support/raw-peer.ts';

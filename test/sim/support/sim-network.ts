@@ -4,8 +4,7 @@
  * (silence), or because of a fault.
  *
  * A partition blocks one or both directions between machines. Data that is sent meanwhile waits like in a
- * kernel's buffer. It arrives if the block ends soon, and is lost with the link otherwise. The bytes of a
- * frame are overwritten after its handler has returned, which reveals code that keeps a borrowed frame.
+ * kernel's buffer. It arrives if the block ends soon, and is lost with the link otherwise.
  */
 
 import type { DiskStart } from '../../../cluster/metadata/disk-starts.ts';
@@ -238,7 +237,6 @@ export class SimNetwork {
     const handler = to.handlers.get(frame[0]!);
     if (handler === undefined) throw new Error(`frame of kind ${frame[0]} without a handler`);
     handler.onFrame(from.nodeId, link.number, frame);
-    frame.fill(0xee);
   }
 
   private drain(link: Link, direction: Direction, bytes: number): void {

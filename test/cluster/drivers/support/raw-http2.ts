@@ -81,11 +81,12 @@ export function resets(count: number, headers: Buffer): Buffer {
   return Buffer.concat(frames.flat());
 }
 
-/** Sends `bytes`, and resolves when the other end has closed the connection. */
-export function sendUntilClosed(port: number, bytes: Buffer): Promise<void> {
+/** Sends `bytes`, and `later` after the first answer. Resolves when the other end has closed the connection. */
+export function sendUntilClosed(port: number, bytes: Buffer, later: Buffer = NO_BYTES): Promise<void> {
   const socket = connect(port, '127.0.0.1');
   socket.on('error', () => {}); // the server may reset the connection
   socket.write(bytes);
+  socket.once('data', () => socket.write(later));
   socket.resume();
   return new Promise((resolve) => socket.on('close', () => resolve()));
 }

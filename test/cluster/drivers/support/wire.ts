@@ -79,7 +79,8 @@ export class Wire {
       from.on('data', (bytes: Buffer) => {
         if (to === far) this.onPassing(bytes);
         const isLost = bytes.length > this.pieceBytesMax && this.isLimited(number);
-        if (!isLost) to.write(bytes);
+        // A lost piece may begin with a small packet that was read together with it.
+        to.write(isLost ? bytes.subarray(0, this.pieceBytesMax) : bytes);
         if (isLost || (this.lastText !== null && bytes.includes(this.lastText))) {
           near.pause();
           far.pause();

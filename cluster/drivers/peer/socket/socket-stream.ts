@@ -1,0 +1,159 @@
+/**
+ * The bulk stream of a link on a TCP or TLS socket, from protocol version 6. `slab-reader.ts` has the format.
+ *
+ * The messages of a turn are built in one reused buffer, and leave in one write. The receiver returns credit for the
+ * bytes that it has handled. Without this window, small messages would wait behind everything that the kernels buffer.
+ *
+ * Source: docs/decisions/0044-bulk-data-on-a-socket.md.
+ */
+import type { Socket } from 'node:net';
+import { PIECE_BYTES } from '../guarded-listener.ts';
+import { UNPROVED_BYTES_MAX } from '../link-codec.ts';
+import { PeerStream, WINDOW_BYTES } from '../stream.ts';
+import { type ReadTarget, readInto } from './read-into.ts';
+import { CREDIT, PREFIX_BYTES, SlabReader, type SlabSink } from './slab-reader.ts';
+
+/** The bytes of messages that one `CREDIT` stands for. Part of the protocol. */
+const CREDIT_BYTES = 512 * 1024;
+const WRITE_BYTES_MAX = 1024 * 1024;
+
+/** Returns whether a connection without TLS is a bulk socket. The length of a hello begins with 0, unlike HTTP. */
+export function isBulkSocket(head: Buffer): boolean {
+  return head[0] === 0;
+}
+
+export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
+  private readonly socket: Socket;
+  private readonly reader = new SlabReader(this);
+  /** Its first `unsentBytes` are reserved or being written. Empty before the proof. */
+  private output = Buffer.alloc(0);
+  private isWriting = false;
+  /** Bytes of messages that may be sent without further credit. */
+  private windowBytes = WINDOW_BYTES;
+  /** Bytes of received messages for which no credit was returned yet. */
+  private owedBytes = 0;
+  private unprovedBytes = 0;
+  private isPaused = false;
+  /** Messages that arrived during a pause. The socket is not read while there are any. */
+  private readonly held: Buffer[] = [];
+
+  constructor(socket: Socket, address: string) {
+    super(address);
+    this.socket = socket;
+    socket.setNoDelay(true);
+    socket.on('error', (error) => this.closed(error.message));
+    socket.on('end', () => this.closed(''));
+    socket.on('close', () => this.closed('closed'));
+  }
+
+  admit(): void {
+    this.reader.isAdmitted = true;
+    this.output = Buffer.allocUnsafeSlow(WRITE_BYTES_MAX);
+  }
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    process.nextTick(() => {
+      while (!this.isPaused && this.held.length > 0) this.handle(this.held.shift()!);
+      if (this.held.length === 0) this.socket.resume();
+    });
+  }
+
+  reserve(bytes: number): Buffer | null {
+    const end = this.unsentBytes + PREFIX_BYTES + bytes;
+    if (this.isWriting || this.windowBytes <= 0 || end > this.output.length) return null;
+    const start = this.output.writeUInt32BE(bytes, this.unsentBytes);
+    this.unsentBytes = end;
+    this.windowBytes -= bytes;
+    return this.output.subarray(start, end);
+  }
+
+  sendReserved(): void {
+    if (this.isWriting || this.unsentBytes === 0 || !this.isWritable) return;
+    this.isWriting = true;
+    this.socket.write(this.output.subarray(0, this.unsentBytes), this.onWritten);
+  }
+
+  nextBuffer(): Buffer {
+    return this.reader.nextBuffer();
+  }
+
+  onRead(bytes: number): boolean {
+    this.reader.onRead(bytes);
+    if (!this.reader.isAdmitted) {
+      this.unprovedBytes += Math.max(bytes, PIECE_BYTES);
+      if (this.unprovedBytes > UNPROVED_BYTES_MAX) this.closed(`more than ${UNPROVED_BYTES_MAX} bytes without a proof`);
+    }
+    return this.held.length === 0;
+  }
+
+  onMessage(message: Buffer): void {
+    if (this.isPaused || this.held.length > 0) this.held.push(message);
+    else this.handle(message);
+  }
+
+  onCredit(): void {
+    const wasExhausted = this.windowBytes <= 0;
+    this.windowBytes += CREDIT_BYTES;
+    if (this.windowBytes > WINDOW_BYTES) this.closed('credit for bytes that were not sent');
+    else if (wasExhausted) this.onRoom();
+  }
+
+  onMalformed(text: string): void {
+    this.closed(text);
+  }
+
+  protected startReading(): void {
+    const { socket } = this;
+    // The listener has read the first bytes to recognise the connection.
+    const head: Buffer | null = socket.readableLength > 0 ? socket.read() : null;
+    if (head !== null) this.copyIn(head);
+    if (!readInto(socket, this)) socket.on('data', (chunk: Buffer) => this.copyIn(chunk));
+    socket.resume();
+  }
+
+  protected send(message: Buffer, onTaken?: () => void): void {
+    this.windowBytes -= message.length;
+    this.socket.write(Buffer.concat([prefixOf(message.length), message]), onTaken);
+  }
+
+  protected end(): void {
+    this.socket.end();
+  }
+
+  protected cut(): void {
+    this.socket.destroy();
+  }
+
+  private readonly onWritten = (): void => {
+    this.isWriting = false;
+    this.unsentBytes = 0;
+    this.onRoom();
+  };
+
+  private handle(message: Buffer): void {
+    this.deliver(message);
+    this.owedBytes += message.length;
+    if (this.owedBytes < CREDIT_BYTES || !this.isWritable) return;
+    this.owedBytes -= CREDIT_BYTES;
+    this.socket.write(prefixOf(CREDIT));
+  }
+
+  private copyIn(chunk: Buffer): void {
+    for (let at = 0; at < chunk.length && !this.isOver; ) {
+      const bytes = chunk.copy(this.nextBuffer(), 0, at);
+      at += bytes;
+      if (!this.onRead(bytes)) this.socket.pause();
+    }
+  }
+}
+
+function prefixOf(value: number): Buffer {
+  const prefix = Buffer.allocUnsafe(PREFIX_BYTES);
+  prefix.writeUInt32BE(value);
+  return prefix;
+}
