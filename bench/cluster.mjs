@@ -3,6 +3,7 @@
 // clients on the queue's node and on other nodes, in alternating rounds. Prints medians as a Markdown table
 // on standard output, and progress on standard error.
 import { spawnSync } from 'node:child_process';
+import { runScenario, scenarios, startForScenarios } from './cluster/scenarios.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
@@ -26,52 +27,15 @@ const options = readOptions(usage, {
   'real-time': { type: 'boolean', default: false },
 });
 
-const warmupSeconds = 2;
-const drainSeconds = 20;
 const realTimePriority = '5';
 const count = wholeNumber('nodes', 2);
 const rounds = wholeNumber('rounds', 1);
 const seconds = wholeNumber('seconds', 1);
 
-const flow = ['--size', 1024, '--ack-every', 50, '--prefetch', 500];
-const stored = [...flow, '--durable', '--persistent'];
-const throughput = { 'delivered/s': (figures) => figures.consumed_per_s };
-const roundTrip = { 'p50 us': (figures) => figures.latency_p50_us };
-const confirming = { ...throughput, 'confirm p50 us': (figures) => figures.confirm_p50_us };
-const scenarios = [
-  { name: 'B: 1 KiB, ack every 50', load: flow, figures: throughput },
-  { name: 'C: durable, persistent, 200 unconfirmed', load: [...stored, '--confirm', 200], figures: confirming },
-  { name: 'C1: the same, confirmed one by one', load: [...stored, '--confirm', 1], figures: confirming },
-  { name: 'P: ping, 16 B there and back', load: ['--size', 16, '--ping'], figures: roundTrip },
-];
-/** Indices of the nodes that publisher and consumer use. The queue is on the first node. */
-const arrangements = [
-  { name: 'on its node', publisher: 0, consumer: 0 },
-  { name: 'through another', publisher: 1, consumer: 1 },
-  { name: 'between two others', publisher: 1, consumer: 2 },
-].filter(({ consumer }) => consumer < count);
-/** Queues with a replica on every node. The policy matches their names. */
-const replicated = [...stored, '--confirm', 200, '--queue-prefix', 'mirrored'];
-const latencies = {
-  'delivery p50 us': (figures) => figures.latency_p50_us,
-  'delivery p99 us': (figures) => figures.latency_p99_us,
-};
-const replicatedScenarios = [
-  { name: 'M: ha-mode all, 200 unconfirmed', load: replicated, figures: { ...confirming, ...latencies } },
-  { name: 'M1k: the same at 1,000/s', load: [...replicated, '--rate', 1000], figures: latencies },
-  {
-    name: 'MQ: quorum queue, 200 unconfirmed',
-    load: [...stored, '--confirm', 200, '--queue-prefix', 'quorum', '--queue-args', 'x-queue-type=quorum'],
-    figures: confirming,
-  },
-];
-const plan = [
-  ...scenarios.flatMap((scenario) => arrangements.map((arrangement) => ({ scenario, arrangement }))),
-  ...replicatedScenarios.map((scenario) => ({
-    scenario,
-    arrangement: { name: 'on two nodes', publisher: 0, consumer: 1 },
-  })),
-].filter(({ scenario }) => options.only === '' || options.only.split(',').includes(scenario.name.split(':')[0]));
+const plan = Object.entries(scenarios)
+  .filter(([key]) => options.only === '' || options.only.split(',').includes(key))
+  .flatMap(([, scenario]) => scenario.arrangements.map((arrangement) => ({ scenario, arrangement })))
+  .filter(({ arrangement }) => arrangement.consumer < count);
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
@@ -82,8 +46,7 @@ try {
   for (const name of chosenBrokers()) {
     const cluster = new clusterKinds[name](workshop, count);
     clusters.push(cluster);
-    await cluster.start();
-    await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
+    await startForScenarios(cluster);
     if (options['real-time']) for (const pid of cluster.pids) prefer(pid);
     say(`${name}: ${count} nodes are ready`);
   }
@@ -100,13 +63,10 @@ try {
 }
 report();
 
-async function runOnce(scenario, { name, publisher, consumer }, { name: broker, ports, pids }, round) {
-  const places = ['--admin-port', ports[0], '--pub-port', ports[publisher], '--con-port', ports[consumer]];
-  const times = ['--warmup', warmupSeconds, '--duration', seconds, '--drain-timeout', drainSeconds];
-  const withinMs = (warmupSeconds + seconds + drainSeconds) * 2000;
+async function runOnce(scenario, arrangement, cluster, round) {
+  const [name, broker] = [arrangement.name, cluster.name];
   try {
-    const node = { port: ports[0], pid: pids.join(',') };
-    const figures = await load.run(node, [...scenario.load, ...places, ...times], { withinMs });
+    const figures = await runScenario(load, cluster, { scenario, arrangement, seconds });
     for (const [what, read] of Object.entries(scenario.figures)) note(scenario.name, name, what, broker, read(figures));
     say(`${scenario.name}, ${name}, ${broker}, round ${round}: done`);
   } catch (error) {

@@ -14,8 +14,11 @@ export class Workshop {
   /** Grandchildren, which must be ended separately. */
   #pids = new Set();
   #folders = new Set();
+  #parentFolder;
 
-  constructor() {
+  /** @param parentFolder contains the temporary folders, and so selects their disk */
+  constructor(parentFolder = tmpdir()) {
+    this.#parentFolder = parentFolder;
     process.once('exit', () => this.#endNow());
     for (const signal of ['SIGINT', 'SIGTERM']) {
       process.once(signal, () => {
@@ -26,7 +29,7 @@ export class Workshop {
   }
 
   makeFolder(name) {
-    const folder = mkdtempSync(join(tmpdir(), `warren-bench-${name}-`));
+    const folder = mkdtempSync(join(this.#parentFolder, `warren-bench-${name}-`));
     this.#folders.add(folder);
     return folder;
   }
