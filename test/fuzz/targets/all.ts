@@ -23,7 +23,7 @@ import { methods } from './methods.ts';
 import { mqttMapping, mqttPackets } from './mqtt.ts';
 import { ofPlugins } from './of-plugins.ts';
 import { patterns, topics } from './patterns.ts';
-import { linkMessages, peerStreams, relayFrames } from './peer.ts';
+import { bulkSockets, linkMessages, peerStreams, relayFrames } from './peer.ts';
 import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
@@ -81,6 +81,7 @@ export const targets: readonly Target[] = [
   adminRequests,
   linkMessages,
   peerStreams,
+  bulkSockets,
   relayFrames,
   queueRequests,
   replicationFrames,

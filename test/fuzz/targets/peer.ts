@@ -6,7 +6,9 @@ import { MESSAGE_HEADER_BYTES, writeSum } from '../../../cluster/drivers/peer/ou
 import { PEER_FRAME_BYTES_MAX, PeerChannel } from '../../../cluster/peer-network.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { decodeRelayed, decodeRelayPeers, encodeRelayed, encodeRelayPeers } from '../../../proto/peer/relay-frames.ts';
-import { isTaken, REFUSED, refusedOr, type Target } from '../core/target.ts';
+import { readSocketBytes, socketBytes } from '../../cluster/drivers/support/socket-bytes.ts';
+import { Random } from '../core/random.ts';
+import { isTaken, REFUSED, refusedOr, seedOf, type Target } from '../core/target.ts';
 
 const codec = new LinkCodec();
 const isRefusal = (error: unknown): boolean => error instanceof RangeError;
@@ -136,4 +138,30 @@ export const peerStreams: Target = {
   bytesMax: 4096,
   growth: { factor: 1, constant: 0 },
   check: checkStream,
+};
+
+function checkSocket(input: Buffer): number {
+  const random = new Random(seedOf(input));
+  const items = refusedOr(() => readSocketBytes(input), isRefusal);
+  const split = refusedOr(() => readSocketBytes(input, () => 1 + random.below(200)), isRefusal);
+  assert.deepEqual(split, items, 'the sizes of the reads changed the result');
+  if (items === null) return REFUSED;
+  const bytes = socketBytes(...items);
+  assert.deepEqual(bytes, input.subarray(0, bytes.length));
+  return bytes.length;
+}
+
+export const bulkSockets: Target = {
+  name: 'bulk-sockets',
+  claim: 'the bytes of a bulk socket give the same messages in reads of any size, or are refused',
+  casesInTests: 10_000,
+  generate: null,
+  corpus: [
+    socketBytes(...messages.map((message) => codec.encode(message))),
+    socketBytes(Buffer.alloc(4086, 'slab'), 'credit', Buffer.from('ab'), 'credit'),
+  ],
+  dictionary: [socketBytes('credit'), socketBytes(Buffer.from('ab')), Buffer.from([0, 4, 0, 64])],
+  bytesMax: 8192,
+  growth: { factor: 1, constant: 0 },
+  check: checkSocket,
 };

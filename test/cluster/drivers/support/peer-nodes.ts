@@ -99,7 +99,7 @@ export class TestNode {
     });
     this.links.handle(TEST_KIND, {
       onFrame: (nodeId, link, frame) => {
-        this.onFrame({ nodeId, link, frame: Buffer.from(frame) });
+        this.onFrame({ nodeId, link, frame: Buffer.from(frame.buffer, frame.byteOffset, frame.length) });
         this.look();
       },
     });
