@@ -1,6 +1,7 @@
 // Measures how the loss of a node affects the clients of the other nodes, and what the node's return costs: `node
 // bench/failover.mjs`, after `npm run build`. Queues have a replica on every node (ha-mode all). Prints a Markdown
-// table on standard output, and progress on standard error.
+// table on standard output, and progress on standard error. The brokers take turns, each run with a new cluster. Warren
+// runs twice, because the lost node may also be the controller, which then has to be elected first.
 //
 //   killed    kill -9 of the leader's node under load; also for RabbitMQ, if installed
 //   balanced  the same with clients on all nodes, as behind a load balancer; the dead node's clients reconnect
@@ -16,7 +17,7 @@ import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/failover.mjs [options]
   --only A,B      killed, balanced, silent, back (all)
-  --rounds N      runs of the scenarios killed, balanced and silent (5)
+  --rounds N      runs of the scenarios killed, balanced and silent (3)
   --rate N        messages per second during the failure (2000)
   --backlog N     scenario back: messages of 1 KiB in the queue when the node stops (0)
   --missed N      scenario back: messages that are published while the node is down (1000000)
@@ -24,7 +25,7 @@ const usage = `node bench/failover.mjs [options]
 
 const options = readOptions(usage, {
   only: { type: 'string', default: 'killed,balanced,silent,back' },
-  rounds: { type: 'string', default: '5' },
+  rounds: { type: 'string', default: '3' },
   rate: { type: 'string', default: '2000' },
   backlog: { type: 'string', default: '0' },
   missed: { type: 'string', default: '1000000' },
@@ -32,12 +33,22 @@ const options = readOptions(usage, {
 });
 
 const nodeCount = 3;
-/** The node on which the queue is declared. It leads the queue, and the clients use the other two nodes. */
+/** The nodes of the scenario `back`: the queue's leader, and the node that is stopped and restarted. */
 const leader = 0;
-/** The node that is stopped and restarted in the scenario `back`. */
 const away = 2;
-const beforeMs = 4000;
-const runSeconds = 14;
+const warmupSeconds = 1.5;
+const beforeMs = 2000;
+/** Measured time after the warm-up, by the signal that the node gets. */
+const runSeconds = { SIGKILL: 2, SIGSTOP: 6 };
+const contenders = [
+  { label: 'rabbitmq', name: 'rabbitmq', victimOf: () => 0 },
+  { label: 'warren, the controller', name: 'warren', victimOf: (cluster) => cluster.controller() },
+  {
+    label: 'warren, another node',
+    name: 'warren',
+    victimOf: async (cluster) => ((await cluster.controller()) + 1) % nodeCount,
+  },
+];
 const syncedWithinMs = 600_000;
 const rounds = Number(options.rounds);
 const flow = ['--size', 1024, '--durable', '--persistent', '--confirm', 200, '--ack-every', 50, '--prefetch', 500];
@@ -58,11 +69,9 @@ const rows = [];
 try {
   const asked = options.only.split(',');
   const brokers = options.brokers.split(',').filter((name) => clusterKinds[name].missing() === null);
-  if (asked.includes('killed')) for (const name of brokers) await lose('killed (kill -9)', name, 'SIGKILL');
-  if (asked.includes('balanced')) {
-    for (const name of brokers) await lose('killed, clients on all nodes', name, 'SIGKILL', placesOfAll);
-  }
-  if (asked.includes('silent')) await lose('silent (SIGSTOP)', 'warren', 'SIGSTOP');
+  if (asked.includes('killed')) await compare('killed (kill -9)', brokers, 'SIGKILL', placesOfOthers);
+  if (asked.includes('balanced')) await compare('killed, clients on all nodes', brokers, 'SIGKILL', placesOfAll);
+  if (asked.includes('silent')) await compare('silent (SIGSTOP)', ['warren'], 'SIGSTOP', placesOfOthers);
   if (asked.includes('back')) await comeBack();
 } finally {
   workshop.close();
@@ -72,6 +81,7 @@ const heads = [
   'the leader’s node is',
   'broker',
   'gap in confirms ms',
+  'RabbitMQ’s against this',
   'in deliveries ms',
   'lost',
   'duplicates',
@@ -80,7 +90,8 @@ const heads = [
 if (rows.length > 0) console.log(markdownTable(heads, rows));
 
 /** Returns the options for one publisher and one consumer on the remaining nodes. */
-function placesOfOthers([, publisher, consumer]) {
+function placesOfOthers(ports, victim) {
+  const [publisher, consumer] = ports.toSpliced(victim, 1);
   return ['--pub-port', publisher, '--con-port', consumer];
 }
 
@@ -93,43 +104,55 @@ function placesOfAll(ports) {
   return [...clients, '--pub-port', ports.join(), '--con-port', ports.join()];
 }
 
-/** Prints the median and the maximum of the longest gaps, and the number of lost and repeated messages. */
-async function lose(what, name, signal, placesOf = placesOfOthers) {
-  const runs = [];
+/** Adds rows with the median and the maximum of the longest gaps, and the number of lost and repeated messages. */
+async function compare(what, brokers, signal, placesOf) {
+  const results = contenders.filter(({ name }) => brokers.includes(name)).map((each) => ({ ...each, runs: [] }));
   for (let round = 1; round <= rounds; round++) {
-    const cluster = await clusterOf(name);
-    const node = { port: cluster.ports[leader], pid: cluster.pids[leader] };
-    const words = [
-      ...flow,
-      ...['--admin-port', cluster.ports[leader]],
-      ...placesOf(cluster.ports),
-      '--keep',
-      '--rate',
-      options.rate,
-      '--duration',
-      runSeconds,
-      '--queue-prefix',
-      'mirrored',
-    ];
-    const running = load.run(node, words, { withinMs: runSeconds * 4000 });
-    await sleep(beforeMs);
-    killPid(cluster.pids[leader], signal);
-    runs.push(await running);
-    killPid(cluster.pids[leader], 'SIGCONT');
-    await cluster.discard();
-    say(`${what}, ${name}, round ${round}: ${Math.round(runs.at(-1).max_confirm_gap_ms)} ms`);
+    for (const contender of results) {
+      const run = await lose(contender, signal, placesOf);
+      contender.runs.push(run);
+      say(`${what}, ${contender.label}, round ${round}: ${Math.round(run.max_confirm_gap_ms)} ms`);
+    }
   }
-  const gap = (read) => `${number(median(runs.map(read)))} (${number(Math.max(...runs.map(read)))})`;
-  const sum = (read) => number(runs.reduce((total, run) => total + read(run), 0));
-  rows.push([
-    what,
-    name,
-    gap((run) => run.max_confirm_gap_ms),
-    gap((run) => run.max_deliver_gap_ms),
-    sum((run) => run.lost),
-    sum((run) => run.duplicated),
-    sum((run) => run.duplicated_redelivered),
-  ]);
+  const pauseOf = (runs) => median(runs.map((run) => run.max_confirm_gap_ms));
+  const rabbit = results.find(({ name }) => name === 'rabbitmq');
+  for (const { label, runs } of results) {
+    const gap = (read) => `${number(median(runs.map(read)))} (${number(Math.max(...runs.map(read)))})`;
+    const sum = (read) => number(runs.reduce((total, run) => total + read(run), 0));
+    rows.push([
+      what,
+      label,
+      gap((run) => run.max_confirm_gap_ms),
+      number(rabbit === undefined ? null : pauseOf(rabbit.runs) / pauseOf(runs)),
+      gap((run) => run.max_deliver_gap_ms),
+      sum((run) => run.lost),
+      sum((run) => run.duplicated),
+      sum((run) => run.duplicated_redelivered),
+    ]);
+  }
+}
+
+/** Declares a queue on one node, which then leads it, and sends `signal` to that node under load. Returns the figures. */
+async function lose({ name, victimOf }, signal, placesOf) {
+  const cluster = await clusterOf(name);
+  const victim = await victimOf(cluster);
+  const node = { port: cluster.ports[victim], pid: cluster.pids[victim] };
+  const words = [
+    ...flow,
+    ...placesOf(cluster.ports, victim),
+    ...['--admin-port', node.port, '--queue-prefix', 'mirrored', '--keep'],
+    ...['--rate', options.rate, '--warmup', warmupSeconds, '--duration', runSeconds[signal]],
+  ];
+  const running = load.run(node, words, { withinMs: 60_000 });
+  await sleep(beforeMs);
+  killPid(node.pid, signal);
+  const run = await running;
+  killPid(node.pid, 'SIGCONT');
+  await cluster.discard();
+  if (run.max_confirm_gap_at_s + run.max_confirm_gap_ms / 1000 >= runSeconds[signal]) {
+    throw new Error(`${name} has not confirmed again before the end of the run`);
+  }
+  return run;
 }
 
 /**

@@ -59,6 +59,14 @@ class WarrenCluster {
     await this.#ready();
   }
 
+  /** Returns the index of the node that leads the metadata log. */
+  async controller() {
+    for (let index = 0; index < this.count; index++) {
+      if (/\bleader\b/.test(await this.control(index, 'metadata_store_status'))) return index;
+    }
+    throw new Error('the cluster has no controller');
+  }
+
   /** @param definition the policy as JSON */
   async setPolicy(name, pattern, definition) {
     await this.control(0, 'set_policy', name, pattern, definition);
