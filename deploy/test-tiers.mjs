@@ -51,6 +51,7 @@ export const longTests = [
   'cluster/replication/planted',
   'cluster/replication/walks',
   'sim/brokers',
+  'sim/failover',
   'sim/links',
   'sim/metadata',
   'sim/replication-lives',

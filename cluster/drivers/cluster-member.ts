@@ -200,6 +200,13 @@ export class ClusterMember {
     return true;
   }
 
+  /** Call it when the link with a node was closed, and its port refuses connections (`PortWatch`). */
+  onPortClosed(nodeId: string): void {
+    if (this.options.network.linkOf(nodeId) !== 0) return;
+    this.metadata.onPortClosed(nodeId);
+    this.liveness.onPortClosed(nodeId);
+  }
+
   /**
    * Checks a node that belongs to another cluster. That node must not serve clients if a member of this cluster has the
    * same name and another disk. Without the lease, this node refuses nothing, because it may not know that the member

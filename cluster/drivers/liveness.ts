@@ -4,7 +4,7 @@
  *   every node  -> every other   alive: its applied index; after each change, and at least every 100 ms
  *   controller  -> every member  heartbeat, every 50 ms: the last `alive` that it received from this member,
  *                                the last heartbeat that a majority answered, and the applied indexes of all nodes
- *   member      -> controller    answer: how long ago it heard from each other node
+ *   member      -> controller    answer: how long ago it heard from each other node, unless that node's port is closed
  *
  * From these messages, the controller decides which nodes are up (`NodeStates`). A new controller measures silence only
  * from its election, because it does not know when its predecessor last heard from a node.
@@ -87,6 +87,11 @@ interface Beat {
   readonly index: number;
 }
 
+interface ReceivedBeat extends Pick<Beat, 'term' | 'number'> {
+  readonly nodeId: string;
+  readonly link: number;
+}
+
 export class Liveness implements PeerListener, FrameHandler, Flushable {
   readonly turnStage = TurnStage.confirms; // after the commands of this turn were applied
   isDirty = false;
@@ -109,6 +114,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   private beatTerm = 0;
   private controllerSinceMs = 0;
   private beats: Beat[] = [];
+  /** The last heartbeat that this node has received. */
+  private received: ReceivedBeat | null = null;
   private lease: Beat | null = null;
   private caughtUpAtMs = Number.NEGATIVE_INFINITY;
   /** Answers to clients that are delayed until this node has caught up. */
@@ -250,6 +257,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     known.linkedAtMs = nowMs;
     known.heardAtMs = nowMs;
     known.refusedAtMs = -1;
+    known.isPortClosed = false;
     setIncarnation(known, peer.incarnation);
     this.driver.waitForAll(); // this node or the other one may have been cut off
     this.turn.markDirty(this);
@@ -258,6 +266,15 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   onLinkDown(nodeId: string, _link: number, isRefused: boolean): void {
     if (this.driver.view.get('nodes', nodeId) === null) this.peers.delete(nodeId);
     else this.peerOf(nodeId).refusedAtMs = isRefused ? this.clock.monotonicMs() : -1;
+  }
+
+  /** Records that the node's port refuses connections, and tells the controller without waiting for a heartbeat. */
+  onPortClosed(nodeId: string): void {
+    const peer = this.peers.get(nodeId);
+    if (peer === undefined) return;
+    peer.isPortClosed = true;
+    if (this.driver.isController) this.proposeEnded();
+    else if (this.received !== null) this.answer(this.received);
   }
 
   onFrame(nodeId: string, link: number, frame: Uint8Array): void {
@@ -290,9 +307,15 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     if (this.peers.size === 0) return;
     this.turn.markDirty(this);
     this.noteCaughtUp();
+    // A new controller needs the answers of the members before it can declare its predecessor dead.
+    if (this.driver.appliedTerm !== this.beatTerm && this.driver.isController) this.beat();
   }
 
   // Controller
+
+  private proposeEnded(): void {
+    if (this.isLeaseHeld(this.clock.monotonicMs())) this.nodeStates.proposeEnded();
+  }
 
   private beat(): void {
     const status = this.driver.status!;
@@ -325,7 +348,10 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.controllerSinceMs = nowMs;
     this.beatNumber = 0;
     this.beats = [];
-    for (const peer of this.peers.values()) peer.answeredNumber = 0;
+    for (const peer of this.peers.values()) {
+      peer.answeredNumber = 0;
+      peer.heardNodes = null;
+    }
   }
 
   /**
@@ -346,6 +372,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     const nowMs = this.clock.monotonicMs();
     const peer = this.peerOf(nodeId);
     peer.heardAtMs = nowMs;
+    peer.heardNodes = heard;
     if (number > peer.answeredNumber && number <= this.beatNumber) peer.answeredNumber = number;
     for (const { nodeId: other, agoMs } of heard) {
       if (other === this.node.nodeId || this.driver.view.get('nodes', other) === null) continue;
@@ -354,6 +381,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     }
     const voters = this.driver.status?.membership.voters ?? [];
     this.confirm(term, this.confirmedNumber(voters));
+    this.proposeEnded();
   }
 
   // All members
@@ -361,8 +389,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   private onHeartbeat(nodeId: string, link: number, heartbeat: HeartbeatFrame): void {
     const { term, number, heardNumber, confirmedNumber, committedIndex } = heartbeat;
     if (this.driver.status?.term !== term) return;
-    const nowMs = this.clock.monotonicMs();
-    this.peerOf(nodeId).heardAtMs = nowMs;
+    this.peerOf(nodeId).heardAtMs = this.clock.monotonicMs();
     this.driver.reportLeaderIndex(committedIndex);
     for (const other of heartbeat.applied)
       this.driver.reportApplied(other.nodeId, other.incarnation, other.appliedIndex);
@@ -372,9 +399,15 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       this.remember({ term, number, sinceMs, index: committedIndex });
     }
     this.confirm(term, confirmedNumber);
+    this.received = { nodeId, link, term, number };
+    this.answer(this.received);
+  }
+
+  private answer({ nodeId, link, term, number }: ReceivedBeat): void {
+    const nowMs = this.clock.monotonicMs();
     const heard: { nodeId: string; agoMs: number }[] = [];
     for (const [other, peer] of this.peers) {
-      if (other === nodeId || peer.heardAtMs < this.startedAtMs) continue;
+      if (other === nodeId || peer.isPortClosed || peer.heardAtMs < this.startedAtMs) continue;
       heard.push({ nodeId: other, agoMs: Math.max(0, Math.round(nowMs - peer.heardAtMs)) });
     }
     this.network.send(nodeId, link, PeerChannel.control, encodeHeartbeatAnswer({ term, number, heard }));
@@ -428,6 +461,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
         reportedAtMs: Number.NEGATIVE_INFINITY,
         linkedAtMs: Number.NEGATIVE_INFINITY,
         refusedAtMs: -1,
+        isPortClosed: false,
+        heardNodes: null,
         incarnation: 0,
         appliedIndex: 0,
         aliveNumber: 0,

@@ -36,7 +36,7 @@ import {
 import type { MembershipChange } from '../raft/membership.ts';
 import { foundingEntry } from '../raft/port-conversion.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
-import type { RaftMessage, RaftStatus, ReceivedSnapshot } from '../raft/raft-group-api.ts';
+import type { ElectionHurry, RaftMessage, RaftStatus, ReceivedSnapshot } from '../raft/raft-group-api.ts';
 import { RaftLog } from '../raft/raft-log.ts';
 import { AppliedWatch } from './applied-watch.ts';
 import { indexToCompact } from './log-compaction.ts';
@@ -280,8 +280,8 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     this.group?.reportSnapshot(nodeId, wasTaken);
   }
 
-  hurryElection(leader: string, ticksLeft: number): void {
-    this.group?.hurryElection(leader, ticksLeft);
+  hurryElection(hurry: ElectionHurry): void {
+    this.group?.hurryElection(hurry);
   }
 
   proposeMembership(change: MembershipChange): void {
@@ -330,6 +330,10 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   onLinkDown(nodeId: string, _link: number, isRefused: boolean): void {
     this.proposals.onLinkDown(nodeId);
     if (isRefused) this.watch.forget(nodeId);
+  }
+
+  onPortClosed(nodeId: string): void {
+    this.transport?.onPortClosed(nodeId);
   }
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {

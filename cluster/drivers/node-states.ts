@@ -14,7 +14,7 @@ import type { NodeDefinition } from '../metadata/definitions.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 
-/** Delay between a refused link and `node-down`. If the node registers again meanwhile, no `node-down` is needed. */
+/** Delay between a closed link and `node-down`, in which a living node can link again. See also `proposeEnded`. */
 const REFUSED_GRACE_MS = 50;
 /**
  * Silence after which a node's exclusive and transient queues are deleted. Until then, the node may only be cut off,
@@ -30,8 +30,12 @@ export interface NodeSigns {
   /** When another member last heard from it. */
   reportedAtMs: number;
   linkedAtMs: number;
-  /** When the node's port refused a link. -1 if the link is up, or ended because the node was silent. */
+  /** When the other end closed the link. -1 if the link is up, or ended because the node was silent. */
   refusedAtMs: number;
+  /** Whether the node's port has refused a connection since its last link. */
+  isPortClosed: boolean;
+  /** The nodes that its last answer to a heartbeat of this term has named. Null without an answer. */
+  heardNodes: readonly { readonly nodeId: string }[] | null;
   incarnation: number;
   /** Whether a command about this node has no answer yet. */
   isProposing: boolean;
@@ -69,6 +73,25 @@ export class NodeStates {
     }
   }
 
+  /**
+   * Proposes `node-down` without delay for nodes whose port is closed, if all linked members agree. The conditions for
+   * calling it are those of `propose`.
+   */
+  proposeEnded(): void {
+    for (const { nodeId, incarnation, isUp } of this.driver.view.rows('nodes')) {
+      const signs = this.life.signsOf(nodeId);
+      if (isUp === false || signs.isProposing || !signs.isPortClosed || signs.incarnation !== incarnation) continue;
+      if (!this.mayBeHeard(nodeId)) this.submit(signs, { type: 'node-down', nodeId, incarnation });
+    }
+  }
+
+  /** A member names a node in its answers until it finds the port of that node closed. */
+  private mayBeHeard(nodeId: string): boolean {
+    return [...this.driver.view.rows('nodes')]
+      .filter((member) => this.network.linkOf(member.nodeId) !== 0)
+      .some((member) => this.life.signsOf(member.nodeId).heardNodes?.some((heard) => heard.nodeId === nodeId) ?? true);
+  }
+
   private proposeOther({ nodeId, incarnation, isUp }: NodeDefinition, signs: NodeSigns, nowMs: number): void {
     if (isUp !== false) {
       const isDown = this.life.isSilent(nodeId, nowMs) || this.isRefused(nodeId, signs, nowMs);
@@ -92,7 +115,7 @@ export class NodeStates {
     return this.life.isSilent(nodeId, nowMs, LIFE_SILENCE_MS) || this.isRefused(nodeId, signs, nowMs);
   }
 
-  /** Returns whether the node's port refused the link, and no member has heard from the node since. */
+  /** Returns whether the other end closed the link, and no member has heard from the node since. */
   private isRefused(nodeId: string, { refusedAtMs, reportedAtMs }: NodeSigns, nowMs: number): boolean {
     if (refusedAtMs < 0 || this.network.linkOf(nodeId) !== 0) return false;
     return nowMs - refusedAtMs >= REFUSED_GRACE_MS && reportedAtMs <= refusedAtMs + REFUSED_GRACE_MS;

@@ -34,12 +34,12 @@ import {
 } from '../peer-network.ts';
 import { MessageType } from '../raft/port.ts';
 import type { RaftLogLine } from '../raft/port-logger.ts';
-import type { RaftMessage, RaftStatus } from '../raft/raft-group-api.ts';
+import type { ElectionHurry, RaftMessage, RaftStatus } from '../raft/raft-group-api.ts';
 import { fromShape, toShape } from '../raft/raft-wire.ts';
 
 /**
  * Ticks between the loss of the leader's link and the election. The first remaining voter waits FIRST ticks, and each
- * further voter STEP ticks longer. This prevents split votes.
+ * further voter STEP ticks longer. This prevents split votes. If the leader's port is closed too, FIRST is omitted.
  */
 const HURRIED_TICKS_FIRST = 1;
 const HURRIED_TICKS_STEP = 3;
@@ -52,7 +52,7 @@ export interface LocalRaft {
   step(message: RaftMessage): boolean;
   reportUnreachable(nodeId: string): void;
   reportSnapshot(nodeId: string, wasTaken: boolean): void;
-  hurryElection(leader: string, ticksLeft: number): void;
+  hurryElection(hurry: ElectionHurry): void;
 }
 
 interface Outgoing {
@@ -116,8 +116,11 @@ export class RaftTransport implements PeerListener, FrameHandler {
     end.reportUnreachable(nodeId);
     this.endTransfer(nodeId, false);
     if (this.incoming?.nodeId === nodeId) this.incoming = null;
-    const status = end.status;
-    if (isRefused && status !== null && status.leader === nodeId) this.hurry(status, nodeId);
+    if (isRefused) this.hurry(nodeId, false);
+  }
+
+  onPortClosed(nodeId: string): void {
+    this.hurry(nodeId, true);
   }
 
   onFrame(nodeId: string, link: number, frame: Uint8Array): void {
@@ -135,12 +138,15 @@ export class RaftTransport implements PeerListener, FrameHandler {
     }
   }
 
-  private hurry({ membership }: RaftStatus, leader: string): void {
-    const left = membership.voters
+  private hurry(leader: string, isGone: boolean): void {
+    const status = this.end?.status;
+    if (status?.leader !== leader) return;
+    const left = status.membership.voters
       .filter((id) => id === this.nodeId || (id !== leader && this.network.linkOf(id) !== 0))
       .sort();
     const rank = left.indexOf(this.nodeId);
-    if (rank >= 0) this.end?.hurryElection(leader, HURRIED_TICKS_FIRST + rank * HURRIED_TICKS_STEP);
+    const ticksLeft = (isGone ? 0 : HURRIED_TICKS_FIRST) + rank * HURRIED_TICKS_STEP;
+    if (rank >= 0) this.end?.hurryElection({ leader, ticksLeft, isGone });
   }
 
   private stepFrom(nodeId: string, frame: Uint8Array): boolean {

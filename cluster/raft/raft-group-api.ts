@@ -66,6 +66,15 @@ export interface RaftGroupOptions {
   readonly events: RaftGroupEvents;
 }
 
+/** A request to start the next election earlier. It applies only while this node follows `leader`. */
+export interface ElectionHurry {
+  readonly leader: string;
+  /** Ticks until this node asks for votes. Members use different numbers, so that they do not ask at the same time. */
+  readonly ticksLeft: number;
+  /** True if the leader's process has ended. This node then votes without waiting for the election time-out. */
+  readonly isGone: boolean;
+}
+
 export interface RaftStatus {
   readonly nodeId: string;
   readonly leader: string | null;

@@ -44,6 +44,7 @@ import { fromPortChange, hardStateOf, receivedSnapshot, toPortChange } from './p
 import { portLogger } from './port-logger.ts';
 import type {
   CommittedEntry,
+  ElectionHurry,
   RaftGroupEvents,
   RaftGroupOptions,
   RaftPersistence,
@@ -224,14 +225,10 @@ export class RaftGroup implements Flushable {
     this.turn.markDirty(this);
   }
 
-  /**
-   * Starts the next election earlier, because the process of `leader` has ended. If this node follows that leader, this
-   * node's raft clock advances until `ticksLeft` remain before the election time-out. Members pass different numbers,
-   * so that they do not ask for votes at the same time.
-   */
-  hurryElection(leader: string, ticksLeft: number): void {
+  /** Starts the next election earlier, because the link with the leader was closed. */
+  hurryElection(hurry: ElectionHurry): void {
     if (this.isStopped) return;
-    this.inputs.hurry = { leader, ticksLeft };
+    this.inputs.hurry = hurry;
     this.turn.markDirty(this);
   }
 

@@ -7,6 +7,7 @@
  * its Ready.
  */
 import { Entry, Message, MessageType, type RawNode, StateType } from './port.ts';
+import type { ElectionHurry } from './raft-group-api.ts';
 
 /** Called when an accepted proposal could not be appended to the log. */
 export type RefusedProposal = (reason: string) => void;
@@ -35,8 +36,9 @@ export class RaftInputs {
   private chars = 0;
   private messages: Message[] = [];
   private reports: (() => void)[] = [];
-  /** See `RaftGroup.hurryElection`. */
-  hurry: { readonly leader: string; readonly ticksLeft: number } | null = null;
+  /** The latest request for a pre-vote. The port ignores it if this node has heard from a leader recently. */
+  private preVote: Message | null = null;
+  hurry: ElectionHurry | null = null;
   /** True if the last round had only proposals that need not survive the process. */
   isRoundShortLived = false;
 
@@ -98,11 +100,18 @@ export class RaftInputs {
   /** Applies `hurry`. This runs after the messages, because the last heartbeat of the leader may be among them. */
   private runHurry(node: RawNode): void {
     if (this.hurry === null) return;
-    const { leader, ticksLeft } = this.hurry;
+    const { leader, ticksLeft, isGone } = this.hurry;
     this.hurry = null;
     const { raft } = node;
     if (raft.state !== StateType.StateFollower || raft.lead !== leader) return;
     for (let left = raft.randomizedElectionTimeout - raft.electionElapsed; left > ticksLeft; left--) node.tick();
+    if (!isGone || raft.lead !== leader) return;
+    // The port votes only after the shortest election time-out. Skip that time, but keep this node's own turn.
+    const skipped = Math.max(0, raft.electionTimeout - raft.electionElapsed);
+    raft.electionElapsed += skipped;
+    raft.randomizedElectionTimeout += skipped;
+    // Another member may have noticed the end first. Raft tolerates repeated messages.
+    if (this.preVote?.term === raft.term + 1) node.step(this.preVote);
   }
 
   /** Returns false if a snapshot ended the round. */
@@ -116,6 +125,7 @@ export class RaftInputs {
       const isMisdirected = message.type === MessageType.MsgProp && node.raft.state !== StateType.StateLeader;
       // An error means that the message was not used, for example because its sender is unknown. It counts as lost.
       if (!isMisdirected) node.step(message);
+      if (message.type === MessageType.MsgPreVote) this.preVote = message;
       count++;
       if (isSnapshot) break;
     }

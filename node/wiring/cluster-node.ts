@@ -13,6 +13,7 @@ import { votersMissingText } from '../../cluster/drivers/missing-voters.ts';
 import { patienceOf } from '../../cluster/drivers/patience.ts';
 import type { PeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { linkTimings, PeerLinks } from '../../cluster/drivers/peer-links.ts';
+import { PortWatch } from '../../cluster/drivers/port-watch.ts';
 import { RelayedLinks } from '../../cluster/drivers/relay/relayed-links.ts';
 import { StartRefused } from '../../cluster/drivers/start-refused.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
@@ -148,6 +149,12 @@ export class ClusterNode {
       },
     });
     const { metadata } = member;
+    links.subscribe(
+      new PortWatch({
+        addressOf: (nodeId) => links.addressOf(nodeId),
+        onPortClosed: (nodeId) => member.onPortClosed(nodeId),
+      }),
+    );
     links.setStarts(metadata.starts);
     const showCluster = (): void => {
       const cluster = metadata.view.get('cluster', CLUSTER_KEY);

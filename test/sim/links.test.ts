@@ -6,10 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BrokerWorld } from './support/broker-world.ts';
-import type { QueuePlan } from './support/ledger.ts';
-import type { SimNode } from './support/sim-node.ts';
-import { SimPulse } from './support/sim-pulse.ts';
+import { serve } from './support/pulsed-cluster.ts';
 
 const PAUSE_MS_MAX = 5000;
 const CUT_MS = 7000;
@@ -18,42 +15,6 @@ const PAIRS = [
   [0, 2],
   [1, 2],
 ] as const;
-
-const PLANS: readonly Pick<QueuePlan, 'name' | 'type' | 'policy'>[] = [
-  { name: 'all', type: 'classic', policy: { 'ha-mode': 'all' } },
-  { name: 'two', type: 'classic', policy: { 'ha-mode': 'exactly', 'ha-params': 2 } },
-  { name: 'quorum', type: 'quorum', policy: null },
-];
-
-async function serve(seed: number): Promise<{ world: BrokerWorld; nodes: readonly SimNode[]; pulses: SimPulse[] }> {
-  const world = new BrokerWorld(seed, {
-    replicaLagMaxMs: 2000,
-    tailBytesMax: 1_000_000,
-    windowBytesMax: 1_000_000,
-    isLevel: false,
-  });
-  const nodes = ['a@h', 'b@h', 'c@h'].map((name) => world.addNode(name));
-  for (const node of nodes) world.start(node, nodes);
-  const isServing = (): boolean => world.isAtRest(nodes) && nodes.every((node) => world.brokerOf(node) !== null);
-  await world.liveUntil(isServing, 15_000, 'founding');
-  for (const node of nodes) {
-    for (const kind of PLANS) {
-      const name = `${kind.name} of ${node.name}`;
-      const plan = { ...kind, name, arguments: [], isLossy: false, deadLetters: null, purgedUntilMs: -1 };
-      world.plans.push(plan);
-      world.setPolicy(plan);
-      await world.live(20);
-      world.declare(plan, world.connectTo(world.brokerOf(node)!));
-    }
-  }
-  await world.liveUntil(() => world.plans.every(({ name }) => world.definitionOf(name) !== null), 5000, 'queues');
-  await world.live(1000);
-  const pulses = nodes.flatMap((node) =>
-    world.plans.map(({ name }) => new SimPulse(world.connectTo(world.brokerOf(node)!), name, () => world.events.nowMs)),
-  );
-  await world.live(1000);
-  return { world, nodes, pulses };
-}
 
 for (const isOneWay of [false, true]) {
   const what = isOneWay ? 'one direction of a link' : 'a link';

@@ -17,6 +17,13 @@ export const LINK_FAULTS: readonly PlantedFault[] = [
     by: { test: 'cluster/drivers/peer-lossy.test.js' },
   },
   {
+    name: 'a closed port shortens a failover only if all linked members have found it closed',
+    file: 'cluster/drivers/node-states.js',
+    from: 'if (!this.mayBeHeard(nodeId))',
+    to: 'if (true)',
+    by: { test: 'sim/failover.test.js' },
+  },
+  {
     name: 'a queue leaves the large lane only after its records (decision 0038)',
     file: 'node/broker/remote/peer-session.js',
     from: 'leavesAt <= large.takenCount',

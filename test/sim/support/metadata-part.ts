@@ -72,6 +72,7 @@ export class MetadataPart implements NodePart {
     endpoint.starts = this.member.metadata.starts;
     endpoint.judge = (identity, starts) => this.member.objectionTo(identity, starts);
     endpoint.onDiskRefused = (text) => void this.member.onDiskRefused(text);
+    endpoint.onPortClosed = (other) => this.member.onPortClosed(other);
     endpoint.whySuperseded = (identity) => this.member.whySuperseded(identity);
     endpoint.onSuperseded = (text) => void this.member.onSuperseded(text);
     this.member.metadata.subscribe({ onChanges: (changes, index) => events.onChanges(this, changes, index) });

@@ -93,6 +93,7 @@ export class SimEndpoint implements PeerNetwork {
   onDiskRefused: (text: string) => void = () => {};
   whySuperseded: (identity: PeerIdentity) => string | null = () => null;
   onSuperseded: (text: string) => void = () => {};
+  onPortClosed: (nodeId: string) => void = () => {};
   private readonly network: SimNetwork;
   private readonly life: number;
 
@@ -187,6 +188,9 @@ export class SimNetwork {
       const direction = link.from(endpoint);
       if (this.isBlocked(direction)) continue; // the other node notices the silence
       this.end(link, true);
+      const { to } = direction;
+      if (this.isBlocked(link.from(to))) continue; // its check of the port gets no answer
+      to.post(this.delayMs * (2 + this.random.below(10)), () => to.onPortClosed(endpoint.nodeId));
     }
   }
 
@@ -202,11 +206,14 @@ export class SimNetwork {
     this.blocks.clear();
   }
 
-  /** Ends every link between two machines because of a network fault. */
-  breakLink(a: string, b: string): void {
+  /**
+   * Ends every link between two machines because of a network fault.
+   * @param isReset true if each node sees the link closed by the other end
+   */
+  breakLink(a: string, b: string, isReset = false): void {
     for (const link of this.links()) {
       const names = [link.directions[0].from.machine.name, link.directions[0].to.machine.name];
-      if (names.includes(a) && names.includes(b)) this.end(link, false);
+      if (names.includes(a) && names.includes(b)) this.end(link, isReset);
     }
   }
 
