@@ -139,11 +139,13 @@ class RabbitCluster {
   async #startNode(port, epmdPort) {
     const place = join(this.folder, String(port));
     for (const name of ['', 'data', 'log']) mkdirSync(join(place, name));
+    // RabbitMQ 3.13 delays its start while listed nodes are missing.
+    const started = this.ports.slice(0, this.ports.indexOf(port) + 1);
     const settings = [
       `listeners.tcp.1 = 127.0.0.1:${port}`,
       'log.console.level = error',
       'cluster_formation.peer_discovery_backend = classic_config',
-      ...this.ports.map((each, i) => `cluster_formation.classic_config.nodes.${i + 1} = ${nodeName(each)}`),
+      ...started.map((each, i) => `cluster_formation.classic_config.nodes.${i + 1} = ${nodeName(each)}`),
       ...(this.settingsByNode[this.ports.indexOf(port)] ?? []),
     ];
     writeFileSync(join(place, 'rabbitmq.conf'), `${settings.join('\n')}\n`);
