@@ -50,6 +50,7 @@ class NoStore implements ReplicaLog {
   truncate(): void {}
   startSync(): void {}
   insert(): void {}
+  whenWritten(): void {}
   dropWanted(): void {}
   endSync(): void {}
   read(): void {}

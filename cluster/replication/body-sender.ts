@@ -1,85 +1,187 @@
 /**
- * Sends followers the missing messages that they request. It reads one range at a time, and `SyncPace` limits the rate.
+ * Sends followers the missing messages that they request, as fast as `SyncPace` and its windows allow.
  *
  * An answer omits messages that were settled or that the leader has lost. In both cases, the follower also receives a
  * settle through the log (rules 28 and 31).
+ *
+ * A request without ranges is a receipt. A follower sends one before its first request, and then one for each answer
+ * that it has written. Followers before release 0.6.0 send none, so their answers leave the window when they are sent.
  */
 import { encodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
+import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import type { FollowerSession } from './follower-session.ts';
-import type { LogReads } from './log-reads.ts';
+import type { Followers } from './followers.ts';
+import type { LeaderOutput } from './leader-output.ts';
+import type { LogReader, LogReads } from './log-reads.ts';
 import type { SyncPace } from './sync-pace.ts';
+import { type SyncWindow, WINDOW_BYTES, type WindowUser } from './sync-window.ts';
 
 /** Maximum number of unanswered ranges that a follower may have requested. */
 export const FETCH_RANGES_MAX = 1024;
-/** Approximate maximum size of one answer. */
+/** Approximate maximum size of one answer. Frames of other queues can pass between two answers. */
 const BODIES_BYTES_MAX = 256 * 1024;
+/** Reads begin small, so that many short queues fit into a window. They grow while they find enough messages. */
+const READ_BYTES_MIN = 64 * 1024;
+const READ_BYTES_MAX = 1024 * 1024;
+/** One queue's part of a window. A replica that cannot write leaves room for the others. */
+const TRANSFER_BYTES_MAX = WINDOW_BYTES - 1.5 * READ_BYTES_MAX;
+
+/** The parts of a leader that transfers use. */
+export interface BodySource {
+  readonly reads: Pick<LogReads, 'add'>;
+  readonly followers: Pick<Followers, 'get'>;
+  readonly output: Pick<LeaderOutput, 'send' | 'canSend'>;
+}
 
 export class BodySender {
-  private readonly reads: LogReads;
+  private readonly source: BodySource;
   private readonly pace: SyncPace;
-  private readonly send: (session: FollowerSession, frame: Buffer) => boolean;
-  private throttled: FollowerSession[] = [];
-  private readsUnderWay = 0;
+  private transfers: Transfer[] = [];
 
-  /** @param send returns false if the session has ended */
-  constructor(reads: LogReads, pace: SyncPace, send: (session: FollowerSession, frame: Buffer) => boolean) {
-    this.reads = reads;
+  constructor(source: BodySource, pace: SyncPace) {
+    this.source = source;
     this.pace = pace;
-    this.send = send;
   }
 
-  /** True while a transfer is throttled or a read is running. `advance` must still be called then. */
+  /** True while an answer or a receipt is due. `advance` must still be called then. */
   get isOwing(): boolean {
-    return this.throttled.length > 0 || this.readsUnderWay > 0;
+    return this.transfers.length > 0;
   }
 
   /**
-   * Continues the transfers that were throttled. Call this periodically.
-   * @param isUsed whether clients have used the queue since the last call
+   * Continues the transfers that had to wait. Call this periodically.
+   * @param operations the number of operations in the queue since the last call
    */
-  advance(nowMs: number, isUsed: boolean): void {
-    this.pace.advance(nowMs, isUsed);
-    const sessions = this.throttled;
-    this.throttled = [];
-    for (const session of sessions) this.readNext(session);
+  advance(nowMs: number, operations: number): void {
+    for (const transfer of this.transfers) {
+      if (transfer.isOver) this.end(transfer);
+      else transfer.resume();
+    }
+    this.pace.advance(nowMs, operations);
   }
 
   /**
-   * Adds ranges that a follower requests.
+   * Handles a request or a receipt. A range that continues the previous one is merged with it, for longer reads.
    * @param ranges pairs of first and last position
    * @returns false if there are too many
    */
   fetch(session: FollowerSession, ranges: readonly number[]): boolean {
     const { fetches } = session;
     if (fetches.length + ranges.length > 2 * FETCH_RANGES_MAX) return false;
-    const isReading = fetches.length > 0;
-    fetches.push(...ranges);
-    if (!isReading) this.readNext(session);
+    let transfer = this.transfers.find((one) => one.session === session);
+    if (transfer === undefined) {
+      transfer = new Transfer(this.source, this.pace.windowTo(session.nodeId), session);
+      this.transfers.push(transfer);
+    }
+    if (ranges.length === 0) transfer.onReceipt();
+    else if (fetches.at(-1) === ranges[0]! - 1) fetches.splice(-1, 1, ...ranges.slice(1));
+    else fetches.push(...ranges);
+    transfer.resume();
     return true;
   }
 
-  private readNext(session: FollowerSession): void {
-    const { fetches } = session;
-    if (fetches.length === 0) return;
-    if (!this.pace.maySend) {
-      this.throttled.push(session);
-      return;
+  stop(): void {
+    for (const transfer of this.transfers) this.end(transfer);
+  }
+
+  private end(transfer: Transfer): void {
+    transfer.leaveWindow();
+    this.transfers = this.transfers.filter((other) => other !== transfer);
+  }
+}
+
+/** Answers the requests of one session, with one read at a time. */
+class Transfer implements WindowUser, LogReader {
+  readonly session: FollowerSession;
+  private readonly source: BodySource;
+  private readonly window: SyncWindow;
+  /** Sizes of the answers that await a receipt. */
+  private readonly unwritten: number[] = [];
+  /** Bytes in the window: those answers, and the limit of a running read. */
+  private bytes = 0;
+  private readBytes = READ_BYTES_MIN;
+  private isReading = false;
+
+  constructor(source: BodySource, window: SyncWindow, session: FollowerSession) {
+    this.source = source;
+    this.window = window;
+    this.session = session;
+  }
+
+  get isOver(): boolean {
+    const { session } = this;
+    return this.source.followers.get(session.nodeId) !== session || (session.fetches.length === 0 && this.bytes === 0);
+  }
+
+  resume(): void {
+    const isReady = !this.isReading && this.session.fetches.length > 0 && this.bytes < TRANSFER_BYTES_MAX;
+    if (isReady) this.window.wait(this);
+    else this.window.run();
+  }
+
+  onRoom(): void {
+    const { nodeId, fetches } = this.session;
+    if (this.isOver || !this.source.output.canSend(nodeId)) return;
+    this.isReading = true;
+    this.count(this.readBytes);
+    this.source.reads.add(this, fetches[0]!, fetches[1]!, this.readBytes, null);
+  }
+
+  onRead(first: number, last: number, entries: readonly StoredEntry[]): void {
+    if (this.isOver) return;
+    const { session, readBytes } = this;
+    this.isReading = false;
+    this.count(-readBytes);
+    this.answer(first, last, entries);
+    session.fetched = last;
+    if (last >= session.fetches[1]!) {
+      session.fetches.splice(0, 2);
+      this.readBytes = Math.max(READ_BYTES_MIN, readBytes / 2);
+    } else {
+      session.fetches[0] = last + 1;
+      this.readBytes = Math.min(READ_BYTES_MAX, readBytes * 2);
     }
-    const reader = {
-      onRead: (first: number, last: number, entries: Parameters<LogReads['onRead']>[2]): void => {
-        this.readsUnderWay--;
-        const { queueId, epoch, session: number } = session;
-        const kind = ReplicationKind.bodies;
-        const frame = encodeFrame({ kind, queueId, epoch, session: number, first, last, entries });
-        this.pace.sent(frame.length);
-        if (!this.send(session, frame)) return;
-        session.fetched = last;
-        if (last >= fetches[1]!) fetches.splice(0, 2);
-        else fetches[0] = last + 1;
-        this.readNext(session);
-      },
-    };
-    this.readsUnderWay++;
-    this.reads.add(reader, fetches[0]!, fetches[1]!, BODIES_BYTES_MAX, null);
+    this.resume();
+  }
+
+  /** Sends answers that together cover `first` to `last`. */
+  private answer(first: number, last: number, entries: readonly StoredEntry[]): void {
+    let start = 0;
+    let bytes = 0;
+    for (let end = 1; end < entries.length; end++) {
+      const { position, entry } = entries[end - 1]!;
+      bytes += entry.length;
+      if (bytes < BODIES_BYTES_MAX) continue;
+      this.send(first, position, entries.slice(start, end));
+      first = position + 1;
+      start = end;
+      bytes = 0;
+    }
+    this.send(first, last, entries.slice(start));
+  }
+
+  private send(first: number, last: number, entries: readonly StoredEntry[]): void {
+    const { nodeId, queueId, epoch, session, sendsReceipts } = this.session;
+    const frame = encodeFrame({ kind: ReplicationKind.bodies, queueId, epoch, session, first, last, entries });
+    if (sendsReceipts) {
+      this.unwritten.push(frame.length);
+      this.count(frame.length);
+    }
+    this.source.output.send(nodeId, frame);
+  }
+
+  onReceipt(): void {
+    this.session.sendsReceipts = true;
+    const bytes = this.unwritten.shift();
+    if (bytes !== undefined) this.count(-bytes);
+  }
+
+  leaveWindow(): void {
+    this.window.remove(this, this.bytes);
+  }
+
+  private count(bytes: number): void {
+    this.bytes += bytes;
+    this.window.add(bytes);
   }
 }

@@ -85,11 +85,7 @@ export class LeaderLog implements ReplicaOwner {
     this.batch = new BatchBuilder(replica, role.epoch);
     this.followers = new Followers(replica, output, options.replicaLagMaxMs, nowMs);
     this.reads = new LogReads(replica);
-    this.bodies = new BodySender(this.reads, options.pace, (session, frame) => {
-      if (this.followers.get(session.nodeId) !== session) return false;
-      output.send(session.nodeId, frame);
-      return true;
-    });
+    this.bodies = new BodySender({ reads: this.reads, followers: this.followers, output }, options.pace);
     replica.owner = this;
     this.startLast = replica.last;
     this.takeOverSync();
@@ -379,7 +375,7 @@ export class LeaderLog implements ReplicaOwner {
     this.review();
     const { last, watermark } = this.replica;
     if (watermark >= this.lastSeen) this.flowedMs = nowMs;
-    this.bodies.advance(nowMs, last > this.lastSeen);
+    this.bodies.advance(nowMs, last - Math.max(this.lastSeen, this.startLast));
     this.lastSeen = last;
     if (this.followers.isAllSent) return;
     this.isWatermarkDue = true;
@@ -399,6 +395,7 @@ export class LeaderLog implements ReplicaOwner {
     this.replica.log.write();
     this.isStopped = true;
     this.reads.stop();
+    this.bodies.stop();
     this.followers.forgetAll();
     this.deferredJoins.clear();
     if (this.replica.owner === this) this.replica.owner = null;

@@ -89,6 +89,14 @@ export class PositionSet {
   remove(first: number, last: number): void {
     if (first > last) return;
     const from = this.indexOf(first);
+    if (from === this.firsts.length || this.firsts[from]! > last) return;
+    if (this.firsts[from]! >= first && this.lasts[from]! > last) {
+      // Only the beginning of one range is removed, as for each message of a sync.
+      this.changed(this.firsts[from]!);
+      this.changed(last + 1);
+      this.firsts[from] = last + 1;
+      return;
+    }
     let until = from;
     const firsts: number[] = [];
     const lasts: number[] = [];
@@ -105,7 +113,6 @@ export class PositionSet {
       }
       until++;
     }
-    if (until === from) return;
     this.firsts.splice(from, until - from, ...firsts);
     this.lasts.splice(from, until - from, ...lasts);
   }

@@ -80,6 +80,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private changes = 0;
   private runningChanges = 0;
   private writtenChanges = 0;
+  private readonly awaited: { readonly change: number; readonly done: () => void }[] = [];
   private isRunning = false;
   private runningStored = -1;
   private isAnswering = false;
@@ -294,6 +295,11 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.changed(true);
   }
 
+  whenWritten(done: () => void): void {
+    if (this.writtenChanges === this.changes) done();
+    else this.awaited.push({ change: this.changes, done });
+  }
+
   dropWanted(first: number, last: number): void {
     this.wanted.remove(first, last);
     this.changed(true);
@@ -432,6 +438,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     const isWritten = this.runningChanges > this.writtenChanges;
     this.writtenChanges = this.runningChanges;
     if (isWritten && this.isAnswering) this.listener.onStored(this.runningStored);
+    while (this.awaited.length > 0 && this.awaited[0]!.change <= this.writtenChanges) this.awaited.shift()!.done();
     this.upkeep.damagedKeys?.compact();
     this.reads.resume(this.writtenChanges);
     this.upkeep.next();

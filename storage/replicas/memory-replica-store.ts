@@ -207,6 +207,10 @@ class MemoryReplicaLog implements ReplicaLog {
     this.dropWanted(position, position);
   }
 
+  whenWritten(done: () => void): void {
+    done();
+  }
+
   dropWanted(first: number, last: number): void {
     this.wanted?.remove(first, last);
     this.stores();

@@ -17,8 +17,12 @@ import { DamagedRecord } from './replica-damage.ts';
 
 type Reads = Pick<KeyValueDatabase, 'read'>;
 
-const SLICE_RECORDS = 64;
 const SLICE_BYTES = 1024 * 1024;
+const SLICE = { countMax: 64, bytesMax: SLICE_BYTES };
+/** For long reads of all lanes, as in a sync. A slow publisher leaves one record per message. */
+const LONG_SLICE = { countMax: 1024, bytesMax: SLICE_BYTES };
+/** A long read ends after a record if it has this share of its limit. Filling the rest would take another slice. */
+const NEARLY_FULL = 0.75;
 
 function readRecords(
   db: Reads,
@@ -52,20 +56,20 @@ async function recordBelow(db: Reads, chain: ReplicaChain, position: number): Pr
  * Reads records in slices, beginning with the one that contains `first`, until `take` returns false. `take` must check
  * them.
  *
- * @param bytesMax approximate size of a slice
+ * @param slice limits of one slice. The size is approximate
  * @returns whether the end was reached
  */
 async function eachRecord(
   db: Reads,
   chain: ReplicaChain,
   first: number,
-  bytesMax: number,
+  slice: Pick<KeyRange, 'countMax' | 'bytesMax'>,
   take: (pair: KeyValue) => boolean,
 ): Promise<boolean> {
   const { records } = chain;
   let from = (await lastKey(db, records.key(0), records.key(first + 1))) ?? records.key(first);
   for (;;) {
-    const range = { from, until: records.end(), isReverse: false, countMax: SLICE_RECORDS, bytesMax };
+    const range = { from, until: records.end(), isReverse: false, ...slice };
     const { pairs, isEnd } = await readRecords(db, range);
     for (const pair of pairs) if (!take(pair)) return false;
     if (isEnd) return true;
@@ -82,7 +86,7 @@ export async function readWindows(db: Reads, chain: ReplicaChain): Promise<void>
   chain.windowsCutAt = chain.cutAt;
   if (chain.cutAt < Infinity) {
     const pairs: KeyValue[] = [];
-    await eachRecord(db, chain, chain.cutAt + 1, SLICE_BYTES, (pair) => pairs.push(intact(pair)) > 0);
+    await eachRecord(db, chain, chain.cutAt + 1, SLICE, (pair) => pairs.push(intact(pair)) > 0);
     for (let i = 0; i < pairs.length; i++) {
       const next = i + 1 < pairs.length ? chain.records.position(pairs[i + 1]!.key) : Infinity;
       chain.windows.push(windowOf(chain, pairs[i]!, next));
@@ -104,7 +108,7 @@ export async function readCollectable(db: Reads, chain: ReplicaChain): Promise<v
   const pairs: KeyValue[] = [];
   let seen = -1;
   let bytes = 0;
-  const isEnd = await eachRecord(db, chain, uncollected.first(0), SLICE_BYTES, (pair) => {
+  const isEnd = await eachRecord(db, chain, uncollected.first(0), SLICE, (pair) => {
     if (chain.records.position(intact(pair).key) > last) {
       seen = last;
       return false;
@@ -200,7 +204,7 @@ export function versionOf(chains: readonly ReplicaChain[]): number {
 async function gather(
   db: Reads,
   chain: ReplicaChain,
-  { first, bytesMax, logLast }: ReplicaRead,
+  { first, bytesMax, lane, logLast }: ReplicaRead,
   last: number,
   found: FoundEntry[],
 ): Promise<{ until: number; missing: number; skipped: DamagedRecord | null }> {
@@ -217,7 +221,9 @@ async function gather(
     if (absentLast <= known || (settledFrom >= 0 && settledFrom <= known + 1)) return;
     missing = chain.settled.gaps(known + 1, absentLast)[0]!;
   };
-  await eachRecord(db, chain, first, Math.min(bytesMax, SLICE_BYTES), (pair) => {
+  const isLong = lane === null && bytesMax >= SLICE_BYTES;
+  const slice = isLong ? LONG_SLICE : { ...SLICE, bytesMax: Math.min(bytesMax, SLICE_BYTES) };
+  await eachRecord(db, chain, first, slice, (pair) => {
     if (!isSealed(pair.key, pair.value)) {
       skipped ??= damageOf(pair);
       return true;
@@ -243,7 +249,8 @@ async function gather(
       }
       found.push({ position, chain, entry, bodyBytes, tail: NO_PARTS });
     }
-    return known < last;
+    if (isLong && bytes >= NEARLY_FULL * bytesMax) until = known;
+    return known < until;
   });
   skipTo(until);
   return { until, missing, skipped };

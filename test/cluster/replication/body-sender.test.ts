@@ -1,75 +1,182 @@
 /**
- * Replicas fetch missing messages while clients use queues of the node.
+ * Replicas fetch missing messages: the requests, the limits of memory, and the share that clients keep.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BodySender } from '../../../cluster/replication/body-sender.ts';
+import { fetchRanges } from '../../../cluster/replication/fetch-ranges.ts';
+import { FollowerLog } from '../../../cluster/replication/follower-log.ts';
 import { FollowerSession } from '../../../cluster/replication/follower-session.ts';
-import type { LogReader, LogReads } from '../../../cluster/replication/log-reads.ts';
+import type { LogReader } from '../../../cluster/replication/log-reads.ts';
+import { Replica } from '../../../cluster/replication/replica.ts';
+import type { QueueRole } from '../../../cluster/replication/role.ts';
 import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
+import { WINDOW_BYTES } from '../../../cluster/replication/sync-window.ts';
+import { PositionSet } from '../../../proto/base/position-set.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
+import { decodeFrame, ReplicationKind } from '../../../proto/peer/replication-frames.ts';
+import { entryOf } from '../../storage/replicas/replica-support.ts';
+import { SimReplicaLog, SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 
 const TICK_MS = 50;
+const MIB = 1024 * 1024;
+const COUNT = 200;
+const BODY_BYTES = 64 * 1024;
+const ENTRIES = Array.from({ length: COUNT }, (_, position) => {
+  const entry = entryOf(position, true, 1, 0, BODY_BYTES);
+  return { position, isPersistent: true, entry, tail: NO_PARTS, deliveryCount: 0 };
+});
 
-/** A queue with a replica that lacks messages. Each message is sent as one portion. */
+/** A sender, and a follower that lacks `ENTRIES`. The follower's disk writes only in `finish`. */
 class SyncingQueue {
   sentBytes = 0;
-  /** The pending reads, if the disk is slow. The test completes them. */
-  readonly reading: (() => void)[] = [];
+  linkBytesMax = Infinity;
+  session: FollowerSession | undefined;
   readonly sender: BodySender;
+  private readonly follower: FollowerLog;
+  private readonly events: (() => void)[] = [];
+  private readonly hasReceipts: boolean;
 
-  constructor(pace: SyncPace, count: number, portionBytes: number, isDiskSlow = false) {
-    const entry = { isPersistent: true, entry: Buffer.alloc(portionBytes), tail: NO_PARTS, deliveryCount: 0 };
-    const reads = {
-      add: (reader: LogReader, first: number) => {
-        const answer = (): void => reader.onRead(first, first, [{ ...entry, position: first }]);
-        if (isDiskSlow) this.reading.push(answer);
-        else answer();
-      },
-    } as unknown as LogReads;
-    this.sender = new BodySender(reads, pace, (_session, frame) => {
-      this.sentBytes += frame.length;
-      return true;
-    });
-    this.sender.fetch(new FollowerSession('b', 1, 1, 1, 1, 1, 0), [0, count - 1]);
+  constructor(pace: SyncPace, { nodeId = 'b', positionsMax = 4096, hasReceipts = true } = {}) {
+    this.hasReceipts = hasReceipts;
+    this.session = new FollowerSession(nodeId, 1, 1, 1, 1, 1, COUNT);
+    const add = (reader: LogReader, first: number, wanted: number, bytesMax: number): void => {
+      const last = Math.min(wanted, first + bytesMax / BODY_BYTES - 1);
+      this.events.push(() => reader.onRead(first, last, ENTRIES.slice(first, last + 1)));
+    };
+    const send = (frame: Buffer): void => void this.events.push(() => this.receive(frame));
+    const output = {
+      send: (_: string, frame: Buffer) => send(frame),
+      canSend: () => this.sentBytes < this.linkBytesMax,
+    };
+    this.sender = new BodySender({ reads: { add }, followers: { get: () => this.session }, output }, pace);
+    this.follower = new FollowerLog(
+      new Replica(1, { open: (_, listener) => new SimReplicaLog(listener, new SimReplicaState()) }, 0),
+      { epoch: 1, metadataIndex: 1 } as QueueRole,
+      { incarnation: 1, assignment: 1, isUncompared: false },
+      { isAutomatic: true, positionsMax },
+      { send, onRefused() {}, onLoss() {}, onDispute() {} },
+    );
+    this.follower.join(1);
+    const head = { queueId: 1, epoch: 1, session: 1, isLast: true, cut: -1, position: COUNT - 1 };
+    const lists = { history: [{ epoch: 1, first: 0 }], live: [0, COUNT - 1], publishers: [], counts: [] };
+    this.follower.onSync({ kind: ReplicationKind.sync, ...head, ...lists });
+  }
+
+  private receive(bytes: Buffer): void {
+    const frame = decodeFrame(bytes);
+    if (frame.kind === ReplicationKind.bodies) {
+      assert.ok(bytes.length < 0.3 * MIB, 'other queues can use the link between two answers');
+      this.sentBytes += frame.entries.length * BODY_BYTES;
+      this.follower.onBodies(frame);
+    } else if (frame.kind === ReplicationKind.fetch && (this.hasReceipts || frame.ranges.length > 0)) {
+      assert.ok(this.sender.fetch(this.session!, frame.ranges));
+    }
+  }
+
+  run(): this {
+    while (this.events.length > 0) this.events.shift()!();
+    return this;
+  }
+
+  /** Asserts that every message arrives exactly once, and that the sender is idle afterwards. */
+  finish(): void {
+    const { replica } = this.follower;
+    const log = replica.log as SimReplicaLog;
+    for (this.run(); log.isDirty; this.run()) {
+      log.startCommit();
+      log.endCommit();
+    }
+    this.sender.advance(TICK_MS, 0);
+    const found = [this.sentBytes, replica.stored, replica.holes.size, this.sender.isOwing];
+    assert.deepEqual(found, [COUNT * BODY_BYTES, COUNT - 1, 0, false]);
   }
 }
 
-test('while one queue is in use, the replicas of all queues together get 4 MiB per second, whatever the size of a portion', () => {
-  for (const portionBytes of [2_000, 250_000, 2_000_000]) {
-    const pace = new SyncPace();
-    pace.advance(1000, true);
-    const used = new SyncingQueue(pace, 2000, portionBytes);
-    const other = new SyncingQueue(pace, 2000, portionBytes);
-    for (let nowMs = 1000 + TICK_MS; nowMs <= 11_000; nowMs += TICK_MS) {
-      used.sender.advance(nowMs, true);
-      other.sender.advance(nowMs, false);
-    }
-    const sent = used.sentBytes + other.sentBytes;
-    const due = Math.min(10 * 4096 * 1000, 2 * 2000 * portionBytes);
-    assert.ok(sent > 0.9 * due && sent < 1.1 * due, `${sent} bytes in portions of ${portionBytes}, ${due} were due`);
+test('a transfer waits for a slow disk of the follower, whatever the batch size', () => {
+  for (const positionsMax of [1, 7, 4096]) {
+    const queue = new SyncingQueue(new SyncPace(), { positionsMax }).run();
+    assert.ok(queue.sentBytes > MIB && queue.sentBytes < WINDOW_BYTES, `${queue.sentBytes} bytes`);
+    assert.ok(queue.sender.isOwing);
+    queue.finish();
   }
 });
 
-test('the rate limit of a sync ends only after all queues have been unused for a second', () => {
+test('the queues of one node share a window, and other nodes do not wait for it', () => {
   const pace = new SyncPace();
-  pace.advance(1000, true);
-  const queue = new SyncingQueue(pace, 100, 100_000);
-  for (let nowMs = 1000 + TICK_MS; nowMs < 2000; nowMs += TICK_MS) queue.sender.advance(nowMs, false);
-  assert.ok(queue.sender.isOwing);
-  queue.sender.advance(2000, false);
-  assert.ok(!queue.sender.isOwing);
-  assert.ok(queue.sentBytes > 100 * 100_000);
+  let sentBytes = 0;
+  for (let i = 0; i < 10; i++) sentBytes += new SyncingQueue(pace).run().sentBytes;
+  assert.ok(sentBytes <= WINDOW_BYTES + MIB, `${sentBytes} bytes`);
+  new SyncingQueue(pace, { nodeId: 'c' }).finish();
 });
 
-test('while a portion is being read, the queue is not idle, because the next portion may have to wait', () => {
+test('one replica that cannot write does not stop the others on its node', () => {
   const pace = new SyncPace();
-  pace.advance(1000, true);
-  const { sender, reading } = new SyncingQueue(pace, 2, 1_000_000, true);
-  assert.ok(sender.isOwing);
-  reading.shift()!();
-  assert.deepEqual([sender.isOwing, reading.length], [true, 0], 'the second one waits');
-  sender.advance(3000, false);
-  reading.shift()!();
-  assert.ok(!sender.isOwing);
+  new SyncingQueue(pace).run();
+  new SyncingQueue(pace).finish();
+});
+
+test('the end of a session or of a leadership frees its part of the window', () => {
+  for (const isDeposed of [false, true]) {
+    const pace = new SyncPace();
+    const stalled = [new SyncingQueue(pace).run(), new SyncingQueue(pace).run()];
+    const waiting = new SyncingQueue(pace).run();
+    assert.equal(waiting.sentBytes, 0);
+    for (const queue of stalled) {
+      queue.session = undefined;
+      if (isDeposed) queue.sender.stop();
+      else queue.sender.advance(0, 0);
+    }
+    waiting.sender.advance(TICK_MS, 0);
+    waiting.finish();
+  }
+});
+
+test('a follower of an earlier release sends no receipts, and its transfer waits for a full link', () => {
+  const queue = new SyncingQueue(new SyncPace(), { hasReceipts: false });
+  queue.linkBytesMax = 2 * MIB;
+  assert.ok(queue.run().sentBytes <= 4 * MIB);
+  queue.linkBytesMax = Infinity;
+  queue.sender.advance(TICK_MS, 0);
+  queue.finish();
+});
+
+test('clients keep half of their rate, and transfers get the remaining time', () => {
+  // Operations per tick without and during a transfer, and the ticks until a portion is written.
+  const cases = [
+    { calm: 0, disturbed: 0, portionTicks: 1, timeShareMin: 0.9 },
+    { calm: 100, disturbed: 100, portionTicks: 1, timeShareMin: 0.9 },
+    { calm: 100, disturbed: 40, portionTicks: 1, timeShareMin: 0.6 },
+    { calm: 100, disturbed: 0, portionTicks: 1, timeShareMin: 0.3 },
+    { calm: 100, disturbed: 10, portionTicks: 40, timeShareMin: 0.3 }, // a slow link
+  ];
+  const ticks = 2000;
+  for (const { calm, disturbed, portionTicks, timeShareMin } of cases) {
+    const pace = new SyncPace();
+    const window = pace.windowTo('b');
+    pace.windowTo('stalled').add(1);
+    let [left, busyTicks, total] = [0, 0, 0];
+    const transfer = { onRoom: () => (left = portionTicks) };
+    for (let tick = 1; tick <= ticks; tick++) {
+      if (left === 0) window.wait(transfer);
+      const operations = left > 0 ? disturbed : calm;
+      if (left > 0) {
+        window.add(0);
+        left--;
+        busyTicks++;
+      }
+      total += operations;
+      pace.advance(tick * TICK_MS, operations);
+    }
+    const found = `${disturbed} of ${calm}: ${total} operations, transfers in ${busyTicks} ticks`;
+    assert.ok(total >= 0.5 * calm * ticks && busyTicks >= timeShareMin * ticks, found);
+  }
+});
+
+test('a request spans short gaps, but no message that the follower has', () => {
+  const missing = PositionSet.of([0, 9, 11, 19, 22, 29, 1000, 1009]);
+  const log = { isLive: (position: number) => position === 21 };
+  assert.deepEqual(fetchRanges(missing, log, -1, 100), [0, 19, 22, 29, 1000, 1009]);
+  assert.deepEqual(fetchRanges(missing, log, 4, 7), [5, 12]);
+  assert.deepEqual(fetchRanges(missing, log, 1009, 7), []);
 });

@@ -134,3 +134,29 @@ test('database: a message that is settled when its commit begins is not written,
   const { last, watermark, operations } = found.recovered;
   assert.deepEqual([last, watermark, operations, found.live(3).toRanges()], [3, 3, [], [2, 2]]);
 });
+
+test('database: inserted messages are reported as written after their commit, and long reads return each once', async () => {
+  const disk = await LevelReplicaDisk.open();
+  const { log, listener, kv } = disk;
+  const positions = Array.from({ length: 50 }, (_, at) => at);
+  const live = PositionSet.of([0, 49]);
+  log.startSync({ position: 49, history: [{ epoch: 1, first: 0 }], live, wanted: live, publishers: [], counts: [] });
+  log.append(publish(50));
+  await disk.written();
+  for (const position of positions) {
+    const entry = entryOf(position, true, 1, 0, 50_000);
+    log.insert({ position, isPersistent: true, deliveryCount: 0, entry, tail: [] });
+  }
+  const bytes = await new Promise<number>((resolve) => log.whenWritten(() => resolve(kv.bytesOf(Prefix.records))));
+  assert.ok(bytes > 50 * 50_000);
+  const found: number[] = [];
+  await new Promise<void>((resolve) => {
+    listener.onRead = (_first, last, entries) => {
+      found.push(...entries.map(({ position }) => position));
+      if (last === 49) resolve();
+      else log.read(last + 1, 49, 1024 * 1024, null);
+    };
+    log.read(0, 49, 1024 * 1024, null);
+  });
+  assert.deepEqual(found, positions);
+});

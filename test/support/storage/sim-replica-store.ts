@@ -170,6 +170,9 @@ export class SimReplicaLog implements ReplicaLog {
   private isChanged = false;
   private isAnswering = false;
   private readonly reads: { first: number; last: number; entries: readonly StoredEntry[] }[] = [];
+  /** Callbacks of `whenWritten`, by the commit for which they wait. */
+  private readonly awaitingNext: (() => void)[] = [];
+  private awaitingRunning: (() => void)[] = [];
   isRemoved = false;
 
   constructor(listener: ReplicaLogListener, disk: SimReplicaState) {
@@ -198,6 +201,7 @@ export class SimReplicaLog implements ReplicaLog {
     this.listener.onWriting();
     this.isChanged = false;
     this.running = this.changes.length;
+    this.awaitingRunning = this.awaitingNext.splice(0);
     this.isRunningSynced = this.isSyncNeeded;
     this.isSyncNeeded = false;
     this.isAnswering = this.state.wanted === null;
@@ -211,6 +215,7 @@ export class SimReplicaLog implements ReplicaLog {
     this.written = running;
     if (this.isRunningSynced) this.sync(running);
     if (!this.isRemoved && this.isAnswering) this.listener.onStored(this.runningStored);
+    if (!this.isRemoved) for (const done of this.awaitingRunning.splice(0)) done();
   }
 
   /**
@@ -300,6 +305,12 @@ export class SimReplicaLog implements ReplicaLog {
   insert({ position, isPersistent, entry, deliveryCount }: StoredEntry): void {
     const message = { isPersistent, entry: Buffer.from(entry) };
     this.change((state) => state.insert(position, message, deliveryCount), isPersistent);
+  }
+
+  whenWritten(done: () => void): void {
+    if (this.isChanged) this.awaitingNext.push(done);
+    else if (this.isCommitting) this.awaitingRunning.push(done);
+    else done();
   }
 
   dropWanted(first: number, last: number): void {
