@@ -163,6 +163,15 @@ test('frames beyond the window stay queued until credit arrives, and excess cred
   assert.deepEqual(events, ['credit for bytes that were not sent']);
 });
 
+test('credit for each 512 KiB is returned after the reads of a turn', async () => {
+  const { stream, writes } = inMemory();
+  stream.admit();
+  for (let i = 0; i < 5; i++) stream.onMessage(Buffer.alloc(256 * 1024));
+  assert.equal(writes.length, 0);
+  await nextTurn();
+  assert.deepEqual(readSocketBytes(Buffer.concat(writes)), ['credit', 'credit']);
+});
+
 test('messages that arrive during a pause follow in order, after `resume` has returned', async () => {
   const { stream, events, receive } = inMemory();
   stream.pause();

@@ -138,10 +138,15 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
   private handle(message: Buffer): void {
     this.deliver(message);
     this.owedBytes += message.length;
-    if (this.owedBytes < CREDIT_BYTES || !this.isWritable) return;
+    if (this.owedBytes < CREDIT_BYTES) return;
     this.owedBytes -= CREDIT_BYTES;
-    this.socket.write(prefixOf(CREDIT));
+    // With immediate credit, the sender could prolong this turn and delay all other sockets.
+    setImmediate(this.sendCredit);
   }
+
+  private readonly sendCredit = (): void => {
+    if (this.isWritable) this.socket.write(prefixOf(CREDIT));
+  };
 
   private copyIn(chunk: Buffer): void {
     for (let at = 0; at < chunk.length && !this.isOver; ) {
