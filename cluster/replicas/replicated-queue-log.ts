@@ -221,7 +221,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private write(item: QueuedMessage, publisherId: number, sequence: number): void {
     this.hasPublished = true;
     this.turn.markDirty(this);
-    const entry = entryOf(item, publisherId, sequence);
+    const entry = entryOf(this.leader, item, publisherId, sequence);
     const position = this.leader.publish(item.isPersistent, publisherId, sequence, entry);
     invariant(position === item.position, 'a message goes where it was told that it goes');
   }
@@ -430,12 +430,12 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 }
 
 /** Encodes a message with the publisher and sequence that it had for this queue. A start reads them from the entry. */
-function entryOf(item: QueuedMessage, publisherId: number, sequence: number): Buffer {
+function entryOf(leader: LeaderLog, item: QueuedMessage, publisherId: number, sequence: number): Buffer {
   const message = item.message!;
   const { publisherId: latestId, sequence: latestSequence } = message;
   message.publisherId = publisherId;
   message.sequence = sequence;
-  const entry = Buffer.allocUnsafe(entryBytes(item, message));
+  const entry = leader.entryRoom(entryBytes(item, message));
   writeEntry(entry, 0, item, message, 0);
   message.publisherId = latestId;
   message.sequence = latestSequence;

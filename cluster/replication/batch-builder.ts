@@ -3,9 +3,9 @@
  * to each follower.
  */
 import { ByteWriter } from '../../proto/base/byte-writer.ts';
-import { type Operation, writeOperation } from '../../proto/entry/operation.ts';
+import { type Operation, PUBLISH_HEAD_BYTES, writeOperation } from '../../proto/entry/operation.ts';
 import type { Replica } from './replica.ts';
-import { ownCopy } from './tail.ts';
+import { compacted } from './tail.ts';
 
 /** A batch is closed when it exceeds this size, or at the end of the turn. One part of a large body exceeds it. */
 const BATCH_BYTES_MAX = 255 * 1024;
@@ -14,6 +14,7 @@ export class BatchBuilder {
   private readonly replica: Replica;
   private readonly epoch: number;
   private batch: ByteWriter | null = null;
+  private room: Buffer | null = null;
   private batchFirst = 0;
   private batchBytes = 1024;
 
@@ -22,14 +23,22 @@ export class BatchBuilder {
     this.epoch = epoch;
   }
 
+  /** Returns the place of the next publish's entry in the batch, so that the entry is encoded only once. */
+  entryRoom(bytes: number): Buffer {
+    const batch = this.open();
+    batch.at = batch.reserve(PUBLISH_HEAD_BYTES + bytes); // only enlarges the buffer
+    const start = batch.at + PUBLISH_HEAD_BYTES;
+    this.room = batch.bytes.subarray(start, start + bytes);
+    return this.room;
+  }
+
   /** Adds the operation that was just appended to the replica. Returns true if the batch is full. */
   add(operation: Operation): boolean {
-    if (this.batch === null) {
-      this.batch = new ByteWriter(this.batchBytes);
-      this.batchFirst = operation.position;
-    }
-    writeOperation(this.batch, operation);
-    return this.batch.at > BATCH_BYTES_MAX;
+    const batch = this.open();
+    if (batch.at === 0) this.batchFirst = operation.position;
+    writeOperation(batch, operation, operation.entry === this.room);
+    this.room = null;
+    return batch.at > BATCH_BYTES_MAX;
   }
 
   /** Moves the current batch, if there is one, to the tail. */
@@ -39,6 +48,11 @@ export class BatchBuilder {
     this.batch = null;
     this.batchBytes = batch.at + 1024;
     const count = replica.last - this.batchFirst + 1;
-    replica.addToTail(this.epoch, this.batchFirst, count, ownCopy(batch.finish()));
+    replica.addToTail(this.epoch, this.batchFirst, count, compacted(batch.finish()));
+  }
+
+  private open(): ByteWriter {
+    this.batch ??= new ByteWriter(this.batchBytes);
+    return this.batch;
   }
 }

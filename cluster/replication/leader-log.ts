@@ -169,6 +169,11 @@ export class LeaderLog implements ReplicaOwner {
     return !isLeaseNeeded || this.output.isLeaseValid();
   }
 
+  /** Returns memory for an entry that `publish` then need not copy. `publish` must be the next call. */
+  entryRoom(bytes: number): Buffer {
+    return this.isAlone ? Buffer.allocUnsafe(bytes) : this.batch.entryRoom(bytes);
+  }
+
   /**
    * Appends a message and returns its position.
    * @param entry the message, encoded for (epoch, nextPosition). The caller must not change it afterwards.

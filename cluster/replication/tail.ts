@@ -50,11 +50,11 @@ export class TailBatch {
 }
 
 /**
- * Returns a copy with its own memory, for batches that stay in a tail. Node.js allocates small buffers from shared
- * blocks of 8 KiB. Without the copy, each batch would keep a whole block in memory, and V8 would collect garbage more
- * often.
+ * Returns a batch for a tail. It is copied unless it fills most of its memory, because a view would keep a whole block of
+ * Node's pool or of a link in memory.
  */
-export function ownCopy(bytes: Uint8Array): Buffer {
+export function compacted(bytes: Buffer): Buffer {
+  if (bytes.length > 0.75 * bytes.buffer.byteLength) return bytes;
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   copy.set(bytes);
   return copy;

@@ -32,6 +32,8 @@ export const OPERATION_BYTES_MAX = 1024 * 1024;
 export const OPERATION_PAIRS_MAX = 65_536;
 
 const HEAD_BYTES = 6;
+/** The size of a publish without its entry. */
+export const PUBLISH_HEAD_BYTES = HEAD_BYTES + 12;
 const FLAG_PERSISTENT = 1;
 const FLAGS_KNOWN = 1;
 const NO_BYTES = Buffer.alloc(0);
@@ -127,8 +129,8 @@ export class Operation {
   }
 }
 
-/** Appends the operation to a batch. */
-export function writeOperation(writer: ByteWriter, operation: Operation): void {
+/** Appends the operation to a batch. @param isInPlace true if its entry was encoded where it belongs */
+export function writeOperation(writer: ByteWriter, operation: Operation, isInPlace = false): void {
   const { kind, entry, numbers } = operation;
   const payload =
     kind === OperationKind.publish ? 12 + entry.length : kind === OperationKind.absent ? 0 : 4 + 6 * numbers.length;
@@ -141,7 +143,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   if (kind === OperationKind.publish) {
     writeU48BE(bytes, at, operation.publisherId);
     writeU48BE(bytes, at + 6, operation.sequence);
-    entry.copy(bytes, at + 12);
+    if (!isInPlace) bytes.set(entry, at + 12);
   } else if (kind !== OperationKind.absent) {
     at = writeU32BE(bytes, at, numbers.length);
     for (let i = 0; i < numbers.length; i++) at = writeU48BE(bytes, at, numbers[i]!);
