@@ -224,9 +224,8 @@ export class RemotePeers implements PeerListener {
     this.turn = turn;
     network.subscribe(this);
     for (const kind of KINDS) {
-      // Copy the frame once, because messages point into it.
       network.handle(kind, {
-        onFrame: (_nodeId, link, frame) => this.links.get(link)?.readers[kind].read(Buffer.from(frame)),
+        onFrame: (_nodeId, link, frame) => this.links.get(link)?.readers[kind].read(keptFrame(frame)),
       });
     }
   }
@@ -336,4 +335,10 @@ export class RemotePeers implements PeerListener {
 
 function cancelReasonOf(text: string): CancelReason {
   return text === 'queue-deleted' || text === 'failover' ? text : 'unavailable';
+}
+
+/** Messages point into their frame. A small frame is copied, so that it does not keep a block of the link in memory. */
+function keptFrame(frame: Uint8Array): Buffer {
+  const { buffer, byteOffset, length } = frame;
+  return length * 5 >= buffer.byteLength ? Buffer.from(buffer, byteOffset, length) : Buffer.from(frame);
 }

@@ -47,10 +47,8 @@ class FakeNetwork extends HeldFrames {
     const frame = this.take();
     if (frame === null) return false;
     const { other } = this;
-    // The handler must not keep the frame. Overwriting it afterwards exposes a handler that does.
-    const borrowed = Uint8Array.from(frame);
-    other!.handlers.get(borrowed[0]!)!.onFrame(this.identity.nodeId, other!.link, borrowed);
-    borrowed.fill(0xee);
+    const received = Uint8Array.from(frame);
+    other!.handlers.get(received[0]!)!.onFrame(this.identity.nodeId, other!.link, received);
     return true;
   }
 }

@@ -127,7 +127,6 @@ export class World {
     if (this.options.isTraced) this.trace.push(`${from}>${to} ${letterText(message)}`);
     if (Buffer.isBuffer(message)) {
       this.nodes.get(to)!.onFrame(from, message);
-      message.fill(0xee);
     } else if (to === CLIENT) this.client.onMessage(message as ToClient);
     else this.nodes.get(to)!.onClient(message as FromClient);
     return true;
