@@ -4,6 +4,7 @@
 // bench/failover.mjs measures the pause after the loss of a leader.
 import { existsSync } from 'node:fs';
 import { measureBare } from './cluster/bare.mjs';
+import { measureCatchUp } from './cluster/catch-up.mjs';
 import { measureNats, missingNats } from './cluster/nats.mjs';
 import { ratios } from './cluster/ratios.mjs';
 import { runScenario, startForScenarios } from './cluster/scenarios.mjs';
@@ -15,10 +16,10 @@ import { Workshop } from './support/workshop.mjs';
 
 const nodeCount = 3;
 const tmpfs = '/dev/shm';
-const keys = [...new Set(ratios.map(({ key }) => key))];
+const keys = [...new Set(ratios.map(({ key }) => key)), 'catch-up'];
 const usage = `node bench/cluster-ratios.mjs [options]
   --only LIST   rows to measure (${keys})
-  --rounds N    runs of each side of a ratio (3)
+  --rounds N    runs of each side of a ratio (3); catch-up runs once
   --seconds S   measured seconds per run (2)
 Rows that need rabbitmq-server or nats-server are left out unless the program is in PATH.`;
 
@@ -52,9 +53,11 @@ const systems = {
 const chosen = ratios.filter(({ key }) => only.includes(key));
 const rows = chosen.filter((row) => whyMissing(row) === null);
 const results = await measureRounds([...new Set(rows.flatMap(({ ours, reference }) => [ours, reference]))]);
+const cells = rows.map(cellsOf);
+if (only.includes('catch-up')) cells.push(await catchUpCells());
 
 console.log(`${describeMachine()}; medians of ${rounds} x ${seconds} s\n`);
-console.log(markdownTable(['measure', 'figure', 'Warren', 'reference', 'ratio'], rows.map(cellsOf)));
+console.log(markdownTable(['measure', 'figure', 'Warren', 'reference', 'ratio'], cells));
 for (const row of chosen) if (!rows.includes(row)) console.log(`\nLeft out: ${row.name}: ${whyMissing(row)}`);
 
 function amqpSystem(Cluster, workshop) {
@@ -99,6 +102,19 @@ function cellsOf({ name, figure, ours, reference }) {
   const medians = [ours, reference].map((run) => median(results.get(run).map((figures) => figures[figure.field])));
   const [dividend, divisor] = figure.isInverse ? medians.toReversed() : medians;
   return [name, figure.unit, ...medians.map(number), number(medians.includes(null) ? null : dividend / divisor)];
+}
+
+async function catchUpCells() {
+  const name = 'a replica catches up with 1 GB while its queue is in use';
+  try {
+    const result = await measureCatchUp(onDisk, { bytes: 1e9 });
+    const share = `clients keep ${Math.round(result.clientShare * 100)} % of their rate`;
+    return [name, 's', `${number(result.seconds)} (${share})`, '-', '-'];
+  } catch (error) {
+    console.error(`catch-up: ${error.message}`);
+    process.exitCode = 1;
+    return [name, 's', '-', '-', '-'];
+  }
 }
 
 function refuse(name, expected) {

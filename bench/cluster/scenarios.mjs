@@ -39,8 +39,6 @@ export const scenarios = {
 
 /** Starts a cluster with the policy that the mirrored scenarios need. */
 export async function startForScenarios(cluster) {
-  // The first node of RabbitMQ 3.13 would wait 30 s for the others, which are started after it.
-  if (cluster.name === 'rabbitmq') cluster.settingsByNode = [['cluster_formation.discovery_retry_limit = 1']];
   await cluster.start();
   await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
 }
