@@ -1,14 +1,15 @@
 /**
  * Decides when new operations of a leader are sent to its disk and its followers. Every batch costs each
- * replica a sync and a few turns, whether it has one operation or sixteen. Operations that no client is waiting for are
+ * replica a sync and a few turns, whether it has one operation or hundreds. Operations that no client is waiting for are
  * therefore delayed briefly, and sent together with the operations that arrive meanwhile (decision 0025).
  *
  *   delays -> true: delayed -> onDelayEnded after GATHERING_MS; `hurry` ends the delay
  *          -> false: sent now -> onSent, or tried again when the followers have answered
  */
-import { GATHERED_MAX } from '../replication/follower-session.ts';
 
 const GATHERING_MS = 2;
+/** This many operations are sent without delay. A usual window of unconfirmed messages fits, and needs one commit. */
+export const DELAYED_MAX = 256;
 
 export class Gathering {
   /**
@@ -30,9 +31,14 @@ export class Gathering {
     this.isAwaited = true;
   }
 
-  /** Returns true if new operations are delayed. @param last the end of the log */
-  delays(last: number): boolean {
-    if (this.isAwaited || last <= this.sent || last - this.sent >= GATHERED_MAX) return false;
+  /**
+   * Returns true if new operations are delayed.
+   * @param last the end of the log
+   * @param awaited the last position that consumers wait for
+   */
+  delays(last: number, awaited = -1): boolean {
+    if (awaited > this.sent) return false;
+    if (this.isAwaited || last <= this.sent || last - this.sent >= DELAYED_MAX) return false;
     if (!this.isDelayRunning) {
       this.isDelayRunning = true;
       this.startDelay();

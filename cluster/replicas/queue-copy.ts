@@ -173,17 +173,10 @@ export class QueueCopy implements LeaderOutput {
     if (leader === null) return;
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);
-    if (this.isGathering) return;
+    // Consumers of a quorum queue get only committed messages, so only its settles are delayed.
+    if (this.gathering.delays(this.replica.last, this.queue.type === 'quorum' ? leader.lastPublish : -1)) return;
     this.feed(leader);
     if (this.tellWhenCommitted(leader)) this.feed(leader); // the flush has committed the remaining operations
-  }
-
-  /**
-   * Returns true while new operations are delayed. Never for quorum queues, because their consumers wait for
-   * the commit.
-   */
-  private get isGathering(): boolean {
-    return this.queue.type !== 'quorum' && this.gathering.delays(this.replica.last);
   }
 
   private feed(leader: LeaderLog): void {

@@ -338,8 +338,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     next();
   }
 
-  barrier(barrier: LogBarrier, token: number): void {
-    this.leader.hurry();
+  barrier(barrier: LogBarrier, token: number, isPatient = false): void {
+    if (!isPatient) this.leader.hurry();
     this.barriers.push({ barrier, token, position: -1 });
     this.turn.markDirty(this);
   }

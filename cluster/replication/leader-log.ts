@@ -64,6 +64,8 @@ export class LeaderLog implements ReplicaOwner {
   private readonly bodies: BodySender;
   /** End of the log at the last `advance`. */
   private lastSeen = -1;
+  /** Position of the last publish in this epoch. */
+  lastPublish = -1;
   isStopped = false;
 
   constructor(
@@ -181,6 +183,7 @@ export class LeaderLog implements ReplicaOwner {
   publish(isPersistent: boolean, publisherId: number, sequence: number, entry: Buffer): number {
     const position = this.nextPosition;
     invariant(entry.length <= OPERATION_BYTES_MAX, 'a body that is too large for an operation has parts');
+    this.lastPublish = position;
     this.take(Operation.publish(this.epoch, position, isPersistent, publisherId, sequence, entry));
     return position;
   }

@@ -126,8 +126,9 @@ export interface QueueLog {
    * Calls `done` with `token` in the stores stage when everything that this log received so far is on disk.
    * If nothing is pending, `done` is called without waiting for a commit, but never inside this call. Used for
    * tx.commit and normal stops.
+   * @param isPatient true if the commit may be delayed as usual
    */
-  barrier(done: LogBarrier, token: number): void;
+  barrier(done: LogBarrier, token: number, isPatient?: boolean): void;
 
   /** Deletes the queue's records in slices. No other call may follow. */
   remove(): void;

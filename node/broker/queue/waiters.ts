@@ -121,7 +121,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   private wait(log: QueueLog, waiting: WaitingBarrier): void {
     const barrier = this.nextBarrier++;
     this.barriers.set(barrier, waiting);
-    log.barrier(this, barrier);
+    log.barrier(this, barrier, waiting.sink.isPatient);
   }
 
   onBarrier(barrier: number): void {

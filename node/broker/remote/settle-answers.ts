@@ -6,6 +6,7 @@ import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
 export class SettleAnswers implements QueueReplySink {
+  readonly isPatient = true;
   private readonly queue: Queue;
   private readonly session: () => QueueSession | null;
   /** The number of the last settle. */

@@ -1,8 +1,7 @@
 /** Tests which operations are delayed before they go to disks and followers, and which are not (decision 0025). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Gathering } from '../../../cluster/replicas/gathering.ts';
-import { GATHERED_MAX } from '../../../cluster/replication/follower-session.ts';
+import { DELAYED_MAX, Gathering } from '../../../cluster/replicas/gathering.ts';
 
 /** Starts with position 9, which was already sent. */
 function begun(): { readonly gathering: Gathering; timers: number } {
@@ -35,12 +34,19 @@ test('operations with a waiting client are sent immediately, until everything is
 test('a large amount of data is sent at once, and the end of the delay then has nothing to send', () => {
   const { gathering } = begun();
   assert.equal(gathering.delays(10), true);
-  assert.equal(gathering.delays(9 + GATHERED_MAX), false);
-  gathering.onSent(9 + GATHERED_MAX);
-  assert.equal(gathering.onDelayEnded(9 + GATHERED_MAX), false);
+  assert.equal(gathering.delays(9 + DELAYED_MAX), false);
+  gathering.onSent(9 + DELAYED_MAX);
+  assert.equal(gathering.onDelayEnded(9 + DELAYED_MAX), false);
 });
 
 test('nothing is held back if there is nothing new, because a watermark may have to be sent', () => {
   const made = begun();
   assert.deepEqual([made.gathering.delays(9), made.timers], [false, 0]);
+});
+
+test('a message for which consumers wait is sent at once, but the settles after it are held back', () => {
+  const { gathering } = begun();
+  assert.equal(gathering.delays(11, 10), false);
+  gathering.onSent(11);
+  assert.equal(gathering.delays(12, 10), true);
 });
