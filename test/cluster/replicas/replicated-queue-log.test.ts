@@ -284,3 +284,15 @@ test('a message that a quorum queue moves to its end is there once if the epoch 
   await bench.lead();
   assert.deepEqual(await bench.read(), ['b1', 'a1']);
 });
+
+test('a barrier ends the delay of a commit, unless no client waits for it', async (t) => {
+  const bench = new Bench();
+  const log = await bench.lead();
+  const { mock } = t.mock.method(bench, 'hurry');
+  log.barrier(bench.listener, 1, true);
+  assert.equal(mock.callCount(), 0);
+  log.barrier(bench.listener, 2);
+  assert.equal(mock.callCount(), 1);
+  await turns(2);
+  assert.deepEqual(bench.listener.barriers, [1, 2]);
+});
