@@ -53,7 +53,8 @@ export class OwnedTask implements RunOwner {
   }
 
   get state(): TaskState {
-    if (this.nowMs < this.safeAtMs || this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs) return 'waiting';
+    const isCutOff = !this.mayAct() && this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs;
+    if (this.nowMs < this.safeAtMs || isCutOff) return 'waiting';
     return this.run?.hasOutage === true ? 'failed' : this.phase;
   }
 
