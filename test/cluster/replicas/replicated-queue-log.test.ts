@@ -293,6 +293,7 @@ test('a barrier ends the delay of a commit, unless no client waits for it', asyn
   assert.equal(mock.callCount(), 0);
   log.barrier(bench.listener, 2);
   assert.equal(mock.callCount(), 1);
-  await turns(2);
+  bench.append('a');
+  await bench.committed();
   assert.deepEqual(bench.listener.barriers, [1, 2]);
 });

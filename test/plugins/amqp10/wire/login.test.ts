@@ -170,7 +170,9 @@ test('a connection ends when its token expires, unless it was renewed by one tha
   const renew = async (connection: Connection, claims: Record<string, string>) => {
     const body = Buffer.from(await signer.sign(claims));
     const pair = { name: 'm', source: '/management', target: '/management', properties: { paired: true } };
-    const [receiver, sender] = [connection.open_receiver({ ...pair }), connection.open_sender({ ...pair })];
+    const receiver = connection.open_receiver({ ...pair });
+    await once(receiver, 'receiver_open'); // rhea finds an attaching link by its name
+    const sender = connection.open_sender({ ...pair });
     await once(sender, 'sendable');
     sender.send({ message_id: '1', subject: 'PUT', to: '/auth/tokens', reply_to: '$me', body });
     assert.equal((await once(receiver, 'message'))[0].message.subject, '204');
