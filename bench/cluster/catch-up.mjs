@@ -21,7 +21,7 @@ export async function measureCatchUp(workshop, { bytes }) {
     await cluster.start();
     await cluster.setPolicy('backlog', '^bench', '{"ha-mode":"all"}');
     const node = { port: cluster.ports[leader], pid: cluster.pids[leader] };
-    const before = await load.run(node, [...publishing, '--warmup', 1, '--duration', 3], { withinMs });
+    const before = await load.run(node, [...publishing, '--warmup', 5, '--duration', 3], { withinMs });
     killPid(cluster.pids[away], 'SIGKILL');
     await load.fill(node, { count: Math.ceil(bytes / size), size, quietMs: 0, withinMs });
     // The start of the node counts, because it begins to fetch before the cluster reports that it is ready.

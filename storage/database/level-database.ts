@@ -42,6 +42,9 @@ const OPEN_FILES_MAX = 850;
 /** LevelDB's minimum. */
 const OPEN_FILES_SMALL = 74;
 
+/** LevelDB compacts level 0 from 4 tables on, slows down writes from 8, and stops them at 12. */
+const CONGESTED_TABLES = 7;
+
 const NO_VALUE = Buffer.alloc(0);
 /** Bytes that a closed iterator may keep until it is collected. */
 const KEPT_BYTES_MAX = 16 * 1024;
@@ -71,6 +74,11 @@ export class LevelDatabase implements KeyValueDatabase {
   /** Returns the table files that are in use now. Empty while the database is closed. */
   tables(): LiveTable[] {
     return this.level.status === 'open' ? tablesOf(this.path, this.level.getProperty('leveldb.sstables')) : [];
+  }
+
+  get isCongested(): boolean {
+    const { level } = this;
+    return level.status === 'open' && Number(level.getProperty('leveldb.num-files-at-level0')) >= CONGESTED_TABLES;
   }
 
   /** Returns the database for a call that reads tables, or may start a compaction. @throws DamageError */

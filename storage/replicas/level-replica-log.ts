@@ -149,6 +149,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private changedByWatermark(isSyncDue: boolean): void {
     if (isSyncDue) this.isSyncDue = true;
     if (++this.unwrittenMarks >= UNWRITTEN_MARKS_MAX) this.changed();
+    this.writeLater();
+  }
+
+  private writeLater(): void {
     if (this.isWriteScheduled) return;
     this.isWriteScheduled = true;
     this.scheduleWrite(this);
@@ -157,7 +161,9 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   /** Writes changes that wait for a commit. Called a little after the last activity of the queue. */
   writeMarks(): void {
     this.isWriteScheduled = false;
-    if (this.unwrittenMarks > 0 && !this.isRemoved) this.changed();
+    if (this.isRemoved) return;
+    if (this.unwrittenMarks > 0) this.changed();
+    this.tellWritten();
   }
 
   private chainOf(lane: number, isPersistent: boolean): ReplicaChain {
@@ -296,8 +302,14 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   }
 
   whenWritten(done: () => void): void {
-    if (this.writtenChanges === this.changes) done();
-    else this.awaited.push({ change: this.changes, done });
+    this.awaited.push({ change: this.changes, done });
+    this.tellWritten();
+  }
+
+  private tellWritten(): void {
+    const { awaited } = this;
+    if (awaited.length > 0 && this.store.database.isCongested) this.writeLater();
+    else while (awaited.length > 0 && awaited[0]!.change <= this.writtenChanges) awaited.shift()!.done();
   }
 
   dropWanted(first: number, last: number): void {
@@ -438,7 +450,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     const isWritten = this.runningChanges > this.writtenChanges;
     this.writtenChanges = this.runningChanges;
     if (isWritten && this.isAnswering) this.listener.onStored(this.runningStored);
-    while (this.awaited.length > 0 && this.awaited[0]!.change <= this.writtenChanges) this.awaited.shift()!.done();
+    this.tellWritten();
     this.upkeep.damagedKeys?.compact();
     this.reads.resume(this.writtenChanges);
     this.upkeep.next();

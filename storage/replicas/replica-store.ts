@@ -175,7 +175,10 @@ export interface ReplicaLog {
    * delivery count for it, the higher count is kept.
    */
   insert(entry: ReplicaEntry): void;
-  /** Calls `done` when the inserted messages are written, possibly before it returns. Not called after `remove`. */
+  /**
+   * Calls `done` when the inserted messages are written and the store can take more, possibly before it returns. Not
+   * called after `remove`.
+   */
   whenWritten(done: () => void): void;
   /** Marks messages as not wanted, because they are settled or gone. */
   dropWanted(first: number, last: number): void;

@@ -160,3 +160,19 @@ test('database: inserted messages are reported as written after their commit, an
   });
   assert.deepEqual(found, positions);
 });
+
+test('database: inserted messages are not reported as written while compactions lag', async () => {
+  const disk = await LevelReplicaDisk.open();
+  const kv = Object.assign(disk.kv, { isCongested: true });
+  let isReported = false;
+  disk.log.append(publish(0));
+  disk.log.whenWritten(() => {
+    isReported = true;
+  });
+  await disk.written();
+  assert.equal(isReported, false);
+  kv.isCongested = false;
+  disk.log.append(publish(1));
+  await disk.written();
+  assert.equal(isReported, true);
+});
