@@ -8,6 +8,7 @@ import type { MetadataTables, NodeDefinition, TableName } from '../../cluster/me
 import { fromJson } from '../../cluster/metadata/json-text.ts';
 import { canBeLost, queueNames, rowsLeftBehind } from '../../cluster/metadata/lost-rows.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { lowerBackgroundThread } from '../../storage/database/background-thread.ts';
 import { PAUSE_MS, type Patience } from '../../storage/database/commit-gathering.ts';
 import { StallWatch } from '../../storage/database/stall-watch.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../storage/directory/data-dir.ts';
@@ -22,6 +23,8 @@ import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } fr
 
 /** Delay before the reserve file is written, so that it does not slow down the start and the first messages. */
 const RESERVE_AFTER_MS = 1000;
+/** Compactions keep their priority for this long after the restart of a member, because they limit its catching up. */
+const CATCHING_UP_MS = 120_000;
 
 const patience: Patience = {
   pause: (run) => void setTimeout(run, PAUSE_MS),
@@ -91,12 +94,14 @@ async function openIn(
   const replicas = await LevelReplicaStore.open(database, messages);
   let raising = Promise.resolve();
   const timeNotes = await TimeFile.open(dataDir.path);
+  const cluster = knownCluster(raft.loadedRows, dataDir.diskId, note);
+  setTimeout(lowerBackgroundThread, cluster.others.length > 0 ? CATCHING_UP_MS : 0, dataDir.backgroundThread).unref();
   return {
     nodeId: dataDir.diskId,
     incarnation: dataDir.incarnation,
     kind: 'disc',
     dataDir: dataDir.path,
-    cluster: knownCluster(raft.loadedRows, dataDir.diskId, note),
+    cluster,
     keepMembers: () => {}, // not needed: the metadata has the members
     keepFeatureLevel: (level) => {
       raising = dataDir.raiseVersion(level).catch((error: unknown) => {

@@ -21,20 +21,23 @@ const NICE_MORE = 5;
 const ANY_KEY = Buffer.alloc(1);
 
 /**
- * Lowers the thread's priority. Call it before any other LevelDB of this process has work to do.
+ * Finds the thread. Call it before any other LevelDB of this process has work to do.
  *
  * @param database must be small or empty, because the compaction writes its buffer to disk
- * @returns the thread's id, or null if nothing was changed
+ * @returns the thread's id, or null if it is unknown
  */
-export async function lowerBackgroundThread(database: Pick<KeyValueDatabase, 'compact'>): Promise<number | null> {
+export async function findBackgroundThread(database: Pick<KeyValueDatabase, 'compact'>): Promise<number | null> {
   const before = await threadsOfProcess();
   if (before.length === 0) return null;
   // An error is ignored here, because the database's next write reports it.
   await new Promise<void>((resolve) => database.compact(ANY_KEY, ANY_KEY, () => resolve()));
   const started = (await threadsOfProcess()).filter((id) => !before.includes(id));
-  const [thread] = started;
-  if (thread === undefined || started.length > 1) return null;
-  return lowerThread(thread, NICE_MORE) ? thread : null;
+  return started.length === 1 ? started[0]! : null;
+}
+
+/** A process without privileges cannot raise the priority again. */
+export function lowerBackgroundThread(thread: number | null): void {
+  if (thread !== null) lowerThread(thread, NICE_MORE);
 }
 
 async function threadsOfProcess(): Promise<number[]> {

@@ -17,7 +17,7 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { lowerBackgroundThread } from '../database/background-thread.ts';
+import { findBackgroundThread } from '../database/background-thread.ts';
 import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
 import { DamageError, WriteBatch } from '../database/key-value.ts';
 import { LevelDatabase } from '../database/level-database.ts';
@@ -71,6 +71,8 @@ export interface DataDir {
   readonly diskId: string;
   readonly incarnation: number;
   readonly isNew: boolean;
+  /** The id of the thread that compacts the databases, if it is known. */
+  readonly backgroundThread: number | null;
   readonly messages: LevelDatabase;
   readonly raft: LevelDatabase;
   /** Each database has its own watch, and stops it when it closes. */
@@ -97,8 +99,8 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
   const lock = await lockDataDir(path);
   const opened: Closable[] = [lock];
   try {
-    await lowerBackgroundThread(lock); // do this with the lock database, because it is the first and the smallest
-    return await openLocked(path, options, opened);
+    const backgroundThread = await findBackgroundThread(lock); // the lock database is the first and the smallest
+    return { ...(await openLocked(path, options, opened)), backgroundThread };
   } catch (error) {
     // After a fault or a refusal, release all locks.
     for (const database of opened.reverse()) await closeDatabase(database);
@@ -106,7 +108,11 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
   }
 }
 
-async function openLocked(path: string, options: DataDirOptions, opened: Closable[]): Promise<DataDir> {
+async function openLocked(
+  path: string,
+  options: DataDirOptions,
+  opened: Closable[],
+): Promise<Omit<DataDir, 'backgroundThread'>> {
   await finishReset(path);
   const accepted: string[] = [];
   const policy: DamagePolicy = {

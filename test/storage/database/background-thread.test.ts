@@ -7,7 +7,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { lowerBackgroundThread } from '../../../storage/database/background-thread.ts';
+import { findBackgroundThread, lowerBackgroundThread } from '../../../storage/database/background-thread.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 
 const isLinux = process.platform === 'linux';
@@ -23,12 +23,14 @@ test('LevelDB’s thread gets a lower priority than the event loop, and other th
   });
 
   const own = getPriority();
-  const thread = await lowerBackgroundThread(database);
+  const thread = await findBackgroundThread(database);
   assert.ok(thread !== null, 'the thread was not found');
+  assert.equal(getPriority(thread), own);
+  lowerBackgroundThread(thread);
   assert.equal(getPriority(thread), Math.min(19, own + 5));
   const others = (await readdir('/proc/self/task')).map(Number).filter((id) => id !== thread);
   assert.deepEqual(new Set(others.map((id) => getPriority(id))), new Set([own]));
 
-  assert.equal(await lowerBackgroundThread(database), null, 'it is there already: which one it is can not be told');
+  assert.equal(await findBackgroundThread(database), null, 'it is there already: which one it is can not be told');
   assert.equal(getPriority(thread), Math.min(19, own + 5));
 });
