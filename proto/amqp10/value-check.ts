@@ -14,6 +14,9 @@ import { isScalarCode, unknownCode, type ValueReader } from './value-reader.ts';
 export const BODY_DEPTH_MAX = 100;
 /** Array elements can have zero bytes. An input may contain this many values more than it has bytes. */
 export const FREE_VALUES_MAX = 256;
+/** Checking this many values blocks the event loop for tens of milliseconds. */
+export const MESSAGE_VALUES_MAX = 2 ** 21;
+const TOO_MANY = `too many values, expected at most ${MESSAGE_VALUES_MAX}, and no more than the message has bytes`;
 
 /** Its methods throw an Amqp10Error. */
 export class ValueCheck {
@@ -26,7 +29,7 @@ export class ValueCheck {
 
   /** Call it after each reset of the reader. */
   reset(): void {
-    this.valuesLeft = this.reader.end - this.reader.at + FREE_VALUES_MAX;
+    this.valuesLeft = Math.min(this.reader.end - this.reader.at + FREE_VALUES_MAX, MESSAGE_VALUES_MAX);
   }
 
   /** Moves the reader past one value. */
@@ -47,7 +50,7 @@ export class ValueCheck {
 
   private content(code: number, depth: number): void {
     const { reader } = this;
-    if (--this.valuesLeft < 0) throw decodeError('an array has more elements than the message has bytes');
+    if (--this.valuesLeft < 0) throw decodeError(TOO_MANY);
     const wide = code | 0x10;
     if (wide === 0xb1 || wide === 0xb3) {
       if (!isUtf8Range(reader.bytes, reader.content(code), reader.at)) throw decodeError('a text is not valid UTF-8');

@@ -80,8 +80,10 @@ const all = {
     many(1000, (index) => onChannel(index + 1, begin())),
   ]),
   links: refused('attaches 1,000 links', /^end amqp:connection:framing-error/, () => [many(1000, sender)]),
-  'dense-frames': flooding('sends small dispositions of 16,000 values each', () =>
-    repeat(disposition(0, 0, list('modified', true, false, denseMap)), 1000),
+  'dense-frames': flooding(
+    'sends small dispositions of 16,000 values each',
+    () => repeat(disposition(0, 0, list('modified', true, false, denseMap)), 1000),
+    { told: /^end amqp:decode-error/ },
   ),
   'dense-message': refused('sends a small message of 16,000 values', /^detach amqp:decode-error/, () => [
     sender(),

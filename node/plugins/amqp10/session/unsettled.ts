@@ -10,6 +10,8 @@ import { checkAnnotations } from '../../../../proto/amqp10/annotate.ts';
 import { fieldsOf } from '../../../../proto/amqp10/composites.ts';
 import type { Disposition } from '../../../../proto/amqp10/delivery-frames.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import { ValueCheck } from '../../../../proto/amqp10/value-check.ts';
+import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
 import { Descriptor, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { delay } from '../../../base/timers.ts';
@@ -48,7 +50,7 @@ export class Unsettled {
     if (span < 0)
       throw new Amqp10Error('invalid-field', `disposition from ${first} to ${last}, expected last to follow first`);
     const firstTag = tags.lastTag + ((first + 1 - tags.lastTag) | 0);
-    if (span < SETTLES_PER_TURN_MAX) {
+    if (span < countPerTurn(outcome)) {
       for (let i = 0; i <= span; i++) this.settle(firstTag + i, outcome);
       session.sending.updateFlow();
     } else {
@@ -65,8 +67,9 @@ export class Unsettled {
 
   private async settleInTurns(tags: readonly number[], outcome: Outcome): Promise<void> {
     const { session } = this;
-    for (let start = 0; start < tags.length && !session.isEnded; start += SETTLES_PER_TURN_MAX) {
-      for (const tag of tags.slice(start, start + SETTLES_PER_TURN_MAX)) this.settle(tag, outcome);
+    const count = countPerTurn(outcome);
+    for (let start = 0; start < tags.length && !session.isEnded; start += count) {
+      for (const tag of tags.slice(start, start + count)) this.settle(tag, outcome);
       session.sending.updateFlow();
       await delay(session.client.context.node.timers, 0);
     }
@@ -83,6 +86,12 @@ export class Unsettled {
   }
 }
 
+/** Annotations are merged into each message of a range, so large ones allow few settles in a turn. */
+function countPerTurn(outcome: Outcome): number {
+  const bytes = typeof outcome === 'number' ? 1 : (outcome.annotations?.length ?? 1);
+  return Math.ceil(SETTLES_PER_TURN_MAX / bytes);
+}
+
 function outcomeOf(state: number, modified: Value): Outcome {
   if (state === Descriptor.accepted) return SettleOutcome.accept;
   if (state === Descriptor.released) return SettleOutcome.requeue;
@@ -97,5 +106,10 @@ function outcomeOf(state: number, modified: Value): Outcome {
   const pairs = messageAnnotations ?? [];
   checkAnnotations(pairs);
   const annotations = pairs.length === 0 ? null : encodeValues(typed('map', pairs));
+  if (annotations !== null) {
+    const check = new ValueCheck(new ValueReader().reset(annotations));
+    check.reset();
+    check.value();
+  }
   return { isFailed: deliveryFailed === true, isUndeliverable: undeliverableHere === true, annotations };
 }

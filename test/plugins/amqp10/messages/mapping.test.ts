@@ -202,7 +202,7 @@ test('an invalid message is refused with its reason', () => {
     [[data(LARGE_BODY).subarray(0, -1)], 'decode-error', /needs 600000 more bytes/],
     [[hex('005373 c0 03 02 40 41'), BODY], 'decode-error', /properties.userId/],
     [[hex('005373 c0 02 00 40'), BODY], 'decode-error', /1 bytes follow/],
-    [[hex('005377 f0 00000005 ffffffff 40')], 'decode-error', /more elements/],
+    [[hex('005377 f0 00000005 ffffffff 40')], 'decode-error', /too many values/],
     [[section('amqp-value', nested(101))], 'decode-error', /at most 100 levels/],
     [[annotations({ 'x-a': nested(33) }), BODY], 'decode-error', /at most 32 levels/],
     [[annotations({ plain: null }), BODY], 'invalid-field', /symbol 'plain'/],

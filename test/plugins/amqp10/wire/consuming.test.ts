@@ -1,6 +1,7 @@
 /** Credit, windows and dispositions of receivers. `Peer.next` fails if a transfer arrives that was not expected. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { pairsOf, typed } from '../../../../proto/amqp10/values.ts';
 import { eventually } from '../../../support/wait-for.ts';
 import { list, Peer, startWireNode } from './peer.ts';
 
@@ -133,4 +134,17 @@ test('a receiver learns that its queue was deleted, or that it settles too late'
   slow.credit(0, 1);
   await slow.letters(1);
   assert.match(await slow.error('detach'), /^amqp:precondition-failed: .* 10 ms/);
+});
+
+test('large annotations reach every message of a modified range', async () => {
+  await channel.assertQueue('annotated', { arguments: { 'x-queue-type': 'quorum' } });
+  for (const letter of 'abc') channel.sendToQueue('annotated', Buffer.from(letter));
+  const peer = await receiver('annotated');
+  peer.credit(0, 3);
+  await peer.letters(3);
+  const note = 'n'.repeat(2000);
+  const annotations = typed('map', pairsOf('symbol', { 'x-note': typed('string', note) }));
+  peer.send(list('disposition', true, 0, 2, true, list('modified', true, false, annotations)));
+  peer.credit(3, 3);
+  for (let i = 0; i < 3; i++) assert.ok((await peer.next('transfer')).payload.includes(note));
 });

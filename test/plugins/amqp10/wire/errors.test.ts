@@ -67,6 +67,7 @@ const requestsWithoutCredit: Mistake = async (peer) => {
   for (let id = 0; id <= WAITING_RESPONSES_MAX; id++) peer.send(list('transfer', 2, id, null, 0, true), request);
 };
 
+const dense = typed('map', pairsOf('symbol', { 'x-a': typed('array', Array(1000).fill(null)) }));
 const otherUser = Buffer.concat([encodeValues(composite('properties', { userId: Buffer.from('other') })), data('a')]);
 
 const MISTAKES: Record<'detach' | 'end' | 'close', [RegExp, Mistake][]> = {
@@ -87,6 +88,10 @@ const MISTAKES: Record<'detach' | 'end' | 'close', [RegExp, Mistake][]> = {
     [/resource-limit-exceeded: 16 responses/, requestsWithoutCredit],
   ],
   end: [
+    [
+      /decode-error: too many values/,
+      frame(list('disposition', true, 0, 0, true, list('modified', true, false, dense))),
+    ],
     [/session:unattached-handle/, frame(list('transfer', 3, 0))],
     [/session:handle-in-use/, frame(list('attach', typed('string', 'n'), 0, false))],
     [/connection:framing-error: handle 4/, frame(list('attach', typed('string', 'n'), 4, false))],

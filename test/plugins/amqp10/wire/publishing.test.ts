@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
+import { LocalQueue } from '../../../../node/broker/queue/local-queue.ts';
+import { PublishOutcome } from '../../../../node/broker/queue/queue.ts';
 import { SURPLUS_BYTES_MAX } from '../../../../node/plugins/amqp10/connection/surplus.ts';
 import { composite } from '../../../../proto/amqp10/composites.ts';
+import { MESSAGE_VALUES_MAX } from '../../../../proto/amqp10/value-check.ts';
 import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
 import { data, list, Peer, startWireNode } from './peer.ts';
 
@@ -96,4 +99,32 @@ test('a sender learns that its queue was deleted, and can use the handle again',
   peer.send(list('detach', 0, true));
   (await peer.sender(await queueOf())).transfer(2, data('a'));
   assert.deepEqual(await peer.outcomes(1), ['2 accepted']);
+});
+
+test('a body with too many values is rejected', async () => {
+  const peer = await sender(await queueOf());
+  const head = Buffer.from('005377d00000000000000000', 'hex'); // an amqp-value with a list
+  head.writeUInt32BE(MESSAGE_VALUES_MAX + 4, 4);
+  head.writeUInt32BE(MESSAGE_VALUES_MAX, 8);
+  peer.transfer(0, head, { more: true });
+  for (let part = 1; part <= 32; part++)
+    peer.transfer(0, Buffer.alloc(MESSAGE_VALUES_MAX / 32, 0x40), { more: part < 32 });
+  assert.deepEqual(await peer.outcomes(1), ['0 rejected']);
+  assert.match(await peer.error('detach'), /too many values, expected at most 2097152/);
+});
+
+test('unconfirmed messages withhold credit, and a message without credit ends the link', async (t) => {
+  t.mock.method(LocalQueue.prototype, 'publish', () => PublishOutcome.pending);
+  const peer = await sender(await queueOf());
+  for (let id = 0; id < 6; id++) peer.transfer(id, data('a'));
+  peer.credit(6, 0, { echo: true, handle: 0 });
+  assert.deepEqual(
+    [await peer.linkState(), await peer.linkState()],
+    [
+      [2, 4, 0, false],
+      [6, 0, 0, false],
+    ],
+  );
+  peer.transfer(6, data('a'));
+  assert.match(await peer.error('detach'), /^amqp:link:transfer-limit-exceeded/);
 });
