@@ -16,6 +16,7 @@
  * into a buffer whose size was computed before.
  */
 import { isUtf8Range } from '../base/byte-reader.ts';
+import { copyBytes } from '../base/copy-bytes.ts';
 import { readU16LE, readU32LE, readU48LE, writeU16LE, writeU32LE, writeU48LE } from '../base/integers.ts';
 import type { Address } from './address.ts';
 import type { AddressCache } from './address-cache.ts';
@@ -30,7 +31,6 @@ export const INLINE_BODY_BYTES_MAX = 64 * 1024;
 
 const COUNT_AT = 5;
 const FIXED_BYTES = 37;
-const SHORT_COPY_BYTES = 32;
 
 const FLAG_PERSISTENT = 1;
 const FLAG_REDELIVERED = 2;
@@ -123,13 +123,13 @@ export function writeEntry(
   writeU32LE(target, at + 29, headBytes);
   writeU32LE(target, at + 33, inParts ? 0 : message.bodyBytes);
   at = writeOptional(target, at + FIXED_BYTES, item, message);
-  at = copyRange(message.address.bytes, 0, message.address.bytes.length, target, at);
+  at = copyBytes(target, at, message.address.bytes, 0, message.address.bytes.length);
   if (message.extraRoutingKeys.length > 0) at = writeExtraKeys(target, at, message.extraRoutingKeys);
-  at = copyRange(message.bytes, propertiesStart, propertiesStart + headBytes, target, at);
+  at = copyBytes(target, at, message.bytes, propertiesStart, propertiesStart + headBytes);
   if (!inParts) {
-    at = copyRange(message.bytes, message.bodyStart, message.bodyEnd, target, at);
+    at = copyBytes(target, at, message.bytes, message.bodyStart, message.bodyEnd);
     const tail = message.bodyTail;
-    for (let i = 0; i < tail.length; i++) at = copyRange(tail[i]!, 0, tail[i]!.length, target, at);
+    for (let i = 0; i < tail.length; i++) at = copyBytes(target, at, tail[i]!, 0, tail[i]!.length);
   }
   writeU32LE(target, start, at - start - 4);
   return at;
@@ -196,15 +196,6 @@ function writeExtraKeys(target: Buffer, at: number, keys: readonly string[]): nu
     else target[at] = bytes;
     at = start + bytes;
   }
-  return at;
-}
-
-function copyRange(from: Buffer, start: number, end: number, target: Buffer, at: number): number {
-  if (end - start > SHORT_COPY_BYTES) {
-    from.copy(target, at, start, end);
-    return at + end - start;
-  }
-  for (let i = start; i < end; i++) target[at++] = from[i]!;
   return at;
 }
 

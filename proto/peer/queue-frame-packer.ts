@@ -11,8 +11,8 @@ import { type BodyFrames, type FrameSink, PART_BYTES_MAX, QUEUE_FRAME_VERSION } 
 /** A frame is passed on when it has at least this size. */
 const FRAME_BYTES_AIM = 64 * 1024;
 /** Frames are written one after the other into buffers of this size and never copied out of them. */
-const SLAB_BYTES = 256 * 1024;
-/** If less than this is left in a buffer, the next frame begins a new one. */
+const SLAB_BYTES = 272 * 1024;
+/** The next frame begins a new buffer unless this much is left, plus the size of the previous frame. */
 const SLAB_REST_BYTES = 4 * 1024;
 
 class BodyParts implements BodyFrames {
@@ -84,7 +84,7 @@ export class QueueFramePacker {
     if (out.at === this.start) return;
     const frame = out.bytes.subarray(this.start, out.at);
     this.start = out.at;
-    if (out.bytes.length - out.at < SLAB_REST_BYTES) this.moveToSlab(SLAB_BYTES);
+    if (out.bytes.length - out.at < SLAB_REST_BYTES + frame.length) this.moveToSlab(SLAB_BYTES);
     this.sink.onFrame(frame);
   }
 

@@ -15,8 +15,8 @@ import { STREAM_MESSAGE_BYTES_MAX } from '../outbox.ts';
 export const PREFIX_BYTES = 4;
 /** A prefix without a message, for flow control. */
 export const CREDIT = 0x2000_0000;
-/** A slab has room for this much, rounded up to whole messages of the current size. */
-const SLAB_BYTES = 240 * 1024;
+/** A slab has room for this much, rounded down to whole messages of the current size, but at least one. */
+const SLAB_BYTES = 272 * 1024;
 /** Additional room in a slab, for small messages between large ones. */
 const SPARE_BYTES = 4096;
 
@@ -73,7 +73,7 @@ export class SlabReader {
   /** Begins a new slab unless `bytes` fit behind `start`. */
   private makeRoom(bytes: number): void {
     if (this.start + bytes <= this.slab.length) return;
-    const count = this.isAdmitted ? Math.ceil(SLAB_BYTES / bytes) : 1;
+    const count = this.isAdmitted ? Math.max(1, Math.floor(SLAB_BYTES / bytes)) : 1;
     const slab = Buffer.allocUnsafeSlow(count * bytes + SPARE_BYTES);
     this.end = this.slab.copy(slab, 0, this.start, this.end);
     this.start = 0;
