@@ -45,6 +45,8 @@ export class BufferRule {
   look(bytes: number, unwrittenBytes: number): boolean {
     const isBusy = Math.abs(bytes - this.lookedBytes) >= BUSY_BYTES;
     this.waitMs = isBusy ? WAIT_MS_MIN : Math.min(this.waitMs * 2, WAIT_MS_MAX);
+    // V8 has freed much by itself. Without this, a high threshold would never be reached, and never be lowered.
+    if (this.lookedBytes - bytes >= 2 * BYTES_MAX) this.bytesMax = BYTES_MAX;
     this.lookedBytes = bytes;
     this.fewestBytes = Math.min(this.fewestBytes, bytes);
     if (bytes - this.fewestBytes < this.bytesMax || unwrittenBytes > UNWRITTEN_BYTES_MAX) return false;

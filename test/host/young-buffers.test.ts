@@ -21,7 +21,13 @@ test('the threshold doubles while collections free nothing, and is reset when on
   const rule = new BufferRule();
   const growing = Array.from({ length: 100 }, (_, i) => i);
   assert.deepEqual(collectedAt(rule, growing), [6, 12, 24, 48, 80]);
-  assert.deepEqual(collectedAt(rule, [10, 41, 42, 12, 18]), [42, 18]);
+  assert.deepEqual(collectedAt(rule, [90, 80, 70, 101, 102, 94, 100]), [102, 100]);
+});
+
+test('a high threshold is also reset when V8 itself frees much', () => {
+  const rule = new BufferRule();
+  assert.deepEqual(collectedAt(rule, [0, 6, 12, 24, 48]), [6, 12, 24, 48]);
+  assert.deepEqual(collectedAt(rule, [70, 48, 53, 54]), [54]);
 });
 
 test('no collection is triggered while many messages wait for the disk', () => {
