@@ -21,19 +21,23 @@ const usage = `node bench/cluster-ratios.mjs [options]
   --only LIST   rows to measure (${keys})
   --rounds N    runs of each side of a ratio (3); catch-up runs once
   --seconds S   measured seconds per run (2)
+  --warmup S    seconds of each scenario before the first round, on brokers that keep running (6)
 Rows that need rabbitmq-server or nats-server are left out unless the program is in PATH.`;
 
 const options = readOptions(usage, {
   only: { type: 'string', default: keys.join() },
   rounds: { type: 'string', default: '3' },
   seconds: { type: 'string', default: '2' },
+  warmup: { type: 'string', default: '6' },
 });
 const only = options.only.split(',');
 const rounds = Number(options.rounds);
 const seconds = Number(options.seconds);
+const warmupSeconds = Number(options.warmup);
 if (!only.every((key) => keys.includes(key))) refuse('only', `some of ${keys}`);
 if (!Number.isInteger(rounds) || rounds < 1) refuse('rounds', 'a whole number above 0');
 if (!Number.isFinite(seconds) || seconds <= 0) refuse('seconds', 'a number above 0');
+if (!(warmupSeconds >= 0)) refuse('warmup', 'a number from 0');
 
 const onDisk = new Workshop();
 const inMemory = new Workshop(tmpfs);
@@ -68,7 +72,8 @@ function amqpSystem(Cluster, workshop) {
       cluster = new Cluster(workshop, nodeCount);
       return startForScenarios(cluster);
     },
-    measure: ({ scenario, arrangement }) => runScenario(load, cluster, { scenario, arrangement, seconds }),
+    measure: (run) => runScenario(load, cluster, { ...run, seconds }),
+    warmUp: (run) => runScenario(load, cluster, { ...run, seconds: warmupSeconds }),
   };
 }
 
@@ -80,6 +85,8 @@ function whyMissing({ ours, reference }) {
 async function measureRounds(runs) {
   const figuresByRun = new Map(runs.map((run) => [run, []]));
   for (const name of new Set(runs.map(({ system }) => system))) await systems[name].start?.();
+  // On two busy processors, V8 needs about ten seconds to optimise the code of three nodes.
+  if (warmupSeconds > 0) for (const run of runs) await systems[run.system].warmUp?.(run);
   for (let round = 1; round <= rounds; round++) {
     for (const run of round % 2 === 1 ? runs : runs.toReversed()) {
       try {
