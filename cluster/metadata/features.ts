@@ -26,6 +26,7 @@ const FEATURES = {
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
   idempotency_keys: { level: 3, description: 'Queues store a repeated HTTP publish with an Idempotency-Key once' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
+  journaled_commits: { level: 7, description: 'Messages that are settled soon are written to disk only once' },
   large_message_lane: { level: 3, description: 'Large messages between nodes do not delay those of other queues' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },

@@ -115,7 +115,7 @@ async function openIn(
     messages,
     replicas,
     raft,
-    databases: [dataDir.raft, dataDir.messages],
+    databases: [dataDir.raft, dataDir.messages.level],
     stalls: new StallWatch([messages.database, raft.database]),
     messageCommits: messages.database,
     tellRaftFaults: (events) => {

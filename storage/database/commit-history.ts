@@ -10,7 +10,6 @@ import { isSealed } from './checksum.ts';
 import {
   COMMIT_KEY_BYTES,
   COMMIT_PREFIX,
-  COMMIT_VALUE_BYTES,
   type CommitRecord,
   commitNumber,
   missingCommits,
@@ -81,10 +80,9 @@ export class CommitHistory {
     }
   }
 
-  /** Assigns the next number to a commit of this size. */
-  add(bytes: number): void {
+  /** Assigns the next number to a commit. */
+  add(): void {
     this.weights[this.next % this.weights.length] = this.writtenBytes;
-    this.writtenBytes += bytes + COMMIT_VALUE_BYTES;
     this.next++;
   }
 
@@ -93,8 +91,11 @@ export class CommitHistory {
    *
    * A sync covers only LevelDB's newest write-ahead log, and an earlier unsynced commit may be in the previous log.
    * That commit is safe only when LevelDB has written it to a table, which is certain after two more write buffers.
+   *
+   * @param bytes what the commit has added to the write buffer
    */
-  written(isSync: boolean): void {
+  written(isSync: boolean, bytes: number): void {
+    this.writtenBytes += bytes;
     const own = this.next - 1;
     this.isAfterSync = isSync;
     if (!isSync) this.unsure.push(own);

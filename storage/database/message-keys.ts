@@ -4,7 +4,8 @@
  *
  *   a | queue                              counters and settled ranges of one queue
  *   c | number                             commits: see commit-record
- *   i                                      generation, raised at every start; state of the last stop: see clean-stop
+ *   i                                      generation, raised at every start; state of the last stop: see clean-stop;
+ *                                          stamp of the journal: see journaled-database
  *   k | queue | publisher                  last sequence of an idempotent publisher: see stored-sequences
  *   m | queue | lane | first position      record of persistent messages
  *   p | queue | lane | position | part     part of a large persistent body

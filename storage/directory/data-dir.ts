@@ -12,13 +12,14 @@
  *   last-scrub     the time from which the next scrub is due, written by node/alarms/scrubber. Not part of the data
  *   reserve        64 MiB that are released when the disk is full
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
- *   messages/      LevelDB: messages of durable queues
+ *   messages/      LevelDB and its journal: messages of durable queues
  *   raft/          LevelDB: the metadata log
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findBackgroundThread } from '../database/background-thread.ts';
 import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
+import { JournaledDatabase } from '../database/journaled-database.ts';
 import { DamageError, WriteBatch } from '../database/key-value.ts';
 import { LevelDatabase } from '../database/level-database.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
@@ -38,7 +39,9 @@ import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
-export const DATA_VERSION = 6;
+export const DATA_VERSION = 7;
+/** The first format with a journal. Only on Linux does a write with O_DSYNC reach the disk for certain. */
+const JOURNAL_VERSION = process.platform === 'linux' ? 7 : Infinity;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
@@ -73,7 +76,7 @@ export interface DataDir {
   readonly isNew: boolean;
   /** The id of the thread that compacts the databases, if it is known. */
   readonly backgroundThread: number | null;
-  readonly messages: LevelDatabase;
+  readonly messages: JournaledDatabase<LevelDatabase>;
   readonly raft: LevelDatabase;
   /** Each database has its own watch, and stops it when it closes. */
   readonly messagesSpace: DiskSpaceWatch;
@@ -129,15 +132,12 @@ async function openLocked(
   opened.push(raft);
   const hasNoMessages = isNew || missing.includes('messages');
   const checksAll = policy.acceptDamage || (await isCrashLoop(path, Date.now()));
-  const messages = await openDatabase(
-    join(path, 'messages'),
-    hasNoMessages,
-    options.writeBufferBytes,
-    checksAll,
-    policy,
-  );
-  opened.push(messages);
-  const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, messages, policy);
+  const { writeBufferBytes } = options;
+  const level = await openDatabase(join(path, 'messages'), hasNoMessages, writeBufferBytes, checksAll, policy);
+  opened.push(level);
+  const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, level, policy);
+  const messages = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
+  messages.isEnabled = version >= JOURNAL_VERSION;
   const incarnation = await raiseIncarnation(path, isNew, policy);
   const versionFile = join(path, 'version');
   if (isNew || missing.includes('version')) await writeFileSynced(versionFile, `${version}\n`);
@@ -148,6 +148,7 @@ async function openLocked(
     if (wanted <= version) return;
     version = wanted;
     await writeFileSynced(versionFile, `${version}\n`);
+    messages.isEnabled ||= wanted >= JOURNAL_VERSION;
   };
   await beginRun(path, Date.now());
   const unlock = async (): Promise<void> => {

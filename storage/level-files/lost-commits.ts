@@ -4,6 +4,7 @@
  *
  *   log   [5][6] damage [8][9s]     9 records that 8 was synced, and with it everything before it in this log. So 7 existed
  *   log   [5][6] damage, log [8]    nothing proves that 7 was ever on disk: the machine may have lost power
+ *   log   [5][9] damage             6 to 8 went to the journal, and are in the batch of 9
  */
 import { readFile } from 'node:fs/promises';
 import {
@@ -26,6 +27,8 @@ const HEAD_BYTES = BATCH_HEADER_BYTES + COMMIT_KEY_BYTES + COMMIT_VALUE_BYTES + 
 interface LoggedCommit extends CommitRecord {
   /** Offset in its log. */
   readonly at: number;
+  /** True if something unreadable lies between the previous commit and this one. */
+  readonly isAfterDamage: boolean;
 }
 
 /**
@@ -34,32 +37,35 @@ interface LoggedCommit extends CommitRecord {
  * @returns one sentence that describes the damage, or nothing
  */
 export async function checkLostCommits(paths: readonly string[]): Promise<string[]> {
-  const commits: CommitRecord[] = [];
+  const commits: LoggedCommit[] = [];
   const bad: string[] = [];
-  let isFirstDamaged = false;
+  let endsInDamage = false;
   for (const path of paths) {
     const file = await readFile(path);
     const scan = scanLog(file, HEAD_BYTES);
     for (const { start, end } of scan.bad) bad.push(`${path} is damaged at bytes ${start} to ${end} of ${file.length}`);
-    const found = commitsIn(scan);
-    if (commits.length === 0) isFirstDamaged = scan.bad.some(({ start }) => start < (found[0]?.at ?? 0));
+    const found = commitsIn(scan, endsInDamage);
+    if (found.length > 0) endsInDamage = false;
+    endsInDamage ||= scan.bad.some(({ start }) => start >= (found.at(-1)?.at ?? 0));
     commits.push(...found);
   }
   const oldest = commits[0]?.number ?? 0;
   if (bad.length === 0 || oldest === 0) return [];
   // Commits before the oldest one in the logs are in tables, so they are not expected here. If the log is damaged
   // before its first commit, the preceding commit is checked too.
-  const from = isFirstDamaged ? oldest - 1 : oldest;
-  const missing = missingCommits(commits.map((commit) => ({ ...commit, oldestKept: from })));
+  const from = commits[0]!.isAfterDamage ? oldest - 1 : oldest;
+  const gaps = missingCommits(commits.map((commit) => ({ ...commit, oldestKept: from })));
+  const missing = gaps.filter(([, last]) => commits.find(({ number }) => number > last)?.isAfterDamage);
   return missing.length === 0 ? [] : [`${bad.join('; ')}: commits ${runsText(missing)} were synced and are gone`];
 }
 
 /**
  * Returns the commits of one log. A sync covers all earlier commits in the same log, including commits that did not ask
  * for a sync.
+ * @param followsDamage true if the previous log ends in damage
  */
-function commitsIn({ records, bad }: LogScan): readonly LoggedCommit[] {
-  const commits: LoggedCommit[] = [];
+function commitsIn({ records, bad }: LogScan, followsDamage: boolean): readonly LoggedCommit[] {
+  const commits: Omit<LoggedCommit, 'isAfterDamage'>[] = [];
   for (const record of records) {
     const commit = commitOf(record);
     if (commit !== null) commits.push({ ...commit, at: record.at });
@@ -68,7 +74,8 @@ function commitsIn({ records, bad }: LogScan): readonly LoggedCommit[] {
   return commits.map((commit, i) => {
     const after = commits[i - 1]?.at ?? 0;
     const isAfterDamage = bad.some(({ start }) => start >= after && start < commit.at);
-    return { ...commit, isAfterSync: commit.isAfterSync || (i < lastSync && isAfterDamage) };
+    const isAfterSync = commit.isAfterSync || (i < lastSync && isAfterDamage);
+    return { ...commit, isAfterSync, isAfterDamage: isAfterDamage || (i === 0 && followsDamage) };
   });
 }
 

@@ -64,6 +64,7 @@ test(`every promise survives ${ROUNDS} power failures, and no start reports dama
 
 const LIARS = [
   ['messages', /confirmed messages are lost/],
+  ['journal', /confirmed messages are lost|are gone/],
   ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/],
 ] as const;
 

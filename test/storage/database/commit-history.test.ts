@@ -12,8 +12,8 @@ const WRITE_BUFFER_BYTES = 100_000;
 function commit(history: CommitHistory, bytes: number, isSync: boolean): number {
   history.forget();
   const number = history.next;
-  history.add(bytes);
-  history.written(isSync);
+  history.add();
+  history.written(isSync, bytes);
   return number;
 }
 

@@ -83,6 +83,10 @@ const CASES: readonly { logs: string; syncedThrough?: number; lost: string | nul
   { logs: '5 6 7x | 8s 9', lost: '7' },
   { logs: '5 6x 7 8s | 9', lost: '6' },
   { logs: '5 6 | 7x 8 9s', lost: '7' },
+  // 6 to 8 went to the journal.
+  { logs: '5 9s 10x', syncedThrough: 8, lost: null },
+  { logs: '5 9s 10x | 11 12s', syncedThrough: 9, lost: null },
+  { logs: '5 9x 14s', syncedThrough: 13, lost: '6 to 13' },
 ];
 
 for (const { logs, syncedThrough = 0, lost } of CASES) {

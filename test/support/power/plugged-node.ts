@@ -7,7 +7,16 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type FSWatcher, mkdirSync, mkdtempSync, rmSync, watch } from 'node:fs';
+import {
+  existsSync,
+  type FSWatcher,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  watch,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -30,7 +39,7 @@ export interface Pulled extends Cut {
 export class PluggedNode {
   readonly layer: SyncLayer;
   /** The database that only pretends to sync, beginning with the next start. If null, all syncs are real. */
-  unsynced: 'messages' | 'raft' | null = null;
+  unsynced: 'messages' | 'journal' | 'raft' | null = null;
   private readonly options: PluggedNodeOptions;
   private readonly folder = mkdtempSync(join(tmpdir(), 'warren-plug-'));
   private readonly dataDir = join(this.folder, 'data');
@@ -87,6 +96,8 @@ export class PluggedNode {
   private beginJournal(): void {
     rmSync(this.journalDir, { recursive: true, force: true });
     mkdirSync(this.journalDir);
+    const commits = join(this.dataDir, 'messages/journal');
+    writeFileSync(this.syncedCopy, existsSync(commits) ? readFileSync(commits) : '');
   }
 
   /** True if a module patches the database of the broker. That is not possible in the bundle, which starts faster. */
@@ -127,8 +138,8 @@ export class PluggedNode {
 
   private cut(tear: Tear): Pulled {
     const journal = readJournal(this.journalFile);
-    const { bytesBefore } = this;
-    const cut = cutPower(this.dataDir, { journal, bytesBefore, knows: this.layer.knows, tear });
+    const { bytesBefore, syncedCopy } = this;
+    const cut = cutPower(this.dataDir, { journal, bytesBefore, syncedCopy, knows: this.layer.knows, tear });
     this.bytesBefore = fileBytes(this.dataDir);
     return { ...cut, syncs: journal.syncs, looseChanges: journal.looseChanges.length };
   }
@@ -136,6 +147,10 @@ export class PluggedNode {
   async remove(): Promise<void> {
     await this.running?.kill();
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  private get syncedCopy(): string {
+    return `${this.journalFile}.synced`;
   }
 
   private get journalFile(): string {

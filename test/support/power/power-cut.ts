@@ -13,9 +13,11 @@ import {
   linkSync,
   openSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmSync,
   statSync,
+  writeFileSync,
   writeSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -35,11 +37,13 @@ export interface PowerCut {
   /** Returns whether the journal is complete for a file. */
   readonly knows: (fileName: string) => boolean;
   readonly tear: Tear;
+  /** A copy of messages/journal with only its synced writes. */
+  readonly syncedCopy: string;
 }
 
 const PAGE_BYTES = 4096;
 /** Files that the databases need. LevelDB's own text log is not one of them. */
-const DATABASE_FILE = /(\.log|\.ldb|MANIFEST-\d+|CURRENT)$/;
+const DATABASE_FILE = /(\.log|\.ldb|MANIFEST-\d+|CURRENT|journal)$/;
 
 /** Returns the size of every file below `folder`, by inode. */
 export function fileBytes(folder: string): ReadonlyMap<number, number> {
@@ -66,7 +70,7 @@ export function cutPower(folder: string, cut: PowerCut): Cut {
   const cutLogs: string[] = [];
   for (const path of filesBelow(folder)) {
     if (!cut.knows(path)) continue;
-    const bytes = cutFile(path, cut);
+    const bytes = basename(path) === 'journal' ? restorePages(path, cut) : cutFile(path, cut);
     if (DATABASE_FILE.test(path)) looseBytes += bytes;
     if (bytes > 0 && path.endsWith('.log')) cutLogs.push(path);
   }
@@ -104,6 +108,21 @@ function cutFile(path: string, { journal, bytesBefore, tear }: PowerCut): number
     closeSync(file);
   }
   return size - synced;
+}
+
+/** Gives pages of a file that is overwritten in place their synced contents: all of them, or about half. */
+function restorePages(path: string, { syncedCopy, tear }: PowerCut): number {
+  const [written, synced] = [readFileSync(path), readFileSync(syncedCopy)];
+  let looseBytes = 0;
+  for (let at = 0; at < written.length; at += PAGE_BYTES) {
+    const page = written.subarray(at, at + PAGE_BYTES);
+    const former = Buffer.concat([synced.subarray(at, at + PAGE_BYTES)], page.length);
+    if (page.equals(former)) continue;
+    looseBytes += page.length;
+    if (tear === 'nothing' || Math.random() < 0.5) former.copy(page);
+  }
+  writeFileSync(path, written);
+  return looseBytes;
 }
 
 function tearFile(file: number, synced: number, size: number, tear: Tear): void {

@@ -13,6 +13,9 @@
  * Fields are separated by tabs. WARREN_SYNC_JOURNAL names the journal. Writes are
  * not recorded: everything beyond the size of the last sync is unsynced.
  *
+ * Only messages/journal is overwritten in place, and synced by O_DSYNC. Such writes
+ * are repeated in the file WARREN_SYNC_JOURNAL.synced.
+ *
  * WARREN_TABLE_SYNC_MS delays the sync of each LevelDB table, as on a slow disk.
  * Two write-ahead logs are in use until that sync ends.
  */
@@ -30,6 +33,7 @@
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
 static int journal = -1;
+static int synced_copy = -1;
 static char journal_path[2048];
 static atomic_int links;
 static useconds_t table_sync_us;
@@ -41,7 +45,10 @@ __attribute__((constructor)) static void open_journal(void) {
   if (path == NULL || strlen(path) >= sizeof journal_path) return;
   strcpy(journal_path, path);
   journal = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-  if (journal < 0) {
+  char copy_path[2100];
+  snprintf(copy_path, sizeof copy_path, "%s.synced", path);
+  synced_copy = open(copy_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+  if (journal < 0 || synced_copy < 0) {
     perror("sync-journal: the journal can not be opened");
     _exit(70);
   }
@@ -86,6 +93,16 @@ static void keep(const char *path, char *name, size_t bytes) {
 int fsync(int fd) { return sync_and_note(fd, REAL(fsync)); }
 
 int fdatasync(int fd) { return sync_and_note(fd, REAL(fdatasync)); }
+
+ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) {
+  ssize_t written = REAL(pwrite64)(fd, bytes, count, at);
+  if (written > 0 && synced_copy >= 0 && (fcntl(fd, F_GETFL) & O_DSYNC) != 0) {
+    if (REAL(pwrite64)(synced_copy, bytes, (size_t)written, at) != written) _exit(70);
+  }
+  return written;
+}
+
+ssize_t pwrite(int fd, const void *bytes, size_t count, off_t at) { return pwrite64(fd, bytes, count, at); }
 
 int unlink(const char *path) {
   char name[2100];

@@ -1,0 +1,258 @@
+/**
+ * A LevelDB with a journal in front of it, so that a message that is settled soon is written only once. LevelDB alone
+ * would write it to its log and to a table, and read it again in a compaction.
+ *
+ *   write -> journal, while it has room
+ *         -> otherwise a checkpoint: one synced batch of LevelDB with the latest change of each key in the journal,
+ *            the new batch, and the stamp of the journal's next generation
+ *   read  -> LevelDB, merged with the journal
+ *
+ * While most records outlive the journal, as in a growing backlog, batches go to LevelDB directly.
+ *
+ * Source: docs/decisions/0045-journal.md.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { invariant } from '../../proto/base/invariant.ts';
+import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
+import { COMMIT_PREFIX } from './commit-record.ts';
+import { type DamagePolicy, reportDamage } from './damage.ts';
+import { type Change, firstStamp, frameBytes, generationOf, Journal, stampAfter } from './journal.ts';
+import {
+  type KeyRange,
+  type KeyValue,
+  type KeyValueDatabase,
+  type MeasureDone,
+  type ReadDone,
+  WriteBatch,
+  type WriteDone,
+} from './key-value.ts';
+import { Prefix } from './message-keys.ts';
+import { firstKey, keyAfter, readAll } from './read-all.ts';
+import { writeFileSynced } from './synced-file.ts';
+
+const STAMP_KEY = Buffer.from([Prefix.info, 3]);
+const NO_VALUE = Buffer.alloc(0);
+/** Maximum number of keys in the journal. Each read compares all of them, and a checkpoint writes them in one turn. */
+const KEYS_MAX = 8192;
+/** After a journal whose records were mostly still live, LevelDB directly gets this many times its size. */
+const BYPASS_FACTOR = 32;
+/** Room for a key in a read of LevelDB. */
+const KEY_BYTES_MAX = 32;
+
+export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase> implements KeyValueDatabase {
+  readonly level: Level;
+  /** Set it to true when the directory has a format that older releases refuse. They would ignore the journal. */
+  isEnabled = false;
+  isLastWriteJournaled = false;
+  private readonly path: string;
+  private readonly bytesMax: number;
+  private readonly journal: Journal;
+  private readonly checkpoint = new WriteBatch();
+  /** The current generation. Null until the journal is first used. */
+  private stamp: Buffer | null = null;
+  /** True after the start and after a fault: the file may have frames with the current stamp that are not in memory. */
+  private needsCheckpoint = true;
+  /** False after an unsynced write of LevelDB, which a sync of the journal would not cover. */
+  private isLevelSynced = false;
+  private bypassBytes = 0;
+  /** A fault that the next write must report, because LevelDB has to be reopened. */
+  private fault: unknown = null;
+  private runningReads = 0;
+  /** Writes run one after the other. */
+  private work = Promise.resolve();
+
+  private constructor(level: Level, path: string, bytesMax: number) {
+    this.level = level;
+    this.path = path;
+    this.bytesMax = bytesMax;
+    this.journal = new Journal(path);
+  }
+
+  /** Reads the journal in the folder of `level`. It writes nothing unless damage is accepted. @throws DamageError */
+  static async open<Level extends KeyValueDatabase>(
+    level: Level,
+    folder: string,
+    bytesMax: number,
+    policy: DamagePolicy,
+  ): Promise<JournaledDatabase<Level>> {
+    const database = new JournaledDatabase(level, join(folder, 'journal'), bytesMax);
+    await database.recover(policy);
+    return database;
+  }
+
+  private async recover(policy: DamagePolicy): Promise<void> {
+    const [pair] = await readAll(this.level, STAMP_KEY, keyAfter(STAMP_KEY));
+    if (pair !== undefined && isSealed(pair.key, pair.value)) this.stamp = pair.value.subarray(VALUE_HEADER_BYTES);
+    const file = await readFile(this.path).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return null; // expected before the first use
+      throw error;
+    });
+    if (file === null) {
+      if (this.stamp !== null) reportDamage(policy, `${this.path} is missing: the latest commits may be gone`);
+      this.stamp = null;
+      if (pair !== undefined) await writeFileSynced(this.path, '');
+      return;
+    }
+    const newest = firstStamp(file);
+    const [found, expected] = [generationOf(newest), generationOf(this.stamp)];
+    if (found > expected) {
+      reportDamage(policy, `${this.path} has generation ${found}, expected at most ${expected}: a checkpoint is gone`);
+      this.stamp = newest;
+    }
+    if (this.stamp !== null) this.journal.recover(file, this.stamp);
+    if (found <= expected || this.journal.keyCount === 0) return;
+    // The lost checkpoint may have ended this generation. Its changes must not replace those of later commits.
+    const later = await firstKey(this.level, keyAfter(this.journal.lastTrace.key), Buffer.of(COMMIT_PREFIX + 1));
+    if (later !== null) this.journal.clear(true);
+  }
+
+  get isCongested(): boolean {
+    return this.level.isCongested === true;
+  }
+
+  write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
+    invariant(batch.length > 0, 'a batch has a change');
+    this.run(done, async () => {
+      if (this.fault !== null) throw this.fault;
+      this.isLastWriteJournaled = this.takes(batch, isSync);
+      if (!this.isLastWriteJournaled) return this.writeThrough(batch, isSync);
+      this.needsCheckpoint = true;
+      await this.journal.append(this.stamp!, batch, isSync);
+      this.needsCheckpoint = false;
+    });
+  }
+
+  private takes(batch: WriteBatch, isSync: boolean): boolean {
+    const { journal } = this;
+    if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced || this.bypassBytes > 0) return false;
+    if (!isSync && journal.bytes === 0) return false;
+    const hasRoom = journal.bytes + frameBytes(batch) <= this.bytesMax && journal.keyCount + batch.length <= KEYS_MAX;
+    return hasRoom && batch.bytes <= this.bytesMax / 4;
+  }
+
+  private async writeThrough(batch: WriteBatch, isSync: boolean): Promise<void> {
+    this.bypassBytes -= batch.bytes;
+    if (this.journal.bytes > 0 || (this.isEnabled && this.needsCheckpoint)) return this.writeCheckpoint(batch);
+    await called((done) => this.level.write(batch, isSync, done));
+    this.isLevelSynced = isSync;
+  }
+
+  private async writeCheckpoint(batch: WriteBatch | null): Promise<void> {
+    const { checkpoint, journal } = this;
+    this.needsCheckpoint = true;
+    if (this.stamp === null) await writeFileSynced(this.path, '');
+    const stamp = stampAfter(this.stamp);
+    checkpoint.clear();
+    // lost-commits.ts expects the trace of the newest commit at the beginning of LevelDB's batch.
+    const trace = batch === null ? journal.lastTrace : { key: batch.keys[0]!, value: batch.values[0]! };
+    checkpoint.add(trace.key, trace.value);
+    const own = new Set(batch?.keys.map((key) => key.toString('latin1')));
+    for (const { key, value } of journal.changes()) if (!own.has(key.toString('latin1'))) checkpoint.add(key, value);
+    if (checkpoint.bytes > this.bytesMax / 2) this.bypassBytes = BYPASS_FACTOR * this.bytesMax;
+    for (let i = 1; batch !== null && i < batch.length; i++) checkpoint.add(batch.keys[i]!, batch.values[i]!);
+    checkpoint.put(STAMP_KEY, Buffer.concat([Buffer.alloc(VALUE_HEADER_BYTES, VALUE_VERSION), stamp]));
+    await called((done) => this.level.write(checkpoint, true, done));
+    checkpoint.clear();
+    journal.clear(this.runningReads > 0 || this.bypassBytes > 0);
+    this.stamp = stamp;
+    this.needsCheckpoint = false;
+    this.isLevelSynced = true;
+  }
+
+  read(range: KeyRange, done: ReadDone): void {
+    const changes = this.journal.keyCount === 0 ? [] : this.journal.changes(range);
+    if (changes.length === 0) {
+      this.level.read(range, done);
+      return;
+    }
+    this.runningReads++;
+    const countMax = range.countMax + changes.length;
+    const bytesMax = range.bytesMax + changes.length * KEY_BYTES_MAX;
+    this.level.read({ ...range, countMax, bytesMax }, (error, stored, isEnd) => {
+      this.runningReads--;
+      if (error !== null) return done(error, [], false);
+      const result = merge(range, stored, isEnd, range.isReverse ? changes.reverse() : changes);
+      if (result.pairs.length > 0 || result.isEnd) return done(null, result.pairs, result.isEnd);
+      // The journal has deleted everything that was read.
+      const { key } = stored.at(-1)!;
+      this.read(range.isReverse ? { ...range, until: key } : { ...range, from: keyAfter(key) }, done);
+    });
+  }
+
+  measure(first: Buffer, last: Buffer, done: MeasureDone): void {
+    this.level.measure(first, last, done);
+  }
+
+  /** Empties the journal first, because LevelDB must know the deletions. */
+  compact(first: Buffer, last: Buffer, done: WriteDone): void {
+    this.run(
+      () => this.level.compact(first, last, done),
+      () => this.empty(),
+    );
+  }
+
+  private async empty(): Promise<void> {
+    try {
+      if (this.fault !== null || this.stamp === null) return;
+      if (this.journal.keyCount > 0) await this.writeCheckpoint(null);
+      await this.journal.shrink();
+    } catch (error) {
+      this.fault = error; // a fault of the disk. The journal still has everything
+    }
+  }
+
+  reopen(done: WriteDone): void {
+    this.run(done, async () => {
+      await called((reopened) => this.level.reopen(reopened));
+      this.fault = null;
+    });
+  }
+
+  close(done: WriteDone): void {
+    this.run(done, async () => {
+      if (!this.needsCheckpoint) await this.empty(); // a failed start leaves the journal as it is
+      await this.journal.close();
+      await called((closed) => this.level.close(closed));
+    });
+  }
+
+  private run(done: WriteDone, step: () => Promise<void>): void {
+    this.work = this.work.then(step).then(
+      () => done(null),
+      (error: unknown) => done(error instanceof Error ? error : new Error(String(error))),
+    );
+  }
+}
+
+function called(call: (done: WriteDone) => void): Promise<void> {
+  return new Promise((resolve, reject) => call((error) => (error === null ? resolve() : reject(error))));
+}
+
+/** Applies the changes to a result of LevelDB. Both lists are in the order of the range. */
+function merge(
+  range: KeyRange,
+  stored: readonly KeyValue[],
+  isStoredEnd: boolean,
+  changes: readonly Change[],
+): { readonly pairs: readonly KeyValue[]; readonly isEnd: boolean } {
+  const pairs: KeyValue[] = [];
+  const sign = range.isReverse ? -1 : 1;
+  let bytes = 0;
+  for (let s = 0, c = 0; s < stored.length || (isStoredEnd && c < changes.length); ) {
+    if (pairs.length >= range.countMax || bytes > range.bytesMax) return { pairs, isEnd: false };
+    const [old, change] = [stored[s], changes[c]];
+    const order = old === undefined ? 1 : change === undefined ? -1 : sign * old.key.compare(change.key);
+    if (order <= 0) s++;
+    if (order >= 0) c++;
+    const pair = order < 0 ? old! : copyOf(change!, range.isKeysOnly);
+    if (pair === null) continue;
+    pairs.push(pair);
+    bytes += pair.key.length + pair.value.length;
+  }
+  return { pairs, isEnd: isStoredEnd };
+}
+
+function copyOf({ key, value }: Change, isKeysOnly: boolean): KeyValue | null {
+  return value === null ? null : { key: Buffer.from(key), value: isKeysOnly ? NO_VALUE : Buffer.from(value) };
+}

@@ -1,0 +1,276 @@
+/**
+ * The journal in front of LevelDB. A crash is simulated by closing LevelDB without the journal's knowledge.
+ * test/crash/plug.test.ts covers power failures.
+ */
+import assert from 'node:assert/strict';
+import { cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { SeededRandom } from '../../../proto/base/seeded-random.ts';
+import { VALUE_HEADER_BYTES } from '../../../storage/database/checksum.ts';
+import { Database } from '../../../storage/database/database.ts';
+import { JournaledDatabase } from '../../../storage/database/journaled-database.ts';
+import { type KeyRange, type KeyValue, WriteBatch, type WriteDone } from '../../../storage/database/key-value.ts';
+import { LevelDatabase } from '../../../storage/database/level-database.ts';
+import { readAll } from '../../../storage/database/read-all.ts';
+import { DATA_DIR_DEFAULTS, openDataDir } from '../../../storage/directory/data-dir.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { WrappedDatabase } from '../../support/wrapped-database.ts';
+import { DATABASE_OPTIONS, Events, finished, Space, turnQueue } from '../support.ts';
+
+const JOURNAL_BYTES = 16 * 1024;
+const [FIRST, LAST] = [Buffer.from('m'), Buffer.from('n')];
+
+/** Texts by key. Null deletes. */
+type Changes = Readonly<Record<string, string | null>>;
+
+class CountedLevel extends WrappedDatabase {
+  bytes = 0;
+  isFull = false;
+
+  override write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
+    this.bytes += batch.bytes;
+    if (this.isFull) setImmediate(done, new Error('No space left on device'));
+    else super.write(batch, isSync, done);
+  }
+}
+
+class World {
+  readonly folder = join(temporaryFolder('journal'), 'messages');
+  readonly file = join(this.folder, 'journal');
+  readonly losses: string[] = [];
+  level!: CountedLevel;
+  kv!: JournaledDatabase;
+
+  static async open(context: TestContext): Promise<World> {
+    const world = new World();
+    await world.start();
+    context.after(() => finished((done) => world.kv.close(done)));
+    return world;
+  }
+
+  async start(acceptDamage = false): Promise<void> {
+    const options = { writeBufferBytes: 1024 * 1024, createIfMissing: true };
+    this.level = new CountedLevel(await LevelDatabase.open(this.folder, options));
+    const policy = { acceptDamage, onLoss: (text: string) => this.losses.push(text) };
+    this.kv = await JournaledDatabase.open(this.level, this.folder, JOURNAL_BYTES, policy);
+    this.kv.isEnabled = true;
+  }
+
+  /** Closing the journal afterwards only releases its files, because LevelDB accepts no checkpoint. */
+  async crash(): Promise<void> {
+    await finished((done) => this.level.close(done));
+    const bytes = existsSync(this.file) ? readFileSync(this.file) : null;
+    await finished((done) => this.kv.close(done));
+    if (bytes !== null) writeFileSync(this.file, bytes);
+  }
+
+  write(changes: Changes, isSync = true): Promise<void> {
+    return finished((done) => this.kv.write(fill(new WriteBatch(), changes), isSync, done));
+  }
+
+  /** Opens the layer that adds a trace to each commit, and commits each of the changes. */
+  async commit(...commits: readonly Changes[]): Promise<void> {
+    const database = await Database.open(this.kv, turnQueue(), new Events(), new Space(), DATABASE_OPTIONS);
+    for (const changes of commits) {
+      const writeInto = (batch: WriteBatch): void => {
+        fill(batch, changes).isSync = true;
+      };
+      await new Promise<void>((onCommitted) => database.markDirty({ isCommitDirty: false, writeInto, onCommitted }));
+    }
+  }
+
+  async contents(): Promise<Changes> {
+    return Object.fromEntries((await readAll(this.kv, FIRST, LAST)).map(textsOf));
+  }
+
+  damage(text: string): void {
+    const bytes = readFileSync(this.file);
+    bytes[bytes.indexOf(text)]! ^= 1;
+    writeFileSync(this.file, bytes);
+  }
+}
+
+function fill(batch: WriteBatch, changes: Changes): WriteBatch {
+  for (const [key, text] of Object.entries(changes)) {
+    if (text === null) batch.delete(Buffer.from(key));
+    else batch.put(Buffer.from(key), Buffer.from('\x01'.repeat(VALUE_HEADER_BYTES) + text));
+  }
+  return batch;
+}
+
+function textsOf({ key, value }: KeyValue): [string, string] {
+  return [key.toString(), value.toString('latin1', VALUE_HEADER_BYTES)];
+}
+
+const linuxOnly = { skip: process.platform !== 'linux' && 'only Linux uses the journal' };
+
+for (const seed of [1, 2, 3]) {
+  test(`reads see exactly what was written, across checkpoints and crashes (seed ${seed})`, linuxOnly, async (t) => {
+    const world = await World.open(t);
+    const random = new SeededRandom(seed);
+    const anyKey = (): string => `m${String(random.below(40)).padStart(2, '0')}`;
+    const model = new Map<string, string>();
+    let journaled = 0;
+    for (let step = 0; step < 400; step++) {
+      const changes: Record<string, string | null> = {};
+      for (let left = 1 + random.below(6); left > 0; left--) {
+        changes[anyKey()] = random.below(2) === 0 ? null : String(step).padEnd(random.below(400), '.');
+      }
+      const [from, until] = [anyKey(), anyKey()].sort() as [string, string];
+      const [isReverse, isKeysOnly] = [random.below(2) === 0, random.below(3) === 0];
+      const limits = { countMax: 1 + random.below(8), bytesMax: 1 + random.below(800) };
+      const range: KeyRange = { from: Buffer.from(from), until: Buffer.from(until), isReverse, isKeysOnly, ...limits };
+      await world.write(changes, random.below(5) > 0);
+      if (world.kv.isLastWriteJournaled) journaled++;
+      for (const [key, text] of Object.entries(changes)) text === null ? model.delete(key) : model.set(key, text);
+      if (random.below(80) === 0) await finished((done) => world.kv.compact(FIRST, LAST, done));
+      if (random.below(80) === 0) await world.crash().then(() => world.start());
+
+      const keys = [...model.keys()].filter((key) => key >= from && key < until).sort();
+      const expected = (isReverse ? keys.reverse() : keys).map((key) => [key, isKeysOnly ? '' : model.get(key)]);
+      const { pairs, isEnd } = await new Promise<{ pairs: readonly KeyValue[]; isEnd: boolean }>((resolve, reject) =>
+        world.kv.read(range, (error, pairs, isEnd) => (error === null ? resolve({ pairs, isEnd }) : reject(error))),
+      );
+      assert.deepEqual(pairs.map(textsOf), isEnd ? expected : expected.slice(0, pairs.length), `step ${step}`);
+      assert.ok(pairs.length <= range.countMax && (isEnd || pairs.length > 0), `step ${step}`);
+    }
+    assert.ok(journaled > 300, `only ${journaled} writes used the journal`);
+  });
+}
+
+test('records that are deleted soon do not reach LevelDB', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  for (let i = 0; i < 100; i++) await world.write({ [`m${i}`]: '.'.repeat(1000), [`m${i - 1}`]: null });
+  assert.ok(world.level.bytes < 12_000, `LevelDB got ${world.level.bytes} of 100,000 bytes`);
+  assert.deepEqual(Object.keys(await world.contents()), ['m99']);
+});
+
+test('a growing backlog bypasses the journal, which is tried again later', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  let route = '';
+  for (let i = 0; i < 150; i++) {
+    await world.write({ [`m${i}`]: '.'.repeat(4000) });
+    route += world.kv.isLastWriteJournaled ? 'j' : 'L';
+  }
+  assert.match(route, /^Lj{4}L{131,133}j{4}L+$/);
+});
+
+test('the journal is not used for a large batch, or before LevelDB has synced its own', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  const steps = [
+    { bytes: 1, isSync: true, isJournaled: false }, // begins a generation
+    { bytes: 1, isSync: false, isJournaled: false },
+    { bytes: 1, isSync: true, isJournaled: false },
+    { bytes: 1, isSync: true, isJournaled: true },
+    { bytes: 1, isSync: false, isJournaled: true },
+    { bytes: JOURNAL_BYTES / 4, isSync: true, isJournaled: false },
+  ];
+  for (const [index, { bytes, isSync, isJournaled }] of steps.entries()) {
+    await world.write({ m: '.'.repeat(bytes) }, isSync);
+    assert.equal(world.kv.isLastWriteJournaled, isJournaled, `step ${index}`);
+  }
+});
+
+test('a read keeps its values while later writes reuse the memory of the journal', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  for (const text of ['first', 'second']) await world.write({ m1: text });
+  const { promise, answer } = heldRead(t, world);
+  await world.write({ m2: '.'.repeat(JOURNAL_BYTES) });
+  await world.write({ m3: 'something else' });
+  await answer();
+  assert.deepEqual(await promise, { m1: 'second' });
+});
+
+/** Starts a read whose result LevelDB passes on only at `answer`. */
+function heldRead(context: TestContext, world: World) {
+  const read = world.level.read.bind(world.level);
+  const held = new Promise<() => void>((resolve) => {
+    const hold: typeof read = (range, done) => read(range, (...result) => resolve(() => done(...result)));
+    context.mock.method(world.level, 'read', hold, { times: 1 });
+  });
+  return { promise: world.contents(), answer: async () => (await held)() };
+}
+
+test('a checkpoint that fails loses nothing, and the next write reports the full disk', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  for (const key of ['m1', 'm2']) await world.write({ [key]: key });
+  world.level.isFull = true;
+  await finished((done) => world.kv.compact(FIRST, LAST, done));
+  await assert.rejects(world.write({ m3: 'm3' }), /No space left/);
+  assert.deepEqual(await world.contents(), { m1: 'm1', m2: 'm2' });
+  world.level.isFull = false;
+  await finished((done) => world.kv.reopen(done));
+  for (const key of ['m3', 'm4']) await world.write({ [key]: key });
+  await world.crash().then(() => world.start());
+  assert.deepEqual(await world.contents(), { m1: 'm1', m2: 'm2', m3: 'm3', m4: 'm4' });
+});
+
+test('a normal stop moves the journal into LevelDB', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  for (const key of ['m1', 'm2']) await world.write({ [key]: key });
+  await finished((done) => world.kv.close(done));
+  assert.equal(statSync(world.file).size, 0);
+  await world.start();
+  assert.deepEqual(await world.contents(), { m1: 'm1', m2: 'm2' });
+});
+
+const COMMITS = ['one', 'two', 'three', 'four'].map((text, index) => ({ [`m${index + 1}`]: text }));
+
+for (const { text, error, left } of [
+  { text: 'two', error: /commits 2 were synced and are gone/, left: ['one', 'three', 'four'] },
+  { text: 'three', error: /commits 3 were synced and are gone/, left: ['one', 'two', 'four'] },
+  { text: 'four', error: null, left: ['one', 'two', 'three'] }, // looks like an unfinished write
+]) {
+  test(`damage in commit '${text}' of the journal ${error ? 'is named' : 'ends it'}`, linuxOnly, async (t) => {
+    const world = await World.open(t);
+    await world.commit(...COMMITS);
+    await world.crash();
+    world.damage(text);
+    await world.start();
+    assert.deepEqual(Object.values(await world.contents()), left);
+    await (error === null ? world.commit() : assert.rejects(world.commit(), error));
+  });
+}
+
+test('a missing journal is damage', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  await world.commit(...COMMITS);
+  await world.crash();
+  rmSync(world.file);
+  await assert.rejects(world.start(), /journal is missing/);
+  await finished((done) => world.level.close(done));
+  await world.start(true);
+  assert.deepEqual([await world.contents(), world.losses.length], [{ m1: 'one' }, 1]);
+});
+
+test('a journal that is newer than LevelDB is damage, and its commits survive the repair', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  const older = join(temporaryFolder('journal'), 'older');
+  await world.commit({ m0: 'zero' });
+  cpSync(world.folder, older, { recursive: true });
+  await world.crash().then(() => world.start());
+  await world.commit(...COMMITS);
+  await world.crash();
+  cpSync(world.file, join(older, 'journal'));
+  rmSync(world.folder, { recursive: true });
+  cpSync(older, world.folder, { recursive: true });
+  await assert.rejects(world.start(), /has generation 2, expected at most 1/);
+  await finished((done) => world.level.close(done));
+  await world.start(true);
+  assert.deepEqual(Object.values(await world.contents()), ['zero', 'two', 'three', 'four']);
+});
+
+test('a data directory gets a journal only with format 7, which earlier releases refuse', linuxOnly, async () => {
+  const path = join(temporaryFolder('journal'), 'data');
+  const directory = await openDataDir(path, { ...DATA_DIR_DEFAULTS, hasReserve: false });
+  const found: boolean[] = [];
+  for (const version of [6, 7]) {
+    await directory.raiseVersion(version);
+    await finished((done) => directory.messages.write(fill(new WriteBatch(), { m: 'm' }), true, done));
+    found.push(existsSync(join(path, 'messages/journal')));
+  }
+  for (const database of [directory.messages, directory.raft]) await finished((done) => database.close(done));
+  await directory.unlock();
+  assert.deepEqual(found, [false, true]);
+});
