@@ -25,6 +25,7 @@ export async function placesOf(count: number): Promise<readonly Place[]> {
 
 export class UpgradedNode {
   readonly place: Place;
+  readonly dataDir: string;
   private readonly folder: string;
   private readonly settings: Readonly<Record<string, string>>;
   private running: WarrenProcess | null = null;
@@ -32,6 +33,7 @@ export class UpgradedNode {
   constructor(place: Place, places: readonly Place[], folder: string) {
     this.place = place;
     this.folder = folder;
+    this.dataDir = join(folder, place.name);
     const peers = places.map(({ name, peer }, i) => [
       `cluster_formation.classic_config.nodes.${i + 1}`,
       `${name}:${peer}`,
@@ -60,7 +62,7 @@ export class UpgradedNode {
   async start(program: string | null, settings: Readonly<Record<string, string>> = {}): Promise<void> {
     this.running = await WarrenProcess.start({
       ...(program === null ? {} : { program }),
-      dataDir: join(this.folder, this.place.name),
+      dataDir: this.dataDir,
       words: ['--node-name', this.place.name, '--cookie-file', join(this.folder, 'cookie')],
       settings: { ...this.settings, ...(program === null ? NEW_SETTINGS : {}), ...settings },
     });

@@ -18,6 +18,8 @@ const RELEASES = {
   level4: { commit: 'b0ab9bc52f', variable: 'WARREN_UPGRADE_FROM_LEVEL_4' },
   /** The last one with feature level 5, which has no AMQP 1.0. */
   level5: { commit: '3db8cfb156', variable: 'WARREN_UPGRADE_FROM_LEVEL_5' },
+  /** The last one with feature level 6, which has no journal. */
+  level6: { commit: '06d9fb851e', variable: 'WARREN_UPGRADE_FROM_LEVEL_6' },
 };
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
@@ -211,6 +211,24 @@ test('AMQP 1.0 clients are refused with the reason until every node is upgraded,
   receiver.credit(0, 4);
   assert.equal(await receiver.letters(4), 'abbc');
   assert.deepEqual(await takeAll(await channelTo(second), 'work'), ['d']);
+});
+
+test('an upgraded node writes no journal until every node is upgraded', async (context) => {
+  const nodes = await startOldCluster(context, 3, oldRelease('level6'));
+  const channelTo = async (node: UpgradedNode) => (await amqpClient(node.place.amqp, '/')).channel;
+  const journals = async () => nodes.filter(({ dataDir }) => existsSync(join(dataDir, 'messages/journal'))).length;
+  await eventually('', () => featuresDisabled(nodes[0]!));
+  await (await channelTo(nodes[0]!)).assertQueue('work', { arguments: { 'x-queue-type': 'quorum' } });
+
+  for (const [index, node] of nodes.entries()) {
+    await publish(await channelTo(node), 'work', [`before ${index}`]);
+    assert.equal(await journals(), 0);
+    await node.stop().then(() => node.start(null));
+  }
+
+  const channel = await channelTo(nodes[0]!);
+  await eventually(3, () => publish(channel, 'work', ['after']).then(journals));
+  assert.deepEqual((await takeAll(channel, 'work')).slice(0, 4), ['before 0', 'before 1', 'before 2', 'after']);
 });
 
 for (const release of ['level3', 'level4'] as const) {
