@@ -209,9 +209,9 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     });
   }
 
+  /** Leaves the journal as it is. In a checkpoint, one damaged byte would cost all its commits. */
   close(done: WriteDone): void {
     this.run(done, async () => {
-      if (!this.needsCheckpoint) await this.empty(); // a failed start leaves the journal as it is
       await this.journal.close();
       await called((closed) => this.level.close(closed));
     });

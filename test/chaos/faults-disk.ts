@@ -3,7 +3,7 @@
  * ignores syncs, or when a snapshot of one machine is restored. The other replicas are complete, so no confirmed
  * message may be lost.
  */
-import { readdirSync, statSync, truncateSync } from 'node:fs';
+import { existsSync, readdirSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Fault, READY_MS, replaceDisk, shuffled, untilComplete, type World } from './world.ts';
 
@@ -29,13 +29,18 @@ export const diskFaults: readonly Fault[] = [
   },
 ];
 
-/** Truncates each write-ahead log of a database at a random offset. Returns the number of bytes removed. */
+/**
+ * Truncates the journal of a database at a random offset. Or it empties the journal, which has the latest writes, and
+ * truncates each write-ahead log. Returns the number of bytes removed.
+ */
 function loseWrites({ random }: World, folder: string): number {
   let lost = 0;
-  for (const name of readdirSync(folder).filter((file) => file.endsWith('.log'))) {
+  const hasJournal = existsSync(join(folder, 'journal'));
+  const losesLogs = !hasJournal || random.below(2) === 0;
+  for (const name of readdirSync(folder).filter((file) => file === 'journal' || (losesLogs && file.endsWith('.log')))) {
     const path = join(folder, name);
     const { size } = statSync(path);
-    const left = random.below(size + 1);
+    const left = losesLogs && name === 'journal' ? 0 : random.below(size + 1);
     truncateSync(path, left);
     lost += size - left;
   }

@@ -12,6 +12,8 @@ import { type Fault, READY_MS, untilComplete } from './world.ts';
 
 /** The name matches a policy of the load that puts a replica on each node. */
 const QUEUE = 'all.damaged';
+/** Fills the journal and LevelDB's write buffer, so that the messages of `QUEUE` reach a table. */
+const FILLER = { queue: 'all.filler', bodies: new Array<string>(320).fill('.'.repeat(60_000)) };
 const COUNT = 100;
 const BODY_BYTES = 1000;
 /** A compaction can replace the table just after it was damaged. The damage is then repeated. */
@@ -25,13 +27,16 @@ export const recordFaults: readonly Fault[] = [
       const tag = world.random.next();
       const texts = Array.from({ length: COUNT }, (_, i) => `record ${tag} ${i} `);
       const bodies = texts.map((text) => text.padEnd(BODY_BYTES, '.'));
-      await patiently(READY_MS, () => publish(node, bodies));
+      await patiently(READY_MS, () => publish(node, QUEUE, bodies));
+      await patiently(READY_MS, () => publish(node, FILLER.queue, FILLER.bodies));
       await untilComplete(world, node);
       const said = await damage(node, world.random.pick(texts));
       await untilComplete(world, node);
       await keepOnlyOn(node);
       await patiently(READY_MS, () => withChannel(node.url, (channel) => expectBodies(channel, bodies)));
-      await patiently(READY_MS, () => withChannel(node.url, (channel) => channel.deleteQueue(QUEUE)));
+      for (const queue of [QUEUE, FILLER.queue]) {
+        await patiently(READY_MS, () => withChannel(node.url, (channel) => channel.deleteQueue(queue)));
+      }
       await patiently(READY_MS, () => node.control('clear_policy', 'damaged'));
       return `${node.name}: ${said}`;
     },
@@ -44,7 +49,6 @@ async function damage(node: ChaosNode, text: string): Promise<string> {
   const logLength = node.log.length;
   const log = (): string => node.log.slice(logLength);
   for (let attempt = 1; attempt <= ATTEMPTS_MAX && !log().includes('is damaged'); attempt++) {
-    // The load fills the write buffer, so the message soon reaches a table.
     await patiently(READY_MS, async () => hasFlippedText(folder, text) || flipText(folder, text));
     await node.control('scrub').catch(() => {}); // it fails if it finds damage, or if it takes long
   }
@@ -66,11 +70,11 @@ async function keepOnlyOn(node: ChaosNode): Promise<void> {
   });
 }
 
-function publish(node: ChaosNode, bodies: readonly string[]): Promise<void> {
+function publish(node: ChaosNode, queue: string, bodies: readonly string[]): Promise<void> {
   return withChannel(node.url, async (channel) => {
-    await channel.deleteQueue(QUEUE); // an earlier attempt may have been interrupted
-    await channel.assertQueue(QUEUE, { durable: true });
-    for (const body of bodies) channel.sendToQueue(QUEUE, Buffer.from(body), { persistent: true });
+    await channel.deleteQueue(queue); // an earlier attempt may have been interrupted
+    await channel.assertQueue(queue, { durable: true });
+    for (const body of bodies) channel.sendToQueue(queue, Buffer.from(body), { persistent: true });
     await channel.waitForConfirms();
   });
 }

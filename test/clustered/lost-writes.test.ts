@@ -1,6 +1,6 @@
 /**
  * Three real nodes that are killed together. One disk has lost its last writes, as after a power failure with a disk
- * cache that ignores syncs: the write-ahead log of its messages is truncated.
+ * cache that ignores syncs: the journal of its messages, or their write-ahead log, is truncated.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ const MESSAGES = 2000;
 function loseHalf(cluster: LocalCluster, node: LocalNode): void {
   const [name] = node.nodeName.split('@');
   const folder = join(cluster.folder, 'data', name!, 'messages');
-  const log = readdirSync(folder).find((file) => file.endsWith('.log'))!;
+  const log = readdirSync(folder).find((file) => file.endsWith(process.platform === 'linux' ? 'journal' : '.log'))!;
   truncateSync(join(folder, log), Math.floor(statSync(join(folder, log)).size / 2));
 }
 

@@ -19,6 +19,8 @@ import { intoTables } from '../support/storage/table-files.ts';
 const MESSAGES = 500;
 const RESTORE = /nothing starts without it: put a backup of the whole directory in its place/;
 
+const LATEST_COMMITS = process.platform === 'linux' ? 'journal' : '.log';
+
 const whyNot = process.env['WARREN_ORACLE'] === '1' ? 'the files of the original are not ours to damage' : false;
 const folder = mkdtempSync(join(tmpdir(), 'warren-hurt-'));
 const original = join(folder, 'original');
@@ -84,9 +86,9 @@ const CASES: readonly {
     hasBills: true,
   },
   {
-    name: 'a flipped byte in the write-ahead log',
-    damage: (data) => flip(join(data, 'messages'), '.log', (bytes) => bytes.indexOf('order 120 ')),
-    refused: /were synced and are gone; --accept-damage starts without what is lost/,
+    name: 'a flipped byte in the latest commits',
+    damage: (data) => flip(join(data, 'messages'), LATEST_COMMITS, (bytes) => bytes.indexOf('order 120 ')),
+    refused: /were synced and are gone.*; --accept-damage starts without what is lost/,
     accepted: [
       /damage accepted: .*were synced and are gone/,
       /damage accepted: queue \d+: \d+ of 500 messages are lost .*'orders'/,

@@ -1,5 +1,5 @@
 /**
- * The journal in front of LevelDB. A crash is simulated by closing LevelDB without the journal's knowledge.
+ * The journal in front of LevelDB. Closing it writes nothing, and so equals a crash of the process.
  * test/crash/plug.test.ts covers power failures.
  */
 import assert from 'node:assert/strict';
@@ -57,12 +57,8 @@ class World {
     this.kv.isEnabled = true;
   }
 
-  /** Closing the journal afterwards only releases its files, because LevelDB accepts no checkpoint. */
-  async crash(): Promise<void> {
-    await finished((done) => this.level.close(done));
-    const bytes = existsSync(this.file) ? readFileSync(this.file) : null;
-    await finished((done) => this.kv.close(done));
-    if (bytes !== null) writeFileSync(this.file, bytes);
+  crash(): Promise<void> {
+    return finished((done) => this.kv.close(done));
   }
 
   write(changes: Changes, isSync = true): Promise<void> {
@@ -206,12 +202,12 @@ test('a checkpoint that fails loses nothing, and the next write reports the full
   assert.deepEqual(await world.contents(), { m1: 'm1', m2: 'm2', m3: 'm3', m4: 'm4' });
 });
 
-test('a normal stop moves the journal into LevelDB', linuxOnly, async (t) => {
+test('a compaction moves the journal into LevelDB, and frees its space', linuxOnly, async (t) => {
   const world = await World.open(t);
   for (const key of ['m1', 'm2']) await world.write({ [key]: key });
-  await finished((done) => world.kv.close(done));
+  await finished((done) => world.kv.compact(FIRST, LAST, done));
   assert.equal(statSync(world.file).size, 0);
-  await world.start();
+  await world.crash().then(() => world.start());
   assert.deepEqual(await world.contents(), { m1: 'm1', m2: 'm2' });
 });
 

@@ -63,7 +63,7 @@ export interface Cut {
 }
 
 export function cutPower(folder: string, cut: PowerCut): Cut {
-  const { looseChanges } = cut.journal;
+  const looseChanges = cut.journal.looseChanges.filter((change) => pathOf(change).startsWith(folder));
   const undone = Math.floor(Math.random() * (looseChanges.length + 1));
   for (const change of looseChanges.slice(looseChanges.length - undone).reverse()) undo(change);
   let looseBytes = 0;
@@ -75,6 +75,10 @@ export function cutPower(folder: string, cut: PowerCut): Cut {
     if (bytes > 0 && path.endsWith('.log')) cutLogs.push(path);
   }
   return { looseBytes, isOlderLogCut: cutLogs.some(hasNewerLog) };
+}
+
+function pathOf(change: NameChange): string {
+  return change.type === 'renamed' ? change.to : change.path;
 }
 
 function undo(change: NameChange): void {

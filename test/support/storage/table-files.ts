@@ -2,13 +2,15 @@
 import assert from 'node:assert/strict';
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { JournaledDatabase } from '../../../storage/database/journaled-database.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 
 const FLIPPED_BIT = 0x10;
 
 /** Moves all data of a closed database from the write-ahead log into tables, as further writes would. */
 export async function intoTables(path: string): Promise<void> {
-  const database = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
+  const level = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
+  const database = await JournaledDatabase.open(level, path, Infinity, { acceptDamage: false, onLoss() {} });
   await new Promise<void>((resolve) => database.compact(Buffer.from([0]), Buffer.from([255]), () => resolve()));
   await new Promise<void>((resolve) => database.close(() => resolve()));
 }
