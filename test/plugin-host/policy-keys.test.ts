@@ -21,6 +21,7 @@ async function start(t: TestContext, ...others: readonly Plugin[]) {
   const note = (...line: unknown[]): void => void logged.push(line);
   const { node, control, states } = await startWithPlugins(t, {
     plugins: [shop, ...others, 'rabbitmq_management', 'rabbitmq_event_exchange'],
+    config: { 'management.tcp.port': 0 },
     log: { debug: note, info: note, warn: note, error: note },
   });
   const api = new ApiClient(node.ports.management!, 'guest', 'guest');
