@@ -50,17 +50,33 @@ export class RequestLink extends IncomingLink {
     }
     const { parts, node } = client.context;
     const renewToken = (token: Buffer): Promise<void> => client.renewToken(token);
-    pair.responses.push(await manage({ session: client.broker, node: parts, context: node, renewToken }, request));
+    pair.add(await manage({ session: client.broker, node: parts, context: node, renewToken }, request));
     if (deliveryId !== SETTLED) session.outcomes.add(deliveryId, Descriptor.accepted, this.settlesFirst);
     pair.updateFlow();
   }
 }
 
+/** Waiting responses count towards `warren.unfinished_content_bytes`, because a connection can have many such links. */
 export class ResponseLink extends LocalLink {
   readonly queueName = null;
   readonly responses: Buffer[] = [];
 
+  add(response: Buffer): void {
+    if (this.isEnded) return;
+    this.responses.push(response);
+    this.client.unfinished.add(response.length); // may end the connection
+  }
+
   updateFlow(): void {
-    while (this.canSend && this.responses.length > 0) this.sendContent(this.responses.shift()!);
+    while (this.canSend && this.responses.length > 0) {
+      const response = this.responses.shift()!;
+      this.client.unfinished.remove(response.length);
+      this.sendContent(response);
+    }
+  }
+
+  protected override close(): void {
+    for (const { length } of this.responses.splice(0)) this.client.unfinished.remove(length);
+    super.close();
   }
 }

@@ -47,7 +47,8 @@ const unfinishedOnThreeLinks: Mistake = async (peer, queue) => {
   for (const handle of [0, 2, 3]) peer.send(list('transfer', handle, handle, null, 0, false, true), PART);
 };
 
-const requestsWithoutCredit: Mistake = async (peer) => {
+/** Sends management requests without giving credit. Each response repeats the id of its request. */
+async function request(peer: Peer, count: number, idBytes: number): Promise<void> {
   const address = '/management';
   const properties = pairsOf('symbol', { paired: typed('boolean', true) });
   const pair = {
@@ -58,14 +59,14 @@ const requestsWithoutCredit: Mistake = async (peer) => {
   };
   await (await peer.sender('', { ...pair, handle: 2 })).receiver('', { ...pair, handle: 3 });
   const head = composite('properties', {
-    messageId: typed('string', '1'),
+    messageId: typed('string', '1'.repeat(idBytes)),
     subject: 'GET',
     to: '/queues/a',
     replyTo: '$me',
   });
-  const request = encodeValues(head, described(Descriptor['amqp-value'], null));
-  for (let id = 0; id <= WAITING_RESPONSES_MAX; id++) peer.send(list('transfer', 2, id, null, 0, true), request);
-};
+  const payload = encodeValues(head, described(Descriptor['amqp-value'], null));
+  for (let id = 0; id < count; id++) peer.send(list('transfer', 2, id, null, 0, true), payload);
+}
 
 const dense = typed('map', pairsOf('symbol', { 'x-a': typed('array', Array(1000).fill(null)) }));
 const otherUser = Buffer.concat([encodeValues(composite('properties', { userId: Buffer.from('other') })), data('a')]);
@@ -85,7 +86,7 @@ const MISTAKES: Record<'detach' | 'end' | 'close', [RegExp, Mistake][]> = {
     [/invalid-field: delivery-id 1, expected the rest of 0/, parts(0, 1)],
     [/decode-error: message has no body/, message(Buffer.alloc(0))],
     [/unauthorized-access: .*other/, message(otherUser)],
-    [/resource-limit-exceeded: 16 responses/, requestsWithoutCredit],
+    [/resource-limit-exceeded: 16 responses/, (peer) => request(peer, WAITING_RESPONSES_MAX + 1, 1)],
   ],
   end: [
     [
@@ -111,6 +112,7 @@ const MISTAKES: Record<'detach' | 'end' | 'close', [RegExp, Mistake][]> = {
     [/illegal-state: channel 1 has no session/, frame(list('end'), undefined, 1)],
     [/illegal-state: got open/, frame(list('open'))],
     [/resource-limit-exceeded: messages begun and not complete/, unfinishedOnThreeLinks],
+    [/resource-limit-exceeded: .* at most 150000/, (peer) => request(peer, 3, PART.length)],
   ],
 };
 
@@ -133,3 +135,20 @@ for (const ending of ['detach', 'end', 'close'] as const) {
     });
   }
 }
+
+test('management responses count as unfinished only until they are sent or their link ends', async () => {
+  const peers = [await Peer.begin(port), await Peer.begin(port), await Peer.begin(port)] as const;
+  await request(peers[0], 2, PART.length);
+  peers[0].credit(0, 2, { handle: 3 });
+  await peers[0].next('transfer');
+  await peers[0].next('transfer');
+  for (const peer of peers.slice(1)) {
+    await request(peer, 2, PART.length);
+    peer.send(list('detach', 3, true));
+    assert.equal((await peer.read('detach')).error, null);
+  }
+  for (const peer of peers) {
+    peer.send(list('close'));
+    assert.equal((await peer.read('close')).error, null);
+  }
+});
