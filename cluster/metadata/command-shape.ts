@@ -160,7 +160,7 @@ const PLACEMENT: Shape = {
   isOptional: true,
 };
 const PUT_MODE: Choice = { oneOf: ['create', 'put'] };
-const PARAMETER: Shape = { fields: { component: 'text', vhost: 'text', name: 'text', value: 'any' } };
+const PARAMETER: Shape = { fields: { component: 'text', vhost: 'text', name: 'text', value: 'any', user: 'text?' } };
 
 const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<string, Readonly<Record<string, Kind>>>([
   ['found-cluster', { clusterId: 'text', name: 'text', defaults: 'commands' }],

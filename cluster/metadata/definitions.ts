@@ -166,6 +166,11 @@ export interface ParameterDefinition {
   readonly vhost: string;
   readonly name: string;
   readonly value: unknown;
+  /**
+   * The user whose permissions its effects have; empty for all permissions. Absent if it was stored without the feature
+   * `broker_links`.
+   */
+  readonly user?: string;
 }
 
 /** A login to the web UI. */

@@ -24,11 +24,6 @@ export const unavailableCommands: readonly (readonly [names: readonly string[], 
     ['consistent_hash_exchange_ring_state'],
     'the ring follows from the bindings; use export_definitions, which lists them in its order',
   ],
-  [['federation_status', 'restart_federation_link'], 'Warren has no federation; use a shovel on a RabbitMQ node'],
-  [
-    ['shovel_status', 'restart_shovel', 'delete_shovel'],
-    "Warren has no shovels; use 'move_messages', or a shovel on a RabbitMQ node",
-  ],
   [
     [
       'add_replica',

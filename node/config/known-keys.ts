@@ -154,7 +154,7 @@ const coreKeys: readonly KnownKeys[] = [
   },
   { reason: MANAGEMENT_REASON, patterns: ['management_agent.**', 'collect_statistics'] },
   {
-    reason: 'shovels and federation are not built yet',
+    reason: 'shovels and federation are configured by parameters and by plugins.rabbitmq_shovel.*',
     patterns: ['shovel.**', 'federation.**'],
   },
   ignoredBackendKeys('auth_cache'),

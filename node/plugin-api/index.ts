@@ -1,16 +1,19 @@
 /** The interface between Warren and a plugin, exported as `warren-mq/plugin`. This folder imports nothing else. */
 
 import type { AuthBackend } from './auth-backend.ts';
+import type { ParameterComponent, ParameterName } from './definitions.ts';
 import type { ExchangeType } from './exchange.ts';
 import type { Listener } from './listener.ts';
 import type { Log } from './log.ts';
 import type { Metric } from './metric.ts';
 import type { Json, Operation, OperationFields } from './operation.ts';
 import type { ClassicSettings, PolicyFields, SettingFields, Settings } from './settings.ts';
-import type { TaskName, TaskPlan } from './task.ts';
+import type { TaskName, TaskPlan, TaskPlanner, TaskReport } from './task.ts';
 
 export type * from './auth-backend.ts';
+export type * from './definitions.ts';
 export type * from './exchange.ts';
+export type * from './link.ts';
 export type * from './listener.ts';
 export type * from './log.ts';
 export type * from './metric.ts';
@@ -57,6 +60,19 @@ export interface Host<Declared extends SettingFields = SettingFields> {
   outboundProblem(hostName: string): string | null;
   /** Adds a task. It runs on one of the nodes that add it. @throws Error if it is invalid, or exists */
   task(plan: TaskPlan): void;
+  /**
+   * Derives tasks from the definitions. Every node calls `planner` soon after a change of them. If it throws, the plugin
+   * fails.
+   */
+  planTasks(planner: TaskPlanner): void;
+  /** Lists the tasks of one kind in the whole cluster. */
+  listTasks(kind: string): Promise<readonly TaskReport[]>;
+  /** Ends the run of a task, or its pause, and starts the next one. @throws Error with a text for operators */
+  restartTask(task: TaskName): Promise<void>;
+  /** Adds a component for `set_parameter`. @throws Error if it exists */
+  parameters(component: ParameterComponent): void;
+  /** Deletes a parameter. @throws Error if it does not exist, or the cluster has no majority */
+  deleteParameter(parameter: ParameterName): Promise<void>;
   /** Sends a request to `onRequest` of a task, on whichever node it runs. @throws Error with a text for operators */
   askTask(task: TaskName, request: Json): Promise<Json>;
   /** Serves a client protocol on the ports in `plugins.NAME.listeners.*`. A plugin can have one listener. */

@@ -1,12 +1,15 @@
 /**
  * Long-running work that runs on exactly one node of the cluster: the task of an exchange (`ExchangeType.run`), or one
- * that the settings ask for (`host.task`). If its node fails, another node with the plugin runs it again.
+ * that the settings or the definitions ask for (`host.task`, `host.planTasks`). If its node fails, another node with the
+ * plugin runs it again.
  *
  * A run ends when `signal` is aborted. The node then cancels its timers, destroys its sockets and requeues its unsettled
  * messages. From then on, its calls have no effect, and their promises never settle.
  */
 import type { Socket } from 'node:net';
+import type { Definitions } from './definitions.ts';
 import type { Binding, Exchange, Fields, Properties } from './exchange.ts';
+import type { Broker, BrokerOptions } from './link.ts';
 import type { DeliveryHandler, OutgoingMessage, PublishOutcome } from './listener.ts';
 import type { Json } from './operation.ts';
 
@@ -21,7 +24,46 @@ export interface TaskName {
 export interface TaskPlan extends TaskName {
   /** Starts a run. The task is listed as `starting` until the result resolves. A rejection is like `task.fail`. */
   run(task: Task): Promise<void> | void;
+  /** Shown with the task, also while it does not run. It must not contain secrets. */
+  readonly detail?: TaskDetail;
+  /** A fixed pause after a failed run. With Infinity, only `host.restartTask` starts the next run. */
+  readonly retryMs?: number | undefined;
+  /** For a planner: everything that `run` depends on. The task keeps its earlier plan while this is equal. */
+  readonly config?: unknown;
+  /**
+   * For a planner: removes what the task has created elsewhere. It is called once, for at most 20 s, on the node that ran
+   * the task when the planner dropped or changed it. A failure is logged.
+   * @param next the new `config`, or null if the task was dropped
+   */
+  cleanUp?(task: Task, next: unknown): Promise<void>;
 }
+
+export type TaskPlanner = (definitions: Definitions) => readonly TaskPlan[];
+
+export type TaskDetail = { readonly [name: string]: Json | undefined };
+
+export interface TaskReport extends TaskName {
+  /**
+   * - unassigned: no running node owns the task
+   * - waiting: its node must not act yet, because a former owner may still run, or it has no contact with the majority
+   * - failed: the last run has failed and the next one has not started yet, or the current run reports an outage
+   */
+  readonly state: 'unassigned' | 'waiting' | 'starting' | 'running' | 'failed';
+  /** The name of the owner. */
+  readonly node: string | null;
+  /** When a run last started or failed. Wall clock. */
+  readonly changedAtMs?: number | undefined;
+  /** For an unassigned or waiting task, the reason. */
+  readonly lastError: string | null;
+  /** Wall clock. */
+  readonly lastErrorAtMs: number | null;
+  /** Since the task came to its node. The host adds `failures`, and `dropped` if a full queue has refused copies. */
+  readonly counters: Readonly<Record<string, number>>;
+  readonly gauges: Readonly<Record<string, number>>;
+  readonly detail?: TaskDetail;
+}
+
+export type BindingsListener = (bindings: readonly Pick<Binding, 'routingKey' | 'arguments'>[]) => Promise<void>;
 
 /** One run of a task. If one of its callbacks throws or rejects, the run fails. */
 export interface Task extends TaskName {
@@ -45,6 +87,14 @@ export interface Task extends TaskName {
   whenOwner(): Promise<void>;
   /** Opens a TCP connection within 10 s. @throws Error if that fails, or the address is not allowed */
   connect(address: OutboundAddress): Promise<Socket>;
+  /** Connects to a broker. The run fails if the connection is lost. @throws Error with the fault of each URI */
+  openBroker(options: BrokerOptions): Promise<Broker>;
+  /** Calls `listener` with the bindings of an exchange, now and after changes, one call at a time. Awaits the first call. */
+  watchBindings(exchange: string, listener: BindingsListener): Promise<void>;
+  /** Returns true if a queue is empty, and has a consumer with a priority of at least 0 that can take a message. */
+  hasDemand(queue: string): Promise<boolean>;
+  /** Adds to `TaskPlan.detail` for the rest of this run. */
+  describe(detail: TaskDetail): void;
   /** Consumes a queue of the vhost. The run fails if the queue is missing, deleted or unavailable. */
   consume(queue: string, options: { readonly prefetch: number }, onDelivery: DeliveryHandler): void;
   /** Answers `host.askTask`, within 5 s. If `answer` throws, the caller gets its message, and the run continues. */

@@ -23,22 +23,15 @@ const CORE_PLUGINS: Readonly<Record<string, PluginEntry>> = {
 };
 
 /** In RabbitMQ, these extend the management plugin. A file that names only one of them expects the HTTP API. */
-const MISSING_MANAGEMENT_EXTENSIONS = [
-  'rabbitmq_federation_management',
-  'rabbitmq_shovel_management',
-  'rabbitmq_stream_management',
-  'rabbitmq_top',
-];
+const MISSING_MANAGEMENT_EXTENSIONS = ['rabbitmq_stream_management', 'rabbitmq_top'];
 
 /** Plugins whose features Warren does not have. Enabling one causes a warning, so that existing scripts continue. */
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
-  'rabbitmq_federation',
   'rabbitmq_jms_topic_exchange',
   'rabbitmq_peer_discovery_aws',
   'rabbitmq_peer_discovery_consul',
   'rabbitmq_peer_discovery_etcd',
-  'rabbitmq_shovel',
   'rabbitmq_stream',
 ];
 

@@ -4,6 +4,7 @@ import { invariant } from '../../proto/base/invariant.ts';
 import { BackendRegistry } from '../access/backends/registry.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
+import { isOperatorComponent } from '../admin/parameters/parameter-operations.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
@@ -22,6 +23,7 @@ import { DeclaredOperations } from './declared-operations.ts';
 import { Listeners } from './listener/listeners.ts';
 import { OutboundRules } from './outbound-rules.ts';
 import { ownSettings, refusePorts, warnOfUnusedSettings } from './own-settings.ts';
+import { parameterCheck } from './parameter-checks.ts';
 import type { PluginRun, RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
 import { policyChecks } from './policy-keys.ts';
@@ -44,6 +46,7 @@ export class PluginHost {
   private readonly plugins: Plugins;
   private readonly log: Log;
   private readonly declared: DeclaredOperations;
+  private operations: BrokerOperations | null = null;
 
   constructor(builtIns: readonly BuiltIn[], plugins: Plugins, { config, log }: Pick<Basics, 'config' | 'log'>) {
     this.builtIns = builtIns;
@@ -96,7 +99,10 @@ export class PluginHost {
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
     operations.pluginOperations = this.declared.byName;
-    operations.tasks = this.tasks.start(parts, this.outbound, stops);
+    const { connect } = this.tasks.start(parts, this.outbound, stops);
+    operations.tasks = this.tasks.reports;
+    operations.parameters.components = this.tasks.planners.components;
+    this.operations = operations;
     this.listeners.node = parts;
     const http = new HttpServices(parts, operations);
     const node = { ...parts, operations, added: this.added };
@@ -108,6 +114,7 @@ export class PluginHost {
         fail: (reason) => invariant(false, reason),
       }),
       login: http.login,
+      connect,
       metrics: (family, read) => void this.added.metrics.set(family, read),
       routes: (load) => void this.added.routes.push(load),
       methods: (methods) => {
@@ -131,7 +138,21 @@ export class PluginHost {
       policyKeys: (fields) => stops.add(this.exchangeTypes.addPolicyKeys(policyChecks(fields))),
       outboundProblem: (hostName) => this.outbound.hostProblem(hostName, true),
       task: (plan) => stops.add(this.tasks.add(plan)),
-      askTask: (task, request) => this.tasks.ask(task, request),
+      planTasks: (planner) => stops.add(this.tasks.planners.add(planner, (reason) => plugin.fail(reason))),
+      listTasks: async (kind) => this.tasks.reports.list({ kind }),
+      restartTask: async (task) => this.tasks.reports.restart(task),
+      askTask: async (task, request) => this.tasks.reports.ask(task, { request }),
+      parameters: (component) => {
+        const { components } = this.tasks.planners;
+        const { name } = component;
+        if (components.has(name) || isOperatorComponent(name)) throw new Error(`component '${name}' exists already`);
+        components.set(name, parameterCheck(component));
+        stops.add(() => void components.delete(name));
+      },
+      deleteParameter: async (parameter) => {
+        if (this.operations === null) throw new Error('parameters can be deleted only after the node has started');
+        await this.operations.parameters.clear(parameter);
+      },
       listener: (listener) => stops.add(this.listeners.add(plugin.name, listener)),
       authBackend: (name, backend) => stops.add(this.backends.add(name, backend)),
       metrics: (family, read) => stops.add(this.metrics.add(family, read)),

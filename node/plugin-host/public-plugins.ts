@@ -9,6 +9,8 @@ import type { Host, Log, Plugin } from '../plugin-api/index.ts';
 import { PluginRun, type RunContext, thrownText } from './plugin-run.ts';
 import type { PluginRunner, Plugins } from './plugins.ts';
 
+const NO_REGISTRATIONS = ['onStop', 'askTask', 'listTasks', 'restartTask', 'deleteParameter', 'outboundProblem'];
+
 interface Hosts {
   /** @throws Error if the settings of the plugin are invalid */
   of(run: PluginRun, plugin: Pick<Plugin, 'settings'>): Host;
@@ -112,7 +114,7 @@ export class PublicPlugins implements PluginRunner {
 /** Returns a host that ignores registrations after the end of the run, for example from a `start` that took too long. */
 function guarded(host: Host, run: PluginRun): Host {
   const members = Object.entries(host).flatMap(([name, member]) => {
-    if (typeof member !== 'function' || ['onStop', 'askTask', 'outboundProblem'].includes(name)) return [];
+    if (typeof member !== 'function' || NO_REGISTRATIONS.includes(name)) return [];
     const register = (...values: unknown[]): void => {
       try {
         if (!run.isOver) member(...values);

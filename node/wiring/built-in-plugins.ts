@@ -7,6 +7,7 @@ import { consistentHash } from '../plugins/consistent-hash/plugin.ts';
 import { delayed } from '../plugins/delayed/plugin.ts';
 import { email } from '../plugins/email/plugin.ts';
 import { events } from '../plugins/events/plugin.ts';
+import { federation, federationUpstream } from '../plugins/federation/plugin.ts';
 import { httpAuth } from '../plugins/http-auth/plugin.ts';
 import { httpConsume } from '../plugins/http-consume/plugin.ts';
 import { httpPublish } from '../plugins/http-publish/plugin.ts';
@@ -21,6 +22,7 @@ import { openTelemetry } from '../plugins/opentelemetry/plugin.ts';
 import { pgsqlListen } from '../plugins/pgsql-listen/plugin.ts';
 import { prometheus } from '../plugins/prometheus/plugin.ts';
 import { random } from '../plugins/random/plugin.ts';
+import { shovel } from '../plugins/shovel/plugin.ts';
 import { deduplication, lastValue, recentHistory } from '../plugins/stateful/plugin.ts';
 import { stomp } from '../plugins/stomp/plugin.ts';
 import { tracing } from '../plugins/tracing/plugin.ts';
@@ -34,6 +36,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   deduplication,
   recentHistory,
   lastValue,
+  federationUpstream,
   httpAuth,
   ldap,
   oauth2,
@@ -50,6 +53,8 @@ export const builtInPlugins: readonly BuiltIn[] = [
   { ...email, isOptional: true },
   { ...pgsqlListen, isOptional: true },
   { ...influxdb, isOptional: true },
+  { ...shovel, isOptional: true },
+  { ...federation, isOptional: true },
 ];
 
 export const pluginSettings = builtInPlugins.flatMap((plugin) => configOf(plugin) ?? []);

@@ -131,7 +131,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       (queueId, source) => broker.republish(queueId, source),
     ),
     members: new MemberOperations(metadata, nodeId, peers),
-    tasks: { list: async () => [], listLocal: async () => [] },
+    tasks: { list: async () => [], listLocal: async () => [], restart: async () => {} },
     pluginMethods: new Map(),
     pluginOperations: new Map(),
     inspection,

@@ -14,7 +14,7 @@ const LAYERS = [
 
 /** The plugins that could come from a third party. They show that the public interface is sufficient. */
 const PUBLIC_PLUGINS =
-  /^node\/plugins\/(consistent-hash|modulus-hash|random|local-random|pgsql-listen|influxdb|email|delayed|stateful)\//;
+  /^node\/plugins\/(consistent-hash|modulus-hash|random|local-random|pgsql-listen|influxdb|email|delayed|stateful|shovel|federation)\//;
 
 const imports = sourcesBelow(['node']).flatMap(({ path, imports }) =>
   imports.filter((name) => name.startsWith('.')).map((name) => [path, posix.join(posix.dirname(path), name)] as const),

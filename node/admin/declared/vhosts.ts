@@ -43,7 +43,7 @@ export const vhostOperations: readonly CoreOperation[] = [
   change({
     name: 'set_parameter',
     group: 'Parameters',
-    summary: 'Sets a parameter of the component vhost-limits or operator_policy',
+    summary: 'Sets a parameter, such as a shovel or a federation upstream',
     fields: { vhost: VHOST, component: TEXT, name: TEXT, valueJson: TEXT },
     usage: '[--vhost <vhost>] <component_name> <name> <value>',
     banner: ({ vhost, component, name }) =>

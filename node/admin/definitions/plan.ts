@@ -13,6 +13,7 @@ import {
   rowKey,
   type VhostDefinition,
 } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -159,7 +160,8 @@ class Planner {
   private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {
     if (isStored(this.view, parameter)) return;
     if (hasHiddenCredentials(parameter)) this.skip(item, 'a URI has *** instead of its credentials');
-    else this.accept(item, []);
+    else if (parameter.vhost === '' || !hasFeature(this.view, 'broker_links')) this.accept(item, []);
+    else this.accept({ ...item, command: { type: 'put-parameter', parameter: { ...parameter, user: '' } } }, []);
   }
 
   /** Adds the item to the plan, and its problems to the mistakes. A plan with mistakes is never applied. */

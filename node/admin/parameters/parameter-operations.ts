@@ -1,10 +1,12 @@
 /**
  * Runtime parameters: named JSON values of a component in a virtual host, or of the whole cluster.
  *
- * Only parameters of a component that Warren implements can be set. Imported definitions may contain others, such as
- * shovels. Those have no effect, but can be listed and deleted.
+ * Only parameters of a component that the core or a running plugin implements can be set. Imported definitions may contain
+ * others. Those have no effect, but can be listed and deleted.
  */
 
+import type { ParameterDefinition } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
@@ -18,6 +20,7 @@ import {
   CLUSTER_NAME,
   type GlobalParameter,
   globalParameters,
+  hasHiddenCredentials,
   LIMITS,
   OPERATOR_POLICY,
   type Parameter,
@@ -41,8 +44,22 @@ export function isOperatorComponent(component: string): boolean {
   return component === OPERATOR_POLICY || component === VHOST_LIMITS;
 }
 
+/** A user who is not an administrator. */
+export interface ParameterUser {
+  readonly name: string;
+  mayEnter(vhost: string): boolean;
+}
+
+/** Returns one line for each mistake, or null. */
+export type ParameterCheck = (
+  parameter: Omit<ParameterDefinition, 'user'>,
+  user: ParameterUser | null,
+) => string | null;
+
 /** Lists never contain secrets. */
 export class ParameterOperations {
+  /** The components of plugins. The plugin host sets it. */
+  components: ReadonlyMap<string, ParameterCheck> = new Map();
   private readonly metadata: MetadataClient;
   private readonly policies: PolicyOperations;
   private readonly vhosts: VhostOperations;
@@ -62,7 +79,7 @@ export class ParameterOperations {
   }
 
   /** @throws AdminRefusal no-vhost, invalid, bad-policy */
-  async set({ component, vhost, name }: ParameterKey, json: string): Promise<void> {
+  async set({ component, vhost, name }: ParameterKey, json: string, user: ParameterUser | null = null): Promise<void> {
     switch (component) {
       case OPERATOR_POLICY:
         return this.policies.set(policyFromJson(vhost, name, parseOperatorJson(json, 'invalid')), true);
@@ -70,8 +87,29 @@ export class ParameterOperations {
         if (name !== LIMITS) throw validationFailed(`name '${name}': expected '${LIMITS}'`);
         return this.vhosts.setLimits(vhost, json);
       default:
-        throw validationFailed(`component ${component} not found`);
+        return this.setOfPlugin({ component, vhost, name }, json, user);
     }
+  }
+
+  private async setOfPlugin(key: ParameterKey, json: string, user: ParameterUser | null): Promise<void> {
+    const { view } = this.metadata;
+    const check = this.components.get(key.component);
+    if (check === undefined) {
+      const plugin = /^(shovel|federation)/.exec(key.component)?.[1];
+      const advice = plugin === undefined ? '' : `; enable the plugin rabbitmq_${plugin}`;
+      throw validationFailed(`component ${key.component} not found${advice}`);
+    }
+    this.checkVhost(key.vhost);
+    if (key.name === '') throw validationFailed('parameter name cannot be empty');
+    if (!hasFeature(view, 'broker_links')) {
+      throw validationFailed("it needs the feature 'broker_links', which not every node of the cluster supports yet");
+    }
+    const parameter = withStoredCredentials(view, { ...key, value: parsedValue(json), user: user?.name ?? '' });
+    const problem = hasHiddenCredentials(parameter)
+      ? 'a changed URI has *** instead of its credentials; enter them again'
+      : check(parameter, user);
+    if (problem !== null) throw validationFailed(problem);
+    await propose(this.metadata, { type: 'put-parameter', parameter });
   }
 
   /** @throws AdminRefusal no-vhost, no-parameter */
@@ -94,10 +132,7 @@ export class ParameterOperations {
   async setGlobal(name: string, json: string): Promise<boolean> {
     if (name === '') throw new AdminRefusal('invalid', 'parameter name cannot be empty');
     if (name === CLUSTER_ID) throw new AdminRefusal('invalid', `${name} cannot be changed`);
-    const value = parseOperatorJson(json, 'invalid');
-    if (isDeeperThan(VALUE_DEPTH_MAX, value)) {
-      throw new AdminRefusal('invalid', `value: expected at most ${VALUE_DEPTH_MAX} levels of lists and objects`);
-    }
+    const value = parsedValue(json);
     if (name === CLUSTER_NAME) {
       await propose(this.metadata, { type: 'set-cluster-name', name: clusterNameOf(value) });
       return false;
@@ -121,6 +156,13 @@ export class ParameterOperations {
   private checkVhost(vhost: string): void {
     if (this.metadata.view.get('vhosts', vhost) === null) throw noVhost(vhost);
   }
+}
+
+/** @throws AdminRefusal invalid */
+function parsedValue(json: string): unknown {
+  const value = parseOperatorJson(json, 'invalid');
+  if (!isDeeperThan(VALUE_DEPTH_MAX, value)) return value;
+  throw new AdminRefusal('invalid', `value: expected at most ${VALUE_DEPTH_MAX} levels of lists and objects`);
 }
 
 function isDeeperThan(levels: number, value: unknown): boolean {

@@ -22,7 +22,7 @@ export const VHOST_LIMITS = 'vhost-limits';
 /** Name of the only parameter of the component `vhost-limits`. */
 export const LIMITS = 'limits';
 
-export type ParameterKey = Omit<ParameterDefinition, 'value'>;
+export type ParameterKey = Omit<ParameterDefinition, 'value' | 'user'>;
 export type GlobalParameter = { readonly name: string; readonly value: PlainValue };
 export type Parameter = GlobalParameter & ParameterKey;
 
@@ -35,7 +35,7 @@ export function vhostParameters(view: MetadataView): readonly Parameter[] {
     value: namedVhostLimits(row),
   }));
   return [
-    ...stored.map((row) => ({ ...row, value: storedJson(row.value) })),
+    ...stored.map(({ component, vhost, name, value }) => ({ component, vhost, name, value: storedJson(value) })),
     ...[...view.rows('operatorPolicies')].map((row) => ({
       component: OPERATOR_POLICY,
       vhost: row.vhost,
@@ -48,7 +48,7 @@ export function vhostParameters(view: MetadataView): readonly Parameter[] {
 
 export function globalParameters(view: MetadataView): readonly GlobalParameter[] {
   const cluster = view.get('cluster', CLUSTER_KEY);
-  const stored = [...view.rows('parameters')].filter(({ vhost }) => vhost === '');
+  const stored = [...view.rows('parameters')].filter(({ component, vhost }) => component === '' && vhost === '');
   return [
     ...(cluster === null ? [] : [{ name: CLUSTER_NAME, value: cluster.name }]),
     ...stored.map(({ name, value }) => ({ name, value: storedJson(value) })),

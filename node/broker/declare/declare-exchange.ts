@@ -5,6 +5,7 @@
 
 import type { CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { missingFeature } from '../exchange/registry.ts';
@@ -31,7 +32,12 @@ export async function declareExchange(
     return;
   }
   const type = context.topology.exchangeTypes.get(request.type);
-  if (type === null) throw new Refusal('command-invalid', `unknown exchange type '${request.type}'`);
+  // A federation link of RabbitMQ uses a fanout instead of its own type only after the connection error (behaviour 46).
+  const hasLinks = hasFeature(context.metadata.view, 'broker_links');
+  if (type === null || (type.name === 'x-federation-upstream' && !hasLinks)) {
+    const kind = hasLinks && identity.protocol === undefined ? 'precondition-failed' : 'command-invalid';
+    throw new Refusal(kind, `unknown exchange type '${request.type}'`);
+  }
   checkNotDefaultExchange(name);
   checkPermission(identity, 'configure', 'exchange', name);
   const vhost = vhostOf(context, identity.vhost);

@@ -204,7 +204,10 @@ class PluginTable implements BindingTable {
   }
 }
 
-export function publicExchange(exchange: ExchangeDefinition, policyOf: () => EffectivePolicy): api.Exchange {
+export function publicExchange(
+  exchange: Pick<ExchangeDefinition, 'vhost' | 'name' | 'arguments'>,
+  policyOf: () => EffectivePolicy,
+): api.Exchange {
   return Object.freeze({
     vhost: exchange.vhost,
     name: exchange.name,

@@ -4,6 +4,7 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { Timers } from '../../base/timers.ts';
 import type { Log, OutboundAddress } from '../../plugin-api/index.ts';
+import type { Links } from '../links/links.ts';
 
 export interface TaskContext
   extends Pick<NodeParts, 'name' | 'nodeId' | 'incarnation' | 'time' | 'broker' | 'questions'> {
@@ -16,4 +17,5 @@ export interface TaskContext
   isLeaseCurrent(): boolean;
   /** Opens a connection that `signal` destroys. */
   connect(address: OutboundAddress, signal: AbortSignal): Promise<Socket>;
+  links(): Promise<Links>;
 }

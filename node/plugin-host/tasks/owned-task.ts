@@ -17,10 +17,13 @@ const PAUSE_MS_MAX = 30_000;
 /** After a run of this length, the pauses begin again with the shortest one. */
 const HEALTHY_MS = 10_000;
 const LOG_INTERVAL_MS = 10_000;
+const CLEAN_UP_MS_MAX = 20_000;
 const ERROR_CHARACTERS_MAX = 1000;
 
-export type Plan = api.TaskName &
-  (
+export type Plan = Omit<api.TaskPlan, 'run'> & {
+  /** True if its planner has dropped the task, and not only stopped. */
+  isDeleted?: boolean;
+} & (
     | { readonly exchange: null; run(task: api.Task): unknown }
     | { readonly exchange: Exchange; run(task: api.ExchangeTask): unknown }
   );
@@ -35,7 +38,10 @@ export class OwnedTask implements RunOwner {
   lastError: { readonly text: string; readonly atMs: number } | null = null;
   /** True once the node has decided to give up the task. */
   isReleased = false;
+  changedAtMs: number;
   private readonly context: TaskContext;
+  /** The run of `cleanUp` of the previous plan. */
+  private cleaning: TaskRun | null = null;
   private plan: Plan | null = null;
   private policy: unknown = null;
   private phase: 'starting' | 'running' | 'failed' = 'starting';
@@ -48,6 +54,7 @@ export class OwnedTask implements RunOwner {
   constructor(context: TaskContext, record: TaskRecord) {
     this.context = context;
     this.record = record;
+    this.changedAtMs = context.broker.clock.wallMs();
     const mustWait = record.isTakenOver && context.metadata.view.size('nodes') > 1;
     this.safeAtMs = this.nowMs + (mustWait ? context.nodeTimeoutMs * TAKEOVER_SHARE : 0);
   }
@@ -56,6 +63,10 @@ export class OwnedTask implements RunOwner {
     const isCutOff = !this.mayAct() && this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs;
     if (this.nowMs < this.safeAtMs || isCutOff) return 'waiting';
     return this.run?.hasOutage === true ? 'failed' : this.phase;
+  }
+
+  get isCleaning(): boolean {
+    return this.cleaning?.isOver === false;
   }
 
   get isCurrent(): boolean {
@@ -74,16 +85,41 @@ export class OwnedTask implements RunOwner {
   follow(plan: Plan | null): void {
     const { nowMs } = this;
     if (plan !== this.plan || plan?.exchange?.policy !== this.policy) {
-      this.end();
+      this.restart();
+      if (this.plan !== null && (this.plan.isDeleted || plan !== null)) this.cleanUp(this.plan, plan);
       this.plan = plan;
       this.policy = plan?.exchange?.policy;
-      this.pauseMs = PAUSE_MS_MIN;
-      this.startAtMs = this.safeAtMs;
     }
     if (this.mayAct()) {
       this.leaseSeenAtMs = nowMs;
-      if (plan !== null && this.run === null && nowMs >= this.startAtMs) this.start(plan);
+      if (plan !== null && this.run === null && !this.isCleaning && nowMs >= this.startAtMs) this.start(plan);
     } else if (nowMs - this.leaseSeenAtMs > WAITING_MS_MAX) this.end();
+  }
+
+  restart(): void {
+    this.end();
+    this.pauseMs = PAUSE_MS_MIN;
+    this.startAtMs = this.safeAtMs;
+  }
+
+  /** Ends everything, because the node stops or has lost the task. */
+  abandon(): void {
+    this.end();
+    this.cleaning?.end();
+  }
+
+  private cleanUp(plan: Plan, next: Plan | null): void {
+    if (plan.cleanUp === undefined) return;
+    const onProblem = (problem: unknown): void =>
+      this.context.log.warn(`${taskText(plan)} has left something behind: ${thrownText(problem)}`);
+    const run = new TaskRun(this.context, plan, { counters: this.counters, mayAct: () => this.mayAct(), onProblem });
+    this.cleaning?.end();
+    this.cleaning = run;
+    run.after(CLEAN_UP_MS_MAX, () => run.fail(`no end within ${CLEAN_UP_MS_MAX} ms`));
+    run.guard(async () => {
+      await plan.cleanUp?.(run, next?.config ?? null);
+      run.end();
+    });
   }
 
   onProblem(problem: unknown, isFailure: boolean): void {
@@ -102,7 +138,8 @@ export class OwnedTask implements RunOwner {
     this.counters.set('failures', (this.counters.get('failures') ?? 0) + 1);
     this.run = null;
     this.phase = 'failed';
-    this.startAtMs = nowMs + this.pauseMs;
+    this.changedAtMs = broker.clock.wallMs();
+    this.startAtMs = nowMs + (plan?.retryMs ?? this.pauseMs);
     this.pauseMs = Math.min(this.pauseMs * 2, PAUSE_MS_MAX);
   }
 
@@ -118,6 +155,7 @@ export class OwnedTask implements RunOwner {
       if (run.isOver) return;
       this.phase = 'running';
       this.runningSinceMs = this.nowMs;
+      this.changedAtMs = this.context.broker.clock.wallMs();
     });
   }
 

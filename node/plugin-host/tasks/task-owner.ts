@@ -106,7 +106,7 @@ export class TaskOwner {
     if (!this.isStopped) this.timer = timers.after(STEP_MS, () => this.step());
     for (const [key, task] of this.owned) {
       if (task.isCurrent) continue;
-      task.follow(null);
+      task.abandon();
       this.owned.delete(key);
     }
     const released: { key: string; epoch: number }[] = [];
@@ -122,7 +122,8 @@ export class TaskOwner {
       this.owned.set(key, task);
       const plan = isWilling && !task.isReleased ? (this.plans.get(key) ?? null) : null;
       task.follow(plan);
-      task.isReleased = plan === null && nowMs >= task.safeAtMs;
+      if (this.isStopped) task.abandon();
+      task.isReleased = plan === null && nowMs >= task.safeAtMs && !task.isCleaning;
       if (task.isReleased) released.push({ key, epoch });
     }
     this.propose(released, this.choose(isWilling && hasFeature(view, 'plugin_tasks') ? vacant : [], nowMs));

@@ -11,10 +11,12 @@ import {
   type TaskQuery,
   type TaskStatus,
 } from '../../admin/task-operations.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { delay } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import type { Json, TaskName } from '../../plugin-api/index.ts';
 import { thrownText } from '../plugin-run.ts';
+import { type DemandQuestion, ledDemand } from './demand.ts';
 import { taskText } from './owned-task.ts';
 import { ledPage, type PageQuestion } from './pages.ts';
 import { type TaskOwner, taskKey } from './task-owner.ts';
@@ -24,19 +26,24 @@ const GAUGE_MS = 1000;
 const ATTEMPTS_MAX = 100;
 const RETRY_MS = 50;
 
+type Request = { readonly request: Json; readonly isRestart?: true };
 type Answer = { readonly result: Json } | { readonly error: string } | { readonly isAway: true };
 
 export class TaskReports implements TaskOperations {
   private readonly tasks: TaskOwner;
+  private readonly replan: () => void;
 
-  constructor(tasks: TaskOwner) {
+  /** @param replan brings the plans up to date */
+  constructor(tasks: TaskOwner, replan: () => void) {
     this.tasks = tasks;
+    this.replan = replan;
     const { questions, broker } = tasks.context;
     // Only this class asks these questions, so their types are known.
     const serve = <Question>(subject: string, answer: (question: Question) => Promise<unknown>): void =>
       questions?.serveAbout(subject, async (question) => JSON.stringify(await answer(question as Question)));
     serve<TaskQuery>('tasks', async (query) => ({ tasks: await this.listLocal(query) }));
-    serve<{ key: string; request: Json }>('task-request', ({ key, request }) => this.answer(key, request));
+    serve<Request & { key: string }>('task-request', (question) => this.answer(question.key, question));
+    serve<DemandQuestion>('task-demand', async (question) => ledDemand(broker, question));
     serve<PageQuestion>('task-page', (question) => ledPage(broker, question));
   }
 
@@ -57,6 +64,7 @@ export class TaskReports implements TaskOperations {
   }
 
   listLocal(query: TaskQuery = {}): Promise<readonly LocalTaskStatus[]> {
+    this.replan();
     const tasks = [...new Map([...this.withoutPlugin(), ...this.tasks.plans])].filter(([, task]) =>
       (['kind', 'vhost', 'name'] as const).every((field) => (query[field] ?? task[field]) === task[field]),
     );
@@ -65,8 +73,15 @@ export class TaskReports implements TaskOperations {
     );
   }
 
+  async restart(task: TaskName): Promise<void> {
+    await this.ask(task, { request: null, isRestart: true }).catch((error: Error) => {
+      throw new AdminRefusal('unavailable', error.message);
+    });
+  }
+
   /** See `Host.askTask`. */
-  async ask(task: TaskName, request: Json): Promise<Json> {
+  async ask(task: TaskName, request: Request): Promise<Json> {
+    this.replan();
     const { metadata, questions, nodeId, timers } = this.tasks.context;
     const key = taskKey(task);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -74,7 +89,7 @@ export class TaskReports implements TaskOperations {
       if (owner === undefined && !this.tasks.plans.has(key)) throw new Error(`no ${taskText(task)}`);
       const answer =
         owner !== undefined && owner !== nodeId && questions?.isLinked(owner) === true
-          ? ((await questions.ask(owner, { about: 'task-request', key, request })) as Answer | null)
+          ? ((await questions.ask(owner, { about: 'task-request', key, ...request })) as Answer | null)
           : await this.answer(key, request);
       if (answer === null) throw new Error(`${taskText(task)} did not answer; the request may have taken effect`);
       if ('result' in answer) return answer.result;
@@ -84,8 +99,13 @@ export class TaskReports implements TaskOperations {
     throw new Error(`${taskText(task)} is not running: see warrenctl list_tasks`);
   }
 
-  private async answer(key: string, request: Json): Promise<Answer | null> {
-    const run = this.tasks.owned.get(key)?.run ?? null;
+  private async answer(key: string, { request, isRestart }: Request): Promise<Answer | null> {
+    const task = this.tasks.owned.get(key);
+    if (isRestart && task !== undefined) {
+      task.restart();
+      return { result: null };
+    }
+    const run = task?.run ?? null;
     if (run === null || run.answer === null || !run.mayAct()) return { isAway: true };
     const answer = Promise.resolve(request)
       .then(run.answer)
@@ -137,6 +157,8 @@ export class TaskReports implements TaskOperations {
       name,
       state,
       node,
+      changedAtMs: task?.changedAtMs,
+      detail: { ...this.tasks.plans.get(key)?.detail, ...task?.run?.detail },
       lastError: error?.text ?? null,
       lastErrorAtMs: error?.atMs ?? null,
       counters,

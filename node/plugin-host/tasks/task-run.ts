@@ -5,6 +5,7 @@ import { resourceText } from '../../broker/refusal.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { contentOf } from '../listener/values.ts';
 import type { TaskContext } from './context.ts';
+import { askDemand } from './demand.ts';
 import { Line } from './line.ts';
 import { TaskConsumer } from './task-consumer.ts';
 
@@ -34,6 +35,7 @@ export class TaskRun implements api.Task {
   private readonly line = new Line(this);
   isOver = false;
   hasOutage = false;
+  detail: api.TaskDetail = {};
 
   constructor(context: TaskContext, { kind, vhost, name }: api.TaskName, owner: RunOwner) {
     this.context = context;
@@ -68,7 +70,8 @@ export class TaskRun implements api.Task {
   }
 
   onEnd(stop: () => void): void {
-    this.stops.add(stop);
+    if (this.isOver) stop();
+    else this.stops.add(stop);
   }
 
   end(): void {
@@ -130,6 +133,22 @@ export class TaskRun implements api.Task {
   async connect(address: api.OutboundAddress): Promise<Socket> {
     await this.whenOwner();
     return this.whileRunning(this.context.connect(address, this.signal));
+  }
+
+  async openBroker(options: api.BrokerOptions): Promise<api.Broker> {
+    return this.whileRunning((await this.context.links()).open(this, options));
+  }
+
+  async watchBindings(exchange: string, listener: api.BindingsListener): Promise<void> {
+    return (await this.whileRunning(this.context.links())).watchBindings(this, exchange, listener);
+  }
+
+  hasDemand(queue: string): Promise<boolean> {
+    return this.whileRunning(askDemand(this.context, this.vhost, queue));
+  }
+
+  describe(detail: api.TaskDetail): void {
+    this.detail = { ...this.detail, ...detail };
   }
 
   consume(queue: string, { prefetch }: { readonly prefetch: number }, onDelivery: api.DeliveryHandler): void {

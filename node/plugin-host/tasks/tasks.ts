@@ -1,12 +1,14 @@
 /** The tasks of one node's plugins. Plugins can add them before the broker has loaded; they run after `start`. */
 import type { NodeParts } from '../../admin/node-parts.ts';
-import type { TaskOperations } from '../../admin/task-operations.ts';
-import type { Stop, Stops } from '../../base/stops.ts';
+import { OnDemand } from '../../base/on-demand.ts';
+import type { Stops } from '../../base/stops.ts';
 import { SystemTimers } from '../../base/timers.ts';
-import type { Json, OutboundAddress, TaskName, TaskPlan } from '../../plugin-api/index.ts';
+import type { OutboundAddress, TaskPlan } from '../../plugin-api/index.ts';
 import type { OutboundRules } from '../outbound-rules.ts';
+import type { TaskContext } from './context.ts';
 import type { Outbound } from './outbound.ts';
 import { type Plan, taskText } from './owned-task.ts';
+import { Planners } from './planners.ts';
 import { TaskOwner, taskKey } from './task-owner.ts';
 import { TaskReports } from './task-reports.ts';
 
@@ -14,12 +16,13 @@ import { TaskReports } from './task-reports.ts';
 const KIND = /^(?!x-)[a-z][a-z0-9_-]{0,63}$/;
 
 export class Tasks {
+  readonly planners = new Planners((plan) => this.add(plan));
   private readonly plans = new Map<string, Plan>();
   private owner: TaskOwner | null = null;
-  private reports: TaskReports | null = null;
+  private startedReports: TaskReports | null = null;
 
   /** Returns a function that removes the task. @throws Error if it is invalid, or exists */
-  add(plan: TaskPlan): Stop {
+  add(plan: TaskPlan): (isDeleted?: boolean) => void {
     const { kind, vhost, name } = plan;
     if (
       [kind, vhost, name].some((text) => typeof text !== 'string') ||
@@ -30,15 +33,17 @@ export class Tasks {
     }
     const key = taskKey(plan);
     if (this.plans.has(key)) throw new Error(`${taskText(plan)} exists already`);
-    this.plans.set(key, { kind, vhost, name, exchange: null, run: (task) => plan.run(task) });
+    const own: Plan = { ...plan, kind, vhost, name, exchange: null, run: (task) => plan.run(task) };
+    this.plans.set(key, own);
     this.owner?.wake();
-    return () => {
+    return (isDeleted = false) => {
+      own.isDeleted = isDeleted;
       this.plans.delete(key);
       this.owner?.wake();
     };
   }
 
-  start(node: NodeParts, rules: OutboundRules, stops: Stops): TaskOperations {
+  start(node: NodeParts, rules: OutboundRules, stops: Stops): Pick<TaskContext, 'connect'> {
     const { clusterNodeTimeoutMs: nodeTimeoutMs, maxMessageBytes } = node.config.values;
     const isLeaseCurrent = (): boolean => node.peers?.isLeaseCurrent() ?? true;
     const timers = new SystemTimers();
@@ -48,14 +53,16 @@ export class Tasks {
       outbound ??= new Outbound(rules, networkOf(node), timers);
       return outbound.connect(address, signal);
     };
-    const context = { ...node, timers, nodeTimeoutMs, maxMessageBytes, isLeaseCurrent, connect };
+    const links = new OnDemand(async () => new (await import('../links/links.ts')).Links(node)).get;
+    const context = { ...node, timers, nodeTimeoutMs, maxMessageBytes, isLeaseCurrent, connect, links };
     this.owner = stops.own(new TaskOwner(context, this.plans));
-    this.reports = new TaskReports(this.owner);
-    return this.reports;
+    this.startedReports = new TaskReports(this.owner, () => this.planners.flush());
+    stops.own(this.planners).start(node);
+    return context;
   }
 
-  async ask(task: TaskName, request: Json): Promise<Json> {
-    if (this.reports === null) throw new Error('tasks run only after the node has started');
-    return this.reports.ask(task, request);
+  get reports(): TaskReports {
+    if (this.startedReports === null) throw new Error('tasks run only after the node has started');
+    return this.startedReports;
   }
 }

@@ -4,6 +4,7 @@ import { OnDemand } from '../../base/on-demand.ts';
 import { addressOf } from '../../config/values.ts';
 import type { HttpPort } from '../../http/http-services.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
+import { alwaysOn } from '../../plugin-host/catalogue.ts';
 import { type ManagementSettings, managementSettings, settings } from './settings.ts';
 
 export const management: BuiltIn = {
@@ -15,6 +16,8 @@ export const management: BuiltIn = {
       requires: ['rabbitmq_management_agent', 'rabbitmq_web_dispatch'],
       isDefault: true,
     },
+    rabbitmq_shovel_management: alwaysOn('Pages for shovels', 'rabbitmq_management', 'rabbitmq_shovel'),
+    rabbitmq_federation_management: alwaysOn('Pages for federation', 'rabbitmq_management', 'rabbitmq_federation'),
   },
   embed(node) {
     if (node.has('management.tcp.port', 'management.listener.port', 'management.ssl.port'))

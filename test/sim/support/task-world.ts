@@ -81,6 +81,7 @@ export class TaskWorld extends BrokerWorld {
       maxMessageBytes: 1_000_000,
       isLeaseCurrent: () => part.broker !== null && liveness.isLeaseCurrent(clock.monotonicMs()),
       connect: () => assert.fail('the simulation has no other systems'),
+      links: () => assert.fail('the simulation has no other brokers'),
     };
   }
 }

@@ -9,6 +9,7 @@ import { configRoutes } from './config.ts';
 import { explainRoutes } from './explain.ts';
 import { healthRoutes } from './health.ts';
 import { inspectionRoutes } from './inspection.ts';
+import { linkRoutes } from './links.ts';
 import { messageRoutes } from './messages/all.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
@@ -37,6 +38,7 @@ export function apiRoutes(added: readonly Route[]): readonly Route[] {
     ...healthRoutes,
     ...warningRoutes,
     ...taskRoutes,
+    ...linkRoutes,
     ...objectRoutes,
   ];
   return routes;

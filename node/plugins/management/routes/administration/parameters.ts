@@ -29,7 +29,9 @@ export const parameterRoutes: readonly Route[] = [
       const { component = '', vhost = '', name = '' } = request.params;
       checkChange(request, operations);
       const isNew = selected(request, operations).length === 0;
-      await operations.parameters.set({ component, vhost, name }, JSON.stringify(required(request.body, 'value')));
+      const { body, user } = request;
+      const restricted = user.has('administrator') ? null : user;
+      await operations.parameters.set({ component, vhost, name }, JSON.stringify(required(body, 'value')), restricted);
       return putAnswer(isNew);
     },
   },

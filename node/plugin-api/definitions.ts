@@ -1,0 +1,61 @@
+/** Runtime parameters of plugins, and the definitions from which `host.planTasks` derives tasks. */
+import type { Exchange } from './exchange.ts';
+import type { BrokerUri } from './link.ts';
+import type { Json } from './operation.ts';
+
+export interface ParameterComponent {
+  /** The name in `set_parameter`. */
+  readonly name: string;
+  /** The keys of the value. Other keys are refused. */
+  readonly fields: Readonly<Record<string, ParameterField>>;
+  /** True if the value is a list of such objects. */
+  readonly isList?: boolean;
+  /** Checks an object whose fields are valid. A returned text refuses it. */
+  check?(value: Readonly<Record<string, Json | undefined>>): string | null;
+}
+
+export interface ParameterField {
+  /** `uris` is an AMQP URI or a list of them. A `name` has at most 255 bytes. */
+  readonly type: 'name' | 'integer' | 'boolean' | 'object' | 'json' | 'uris';
+  readonly isRequired?: boolean;
+  readonly min?: number;
+  readonly max?: number;
+  readonly oneOf?: readonly string[];
+}
+
+export interface ParameterName {
+  readonly component: string;
+  readonly vhost: string;
+  readonly name: string;
+}
+
+export interface Parameter extends ParameterName {
+  /** An import does not check it: see `Definitions.problemOf`. */
+  readonly value: Json;
+  /** The user who has set it. Null for an administrator, warrenctl and an import. */
+  readonly user: string | null;
+  /** True if it was stored by a release in which it had no effect, and has not been set since. */
+  readonly isPaused: boolean;
+}
+
+export interface PolicyObject extends Exchange {
+  readonly kind: 'exchange' | 'queue';
+  readonly type: string;
+  readonly isDurable: boolean;
+  readonly isAutoDelete: boolean;
+  readonly policyName: string;
+}
+
+/** Valid only during the call of the planner. */
+export interface Definitions {
+  readonly clusterName: string;
+  parameters(component: string): readonly Parameter[];
+  /** Returns the objects whose policy has one of these keys, without default, internal and exclusive ones. */
+  withPolicy(keys: readonly string[]): readonly PolicyObject[];
+  /** Returns why `set_parameter` would refuse this value, or null. */
+  problemOf(parameter: Omit<Parameter, 'isPaused'>): string | null;
+  /** @throws Error if the URI is invalid */
+  uri(text: string): BrokerUri;
+  /** Matches a regular expression of a user in bounded time. @throws Error if it is invalid */
+  matches(pattern: string, text: string): boolean;
+}

@@ -1,0 +1,114 @@
+/**
+ * Connections of a task to a broker, over AMQP 0-9-1, and the forwarding of messages between them. The broker may be this
+ * cluster. Messages keep their bytes, including the types of their headers.
+ *
+ * In arguments and headers, an integer is sent as a `long`. Write `{ '!': 'short', value: 3 }` for a 16-bit integer.
+ */
+import type { Fields, Properties } from './exchange.ts';
+
+export interface BrokerOptions {
+  /** AMQP URIs, of which a random one is tried first. One without a host is this cluster. */
+  readonly uris: readonly string[];
+  /** The virtual host for a URI without a path. */
+  readonly defaultVhost: string;
+  /** The name in the broker's list of connections. */
+  readonly name: string;
+  /** `Parameter.user`. A connection to this cluster has that user's permissions, and null has all. */
+  readonly user: string | null;
+  /** If true, the loss of the connection rejects its calls, and does not fail the run. */
+  readonly isExpendable?: boolean;
+}
+
+export interface BrokerUri {
+  /** The URI without credentials and query. */
+  readonly shown: string;
+  /** Null if the URI has no path. */
+  readonly vhost: string | null;
+}
+
+export type BrokerMethod =
+  | `queue.${'declare' | 'bind' | 'unbind' | 'purge' | 'delete'}`
+  | `exchange.${'declare' | 'bind' | 'unbind' | 'delete'}`;
+
+/** The answer to `queue.declare`. */
+export interface BrokerReply {
+  readonly queue: string;
+  readonly messageCount: number;
+  readonly consumerCount: number;
+}
+
+/** A refusal of the broker. */
+export interface BrokerError extends Error {
+  /** The reply code, such as 404. It is 0 for a fault of the network. */
+  readonly code: number;
+}
+
+export interface Broker {
+  /** `BrokerUri.shown` of the URI that has answered. */
+  readonly uri: string;
+  readonly vhost: string;
+  readonly clusterName: string;
+  /**
+   * Calls a method, after the earlier ones. The connection stays usable after a channel error.
+   * @param fields as in the specification, in camel case. Absent ones are empty or false
+   * @throws BrokerError
+   */
+  call(method: BrokerMethod, fields: Fields): Promise<BrokerReply>;
+  /** Declares a queue or an exchange unless it exists, whatever its properties are. @throws BrokerError */
+  ensure(method: 'queue.declare' | 'exchange.declare', fields: Fields): Promise<BrokerReply>;
+  /** Consumes a queue of this broker, and publishes its messages. The run fails if the queue is deleted. */
+  forward(options: Forwarding): Promise<Flow>;
+  close(): void;
+}
+
+export type AckMode = 'on-confirm' | 'on-publish' | 'no-ack';
+
+/**
+ * A message that the destination refuses is sent again after a pause, which grows from 0.1 to 10 s. Later messages wait.
+ * Reading pauses while 16 MiB are unconfirmed.
+ *
+ * The task gets the counters `forwarded`, `refused`, `unroutable` and `skipped`, and the gauges `unconfirmed`,
+ * `oldest_unconfirmed_ms` and `blocked`.
+ */
+export interface Forwarding {
+  readonly queue: string;
+  /** A broker, or a queue in the task's virtual host. That queue gets the message without any routing. */
+  readonly to: Broker | { readonly queue: string };
+  /** When the source may forget a message. Only `on-confirm` loses none. */
+  readonly ackMode: AckMode;
+  /** 0 for no limit. */
+  readonly prefetch: number;
+  readonly consumerTag?: string | undefined;
+  readonly arguments?: Fields;
+  /** The flow ends after this many messages. */
+  readonly limit?: number;
+  /** If true, an unroutable message fails the run, and stays in the source. Otherwise, it is counted and dropped. */
+  readonly isRouteRequired?: boolean;
+  /** Returns null to drop the message. */
+  change(message: ForwardedMessage): MessageChanges | null;
+  onForwarded?(count: number): void;
+}
+
+export interface ForwardedMessage {
+  readonly exchange: string;
+  readonly routingKey: string;
+  readonly isRedelivered: boolean;
+  /** Decoded when it is read. */
+  readonly headers: Fields;
+}
+
+export interface MessageChanges {
+  readonly exchange?: string | undefined;
+  readonly routingKey?: string | undefined;
+  /** Null removes a property. */
+  readonly properties?: Partial<Properties> | undefined;
+  /** Undefined removes a header. */
+  readonly headers?: Fields | undefined;
+}
+
+export interface Flow {
+  /** Resolves after `stop` or `limit`, when the source has got all acknowledgements. */
+  readonly ended: Promise<void>;
+  /** Forwards what has arrived. If the destination refuses a message, the source takes back the rest. Returns `ended`. */
+  stop(): Promise<void>;
+}

@@ -1,0 +1,135 @@
+/** One channel of a `LinkConnection`. It matches answers with calls, and collects the frames of messages. */
+import { methodFrame } from '../../../proto/amqp091/frame-writer.ts';
+import type { BasicDeliver, BasicReturn, Method } from '../../../proto/amqp091/methods.generated.ts';
+import type * as api from '../../plugin-api/index.ts';
+import type { LinkConnection } from './connection.ts';
+
+const ANSWER_MS_MAX = 30_000;
+/** Class, weight and body size. */
+const HEADER_BYTES = 12;
+export const NORMAL_CLOSE = { replyCode: 200, replyText: 'Goodbye', classId: 0, methodId: 0 };
+
+export class BrokerError extends Error implements api.BrokerError {
+  readonly code: number;
+
+  constructor(text: string, code = 0) {
+    super(text);
+    this.code = code;
+  }
+}
+
+export interface Content {
+  properties: Buffer;
+  readonly parts: Buffer[];
+  bodyBytes: number;
+}
+
+export interface ChannelUser {
+  onMessage(method: BasicDeliver | BasicReturn, content: Content): void;
+  onConfirm?(tag: number, isMultiple: boolean, isAck: boolean): void;
+  /** Called when the broker has closed the channel, or cancelled its consumer. */
+  onLost(error: BrokerError): void;
+}
+
+export class LinkChannel {
+  readonly number: number;
+  /** Why the channel has closed. */
+  error: BrokerError | null = null;
+  private readonly connection: LinkConnection;
+  private readonly user: ChannelUser | null;
+  private readonly calls: ((answer: Method | BrokerError) => void)[] = [];
+  private incoming: BasicDeliver | BasicReturn | null = null;
+  private content: Content | null = null;
+  private leftBytes = 0;
+
+  constructor(connection: LinkConnection, number: number, user: ChannelUser | null) {
+    this.connection = connection;
+    this.number = number;
+    this.user = user;
+  }
+
+  send(method: Method): void {
+    if (this.error === null) this.connection.outbox.append(methodFrame(this.number, method));
+  }
+
+  /** Sends a method, if there is one, and waits for the next answer. @throws BrokerError */
+  call(method: Method | null, withinMs = ANSWER_MS_MAX): Promise<Method> {
+    return new Promise((resolve, reject) => {
+      if (this.error !== null) throw this.error;
+      if (method !== null) this.send(method);
+      const cancel = this.connection.run.after(withinMs, () => {
+        this.connection.fail(`no answer to ${method?.name ?? 'the protocol header'} within ${withinMs / 1000} s`);
+      });
+      this.calls.push((answer) => {
+        cancel();
+        if (answer instanceof BrokerError) reject(answer);
+        else resolve(answer);
+      });
+    });
+  }
+
+  /** Like `call`, if the answer has no content. Later calls and the channel's user learn of an error. */
+  tell(method: Method): void {
+    this.call(method).catch(() => {});
+  }
+
+  async close(): Promise<void> {
+    await this.call({ name: 'channel.close', ...NORMAL_CLOSE });
+    this.end(new BrokerError('the channel is closed'));
+  }
+
+  end(error: BrokerError): void {
+    this.error ??= error;
+    this.connection.channels.delete(this.number);
+    for (const answer of this.calls.splice(0)) answer(error);
+  }
+
+  onMethod(method: Method): void {
+    if (this.incoming !== null) throw new Error(`${method.name} in the middle of a message`);
+    if (method.name === 'basic.deliver' || method.name === 'basic.return') this.incoming = method;
+    else if (method.name === 'basic.ack' || method.name === 'basic.nack') {
+      this.user?.onConfirm?.(method.deliveryTag, method.multiple, method.name === 'basic.ack');
+    } else if (method.name === 'channel.close') {
+      const error = new BrokerError(`${this.connection.uri}: ${method.replyText}`, method.replyCode);
+      this.send({ name: 'channel.close-ok' });
+      this.end(error);
+      this.user?.onLost(error);
+    } else if (method.name === 'basic.cancel') {
+      this.user?.onLost(new BrokerError(`${this.connection.uri}: the queue was deleted, or is unavailable`));
+    } else if (this.calls.length === 0) throw new Error(`unexpected ${method.name}`);
+    else this.calls.shift()!(method);
+  }
+
+  onHeader(bytes: Buffer, start: number, end: number): void {
+    if (this.incoming === null || this.content !== null || end - start < HEADER_BYTES + 2) {
+      throw new Error('unexpected content header');
+    }
+    const bodyBytes = bytes.readUInt32BE(start + 4) * 2 ** 32 + bytes.readUInt32BE(start + 8);
+    const { maxMessageBytes } = this.connection.run.context;
+    if (bodyBytes > maxMessageBytes) {
+      throw new Error(`a message of ${bodyBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)`);
+    }
+    this.content = { properties: bytes.subarray(start + HEADER_BYTES, end), parts: [], bodyBytes };
+    this.leftBytes = bodyBytes;
+    if (bodyBytes === 0) this.complete();
+  }
+
+  onBody(bytes: Buffer, start: number, end: number): void {
+    this.leftBytes -= end - start;
+    if (this.content === null || this.leftBytes < 0) throw new Error('unexpected body frame');
+    const { parts } = this.content;
+    if (end > start) parts.push(bytes.subarray(start, end));
+    // Tiny frames would cost an object each. Each byte is copied a logarithmic number of times.
+    while (parts.length > 1 && parts.at(-2)!.length < 2048 && parts.at(-2)!.length <= 2 * parts.at(-1)!.length) {
+      parts.push(Buffer.concat(parts.splice(-2)));
+    }
+    if (this.leftBytes === 0) this.complete();
+  }
+
+  private complete(): void {
+    const { incoming, content } = this;
+    this.incoming = null;
+    this.content = null;
+    this.user?.onMessage(incoming!, content!);
+  }
+}

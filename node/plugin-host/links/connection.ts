@@ -1,0 +1,197 @@
+/**
+ * The client side of an AMQP 0-9-1 connection, for one run of a task: handshake, heartbeats and channels. Invalid input
+ * of the broker ends only this connection.
+ */
+import { findField } from '../../../proto/amqp091/field-table.ts';
+import { encodeTable } from '../../../proto/amqp091/field-table-codec.ts';
+import { FrameParser, type FrameSink } from '../../../proto/amqp091/frame-parser.ts';
+import { HEARTBEAT_FRAME_BYTES, writeHeartbeatFrame } from '../../../proto/amqp091/frame-writer.ts';
+import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
+import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
+import type { ClientSocket, SocketListener } from '../../network/client-socket.ts';
+import type { BufferPool } from '../../network/output/buffer-pool.ts';
+import { Outbox, type OutboxOwner } from '../../network/output/outbox.ts';
+import type { TaskRun } from '../tasks/task-run.ts';
+import { BrokerError, type ChannelUser, LinkChannel, NORMAL_CLOSE } from './channel.ts';
+import type { ParsedUri } from './uri.ts';
+
+export const PROTOCOL_HEADER = Buffer.from('AMQP\0\0\x09\x01', 'latin1');
+const FRAME_MAX = 131_072;
+const FRAME_MIN = 4096;
+/** RabbitMQ sends properties in one frame, whatever their size. */
+const RECEIVED_FRAME_MAX = 16 * 1024 * 1024;
+const HEARTBEAT_SECONDS = 10;
+/** There are two ticks in each heartbeat interval. */
+const SILENT_TICKS_MAX = 4;
+const CAPABILITIES = {
+  publisher_confirms: true,
+  consumer_cancel_notify: true,
+  'basic.nack': true,
+  'connection.blocked': true,
+  authentication_failure_close: true,
+};
+
+export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
+  readonly run: TaskRun;
+  readonly uri: string;
+  readonly outbox: Outbox;
+  readonly channels = new Map<number, LinkChannel>();
+  clusterName = '';
+  frameMax = FRAME_MAX;
+  /** True during an alarm of the broker. */
+  isBlocked = false;
+  /** Called once, unless the task has closed the connection. */
+  onLost: (error: BrokerError) => void = () => {};
+  private readonly socket: ClientSocket;
+  private readonly parser = new FrameParser(this, RECEIVED_FRAME_MAX);
+  private readonly control = new LinkChannel(this, 0, null);
+  private isPaused = false;
+  private silentTicks = 0;
+  private hasInput = false;
+
+  constructor(run: TaskRun, uri: string, socket: ClientSocket, buffers: BufferPool) {
+    this.run = run;
+    this.uri = uri;
+    this.socket = socket;
+    this.outbox = new Outbox(socket, buffers, run.context.broker.turn, this);
+    this.channels.set(0, this.control);
+    socket.listen(this);
+    run.onEnd(() => this.close());
+  }
+
+  /** Logs in, after the protocol header has been sent. @throws BrokerError */
+  async open({ user, password, query, host }: ParsedUri, vhost: string, name: string): Promise<void> {
+    const { control } = this;
+    const start = await control.call(null, Number(query.get('connection_timeout') ?? 10_000));
+    if (start.name !== 'connection.start') throw this.fail(`unexpected ${start.name}`);
+    const cluster = findField(start.serverProperties, 'cluster_name');
+    this.clusterName = cluster?.t === 'S' ? cluster.v : 'unknown';
+    const wanted = query.has('auth_mechanism') ? query.getAll('auth_mechanism') : ['plain', 'amqplain'];
+    const mechanism = wanted.map((it) => it.toUpperCase()).find((it) => start.mechanisms.split(' ').includes(it));
+    if (mechanism === undefined) throw this.fail(`auth_mechanism: expected one of ${start.mechanisms}`);
+    const amqPlain = encodeTable(fieldTable({ LOGIN: user, PASSWORD: password })).subarray(4);
+    const tune = await control.call({
+      name: 'connection.start-ok',
+      clientProperties: fieldTable({ product: 'Warren', connection_name: name, capabilities: CAPABILITIES }),
+      mechanism,
+      response:
+        mechanism === 'AMQPLAIN' ? amqPlain : Buffer.from(mechanism === 'PLAIN' ? `\0${user}\0${password}` : ''),
+      locale: 'en_US',
+    });
+    if (tune.name !== 'connection.tune') throw this.fail(`unexpected ${tune.name}`);
+    const limits = [tune.frameMax, Number(query.get('frame_max')), FRAME_MAX];
+    this.frameMax = Math.max(FRAME_MIN, Math.min(...limits.filter((limit) => limit > 0)));
+    const heartbeat = host === null ? 0 : Number(query.get('heartbeat') ?? HEARTBEAT_SECONDS);
+    control.send({ name: 'connection.tune-ok', channelMax: tune.channelMax, frameMax: this.frameMax, heartbeat });
+    await control.call({ name: 'connection.open', virtualHost: vhost });
+    if (heartbeat > 0) this.tick(heartbeat);
+  }
+
+  /** The channel can be used immediately. */
+  openChannel(user: ChannelUser | null = null): LinkChannel {
+    let number = 1;
+    while (this.channels.has(number)) number++;
+    const channel = new LinkChannel(this, number, user);
+    channel.error = this.control.error;
+    this.channels.set(number, channel);
+    channel.tell({ name: 'channel.open' });
+    return channel;
+  }
+
+  setPaused(isPaused: boolean): void {
+    if (isPaused === this.isPaused) return;
+    this.isPaused = isPaused;
+    if (isPaused) this.socket.pause();
+    else this.socket.resume();
+  }
+
+  close(): void {
+    this.onLost = () => {};
+    this.control.send({ name: 'connection.close', ...NORMAL_CLOSE });
+    this.fail('the connection is closed');
+  }
+
+  fail(text: string, code = 0): BrokerError {
+    if (this.control.error !== null) return this.control.error;
+    const error = new BrokerError(`${this.uri}: ${text}`, code);
+    for (const channel of [...this.channels.values()]) channel.end(error);
+    this.outbox.end();
+    this.outbox.close();
+    this.socket.destroy();
+    this.onLost(error);
+    return error;
+  }
+
+  private tick(seconds: number): void {
+    const { outbox } = this;
+    if (this.control.error !== null) return;
+    if (!this.isPaused && this.silentTicks++ > SILENT_TICKS_MAX) {
+      this.fail(`no heartbeat for ${2 * seconds} s`);
+      return;
+    }
+    if (outbox.unsentBytes === 0) {
+      outbox.reserve(HEARTBEAT_FRAME_BYTES);
+      writeHeartbeatFrame(outbox.buffer, outbox.at);
+      outbox.wrote(HEARTBEAT_FRAME_BYTES);
+    }
+    this.run.after(seconds * 500, () => this.tick(seconds));
+  }
+
+  onData(chunk: Buffer): void {
+    if (this.control.error !== null) return;
+    this.silentTicks = 0;
+    try {
+      if (!this.hasInput && chunk[0] !== 1) throw new Error('the port does not speak AMQP 0-9-1, or needs amqps');
+      this.hasInput = true;
+      this.parser.push(chunk);
+    } catch (fault) {
+      this.fail(errorText(fault)); // a fault of the broker
+    }
+  }
+
+  onMethod(number: number, classId: number, methodId: number, bytes: Buffer, start: number, end: number): void {
+    const method = decodeMethod(classId, methodId, bytes, start, end);
+    if (method === null) throw new Error(`unknown method ${classId}.${methodId}`);
+    if (method.name === 'connection.close') {
+      this.control.send({ name: 'connection.close-ok' });
+      this.fail(method.replyText, method.replyCode);
+    } else if (method.name === 'connection.blocked' || method.name === 'connection.unblocked') {
+      this.isBlocked = method.name === 'connection.blocked';
+      if (method.name === 'connection.blocked') this.run.warn(`${this.uri} has blocked publishers: ${method.reason}`);
+    } else this.channels.get(number)?.onMethod(method);
+  }
+
+  onHeader(number: number, bytes: Buffer, start: number, end: number): void {
+    this.channels.get(number)?.onHeader(bytes, start, end);
+  }
+
+  onBody(number: number, bytes: Buffer, start: number, end: number): void {
+    this.channels.get(number)?.onBody(bytes, start, end);
+  }
+
+  onPublish(): void {
+    throw new Error('unexpected basic.publish');
+  }
+
+  onEnd(): void {
+    this.fail('the broker has closed the connection');
+  }
+
+  onClosed(cause: string): void {
+    this.fail(`the connection was lost: ${cause}`);
+  }
+
+  onOutputOverflow(): void {
+    this.fail('the broker does not read');
+  }
+
+  borrow(): boolean {
+    return false;
+  }
+
+  onHeartbeat(): void {}
+  onOutputFlow(): void {}
+  onAnswerFlow(): void {}
+  onSent(): void {}
+}

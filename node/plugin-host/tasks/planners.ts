@@ -1,0 +1,140 @@
+/** Calls the planners of plugins when the definitions change, and keeps the planned tasks equal to their results. */
+import type { Change } from '../../../cluster/metadata/definitions.ts';
+import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
+import { compilePattern } from '../../../proto/base/pattern.ts';
+import type { NodeParts } from '../../admin/node-parts.ts';
+import type { ParameterCheck } from '../../admin/parameters/parameter-operations.ts';
+import type { Stop } from '../../base/stops.ts';
+import { publicExchange } from '../../broker/exchange/plugin-type.ts';
+import type * as api from '../../plugin-api/index.ts';
+import { parseUri } from '../links/uri.ts';
+import { thrownText } from '../plugin-run.ts';
+import { taskKey } from './task-owner.ts';
+
+/** Collects changes, because each call of a planner reads all its definitions. */
+const DELAY_MS = 100;
+
+interface Planner {
+  readonly plan: api.TaskPlanner;
+  readonly onFault: (reason: string) => void;
+  /** By the key of the task. */
+  readonly tasks: Map<string, { readonly config: string; readonly remove: (isDeleted?: boolean) => void }>;
+}
+
+export class Planners {
+  /** The components of parameters that plugins have added. */
+  readonly components = new Map<string, ParameterCheck>();
+  private readonly addTask: (plan: api.TaskPlan) => (isDeleted?: boolean) => void;
+  private readonly planners = new Set<Planner>();
+  private node: NodeParts | null = null;
+  private timer: NodeJS.Timeout | null = null;
+  /** True if a policy has a key that a planner has asked for. */
+  private dependsOnObjects = false;
+
+  constructor(addTask: Planners['addTask']) {
+    this.addTask = addTask;
+  }
+
+  add(plan: api.TaskPlanner, onFault: Planner['onFault']): Stop {
+    const planner = { plan, onFault, tasks: new Map() };
+    this.planners.add(planner);
+    this.schedule();
+    return () => {
+      this.planners.delete(planner);
+      for (const { remove } of planner.tasks.values()) remove();
+    };
+  }
+
+  start(node: NodeParts): void {
+    this.node = node;
+    node.metadata.subscribe(this);
+    this.schedule();
+  }
+
+  stop(): void {
+    this.node = null;
+  }
+
+  onChanges(changes: readonly Change[]): void {
+    for (const { table, before, after } of changes) {
+      const isObject = table === 'exchanges' || (table === 'queues' && before?.id !== after?.id);
+      if (isObject ? this.dependsOnObjects : ['parameters', 'policies', 'cluster'].includes(table)) this.schedule();
+    }
+  }
+
+  private schedule(): void {
+    this.timer ??= setTimeout(() => this.flush(), DELAY_MS).unref();
+  }
+
+  /** Applies the changes that are waiting. */
+  flush(): void {
+    if (this.timer === null) return;
+    clearTimeout(this.timer);
+    this.timer = null;
+    if (this.node === null) return;
+    this.dependsOnObjects = false;
+    const definitions = this.definitionsOf(this.node);
+    for (const planner of this.planners) {
+      try {
+        this.follow(planner, new Map(planner.plan(definitions).map((plan) => [taskKey(plan), plan])));
+      } catch (fault) {
+        planner.onFault(`planTasks: ${thrownText(fault)}`);
+      }
+    }
+  }
+
+  private follow({ tasks }: Planner, plans: ReadonlyMap<string, api.TaskPlan>): void {
+    for (const [key, { remove }] of tasks) if (!plans.has(key) && tasks.delete(key)) remove(true);
+    for (const [key, plan] of plans) {
+      const config = JSON.stringify(plan.config ?? null);
+      if (tasks.get(key)?.config === config) continue;
+      tasks.get(key)?.remove();
+      tasks.set(key, { config, remove: this.addTask(plan) });
+    }
+  }
+
+  private definitionsOf(node: NodeParts): api.Definitions {
+    const { view } = node.metadata;
+    return {
+      clusterName: view.get('cluster', CLUSTER_KEY)?.name ?? '',
+      parameters: (component) =>
+        [...view.rows('parameters')]
+          .filter((row) => row.component === component)
+          .map((row) => ({ ...row, value: row.value as api.Json, user: row.user || null, isPaused: !('user' in row) })),
+      withPolicy: (keys) => this.withPolicy(node, keys),
+      problemOf: (parameter) => {
+        const user = parameter.user === null ? null : { name: parameter.user, mayEnter: () => true }; // checked at the login
+        return this.components.get(parameter.component)?.(parameter, user) ?? null;
+      },
+      uri: (text) => {
+        const { shown, vhost } = parseUri(text);
+        return { shown, vhost };
+      },
+      matches: (pattern, text) => {
+        const compiled = compilePattern(pattern);
+        if (compiled.type === 'error') throw new Error(`invalid regular expression: ${compiled.message}`);
+        return compiled.test(text) === 'match';
+      },
+    };
+  }
+
+  private withPolicy({ metadata: { view }, policies }: NodeParts, keys: readonly string[]): api.PolicyObject[] {
+    const hasKey = ({ definition }: { definition: object }): boolean => keys.some((key) => key in definition);
+    const vhosts = new Set([...view.rows('policies')].filter(hasKey).map(({ vhost }) => vhost));
+    this.dependsOnObjects ||= vhosts.size > 0;
+    const objects: api.PolicyObject[] = [];
+    for (const vhost of vhosts) {
+      for (const row of [...view.exchangesOf(vhost), ...view.queuesOf(vhost)]) {
+        const isExchange = 'isInternal' in row;
+        if (isExchange ? row.isInternal || row.name === '' : row.isExclusive) continue;
+        const { policy } = isExchange ? policies.namesOfExchange(row) : policies.namesOfQueue(row);
+        if (policy === null || !hasKey(policy)) continue;
+        const { type, isDurable, isAutoDelete } = row;
+        const kind = isExchange ? 'exchange' : 'queue';
+        const object = publicExchange(row, () => policy.definition);
+        objects.push({ ...object, kind, type, isDurable, isAutoDelete, policyName: policy.name });
+      }
+    }
+    return objects;
+  }
+}

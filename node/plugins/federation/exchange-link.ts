@@ -1,0 +1,134 @@
+/**
+ * The link of an exchange. It keeps these objects on the upstream, with the names that RabbitMQ uses:
+ *
+ *   exchange --the bindings of the downstream--> "QUEUE A" or "QUEUE B" --> QUEUE --> this link
+ *
+ * Each run binds the other of the two exchanges, and then deletes the former one. So stale bindings disappear, and no
+ * message is missed meanwhile.
+ */
+import type * as api from '../../plugin-api/index.ts';
+import { hasVisited, hopsIn, mayTravel, RECEIVED_FROM, upstreamType } from './hops.ts';
+import { declarationOf, forwardingOf, type Link, openDownstream, openUpstream } from './upstreams.ts';
+
+const BOUND_FROM = 'x-bound-from';
+const PURPOSE = { 'x-internal-purpose': 'federation' };
+const SUFFIXES = ['B', 'A'];
+/** Interval of the check that nobody has deleted the link's exchange. */
+const CHECK_MS = 30_000;
+
+export async function runExchangeLink(task: api.Task, link: Link): Promise<void> {
+  const { upstream, remoteName, object, clusterName } = link;
+  const from = await openUpstream(task, link);
+  const to = await openDownstream(task, link);
+  const queue = queueOf(link, from);
+  task.describe({ uri: from.uri, upstream_queue_name: queue });
+  if (from.clusterName === clusterName && from.vhost === task.vhost && from.uri.match(/^amqps?:\/\/[^/]/)) {
+    task.warn(`the upstream has this cluster's name '${clusterName}', so messages from further brokers are dropped`);
+  }
+  await declareQueue(task, from, link, queue);
+  await from.ensure('exchange.declare', declarationOf(link));
+
+  const [hasB, hasA] = await Promise.all(SUFFIXES.map((suffix) => exists(from, `${queue} ${suffix}`)));
+  // If both exist, a run has ended in the middle. It is unknown which of them is complete, so neither is deleted first.
+  const [suffix, former] = hasB && !hasA ? ['A', 'B'] : ['B', 'A'];
+  const exchange = `${queue} ${suffix}`;
+  if (!(hasA && hasB)) await declareExchange(task, link, exchange);
+  await from.call('queue.bind', { queue, exchange });
+  await task.watchBindings(object.name, binderOf(link, from, exchange, `${task.vhost}:${object.name} ${suffix}`));
+  await from.call('exchange.delete', { exchange: `${queue} ${former}` });
+
+  const { properties, ...forwarding } = forwardingOf(link);
+  await from.forward({
+    ...forwarding,
+    queue,
+    to,
+    change: ({ headers, isRedelivered: redelivered }) => {
+      const hops = hopsIn(headers[RECEIVED_FROM]);
+      if (!mayTravel(hops, upstream['max-hops'] ?? 1, clusterName, task.vhost)) return null;
+      const hop = {
+        uri: from.uri,
+        exchange: remoteName,
+        redelivered,
+        'cluster-name': from.clusterName,
+        vhost: from.vhost,
+      };
+      return { exchange: object.name, properties, headers: { [RECEIVED_FROM]: [hop, ...hops] } };
+    },
+  });
+  const check = async (): Promise<void> => {
+    await from.call('exchange.declare', { exchange, passive: true });
+    task.after(CHECK_MS, check);
+  };
+  task.after(CHECK_MS, check);
+}
+
+/** Deletes the objects on the upstream, with their messages. */
+export async function removeExchangeLink(task: api.Task, link: Link): Promise<void> {
+  const from = await openUpstream(task, link);
+  const queue = queueOf(link, from);
+  for (const suffix of SUFFIXES) await from.call('exchange.delete', { exchange: `${queue} ${suffix}` });
+  await from.call('queue.delete', { queue });
+}
+
+function queueOf({ remoteName, clusterName, object: { vhost, name } }: Link, from: api.Broker): string {
+  const place = from.vhost !== vhost ? `:${vhost}:${name}` : remoteName !== name ? `:${name}` : '';
+  return `federation: ${remoteName} -> ${clusterName}${place}`;
+}
+
+async function declareQueue(task: api.Task, from: api.Broker, { upstream }: Link, queue: string): Promise<void> {
+  const { expires, 'message-ttl': ttl, 'queue-type': type = 'classic' } = upstream;
+  const table = { ...PURPOSE, 'x-queue-type': type, 'x-expires': expires, 'x-message-ttl': ttl };
+  await from.call('queue.declare', { queue, durable: true, arguments: table }).catch(async (error: api.BrokerError) => {
+    if (error.code !== 406) throw error;
+    await from.call('queue.declare', { queue, passive: true }).catch(() => Promise.reject(error));
+    task.warn(`the queue on the upstream keeps its earlier arguments; delete it when it is empty: ${error.message}`);
+  });
+}
+
+function exists(from: api.Broker, exchange: string): Promise<boolean> {
+  return from.call('exchange.declare', { exchange, passive: true }).then(
+    () => true,
+    (error: api.BrokerError) => (error.code === 404 ? false : Promise.reject(error)),
+  );
+}
+
+/** A broker without the type may close the connection, so each attempt has its own. */
+async function declareExchange(task: api.Task, link: Link, exchange: string): Promise<void> {
+  const declare = async (type: string, table: api.Fields): Promise<void> => {
+    const from = await openUpstream(task, link, true);
+    const fields = { exchange, type, durable: true, internal: true, autoDelete: true, arguments: table };
+    await from.call('exchange.declare', fields).finally(() => from.close());
+  };
+  const own = {
+    'x-max-hops': link.upstream['max-hops'] ?? 1,
+    'x-downstream-name': link.clusterName,
+    'x-downstream-vhost': task.vhost,
+  };
+  await declare(upstreamType.name, { ...own, ...PURPOSE }).catch((error: api.BrokerError) =>
+    error.code === 406 || error.code === 503 ? declare('fanout', PURPOSE) : Promise.reject(error),
+  );
+}
+
+/** Returns a listener that repeats the bindings of the downstream on the upstream. Equal ones share one binding. */
+function binderOf(link: Link, from: api.Broker, destination: string, ownName: string): api.BindingsListener {
+  const hopsMax = link.upstream['max-hops'] ?? 1;
+  let bound = new Map<string, api.Fields>();
+  return async (bindings) => {
+    const wanted = new Map<string, api.Fields>();
+    for (const { routingKey, arguments: table } of bindings) {
+      const earlier = hopsIn(table[BOUND_FROM]);
+      const hops = earlier.length === 0 ? hopsMax : Math.min(Number(earlier[0]!['hops']) - 1, hopsMax);
+      if (!(hops > 0) || hasVisited(earlier, from.clusterName, from.vhost)) continue;
+      const own = { 'cluster-name': link.clusterName, vhost: link.object.vhost, exchange: ownName, hops };
+      const path = [own, ...earlier].map((hop) => ({ ...hop, hops: { '!': 'short', value: Number(hop.hops) || 0 } }));
+      const fields = { destination, source: link.remoteName, routingKey, arguments: { ...table, [BOUND_FROM]: path } };
+      wanted.set(
+        JSON.stringify(fields, (_key, value) => (typeof value === 'bigint' ? `${value}n` : value)),
+        fields,
+      );
+    }
+    for (const [key, fields] of wanted) if (!bound.has(key)) await from.call('exchange.bind', fields);
+    for (const [key, fields] of bound) if (!wanted.has(key)) await from.call('exchange.unbind', fields);
+    bound = wanted;
+  };
+}

@@ -1,0 +1,134 @@
+/** Shovels: each one is a task that forwards messages from a queue or an exchange to another, on any two brokers. */
+import type { Definitions, Host, Json, Parameter, Plugin, TaskPlan, TaskReport } from '../../plugin-api/index.ts';
+import { classic } from './classic.ts';
+import { component, shovelOf, type Value } from './definition.ts';
+import { namesOf, type ShovelConfig, ShovelTask } from './task.ts';
+
+const KIND = 'shovel';
+/** The virtual host under which static shovels are listed. */
+const STATIC = '';
+const PAUSED = 'paused: an earlier release stored it without effect; set the parameter again to start it';
+
+const settings = {
+  shovels: {
+    type: 'json',
+    default: {},
+    isSecret: true,
+    summary: 'Static shovels by name, with the keys of dynamic ones',
+  },
+  predeclared: { type: 'boolean', summary: 'The default of `src-predeclared` and `dest-predeclared`' },
+} as const;
+type ShovelHost = Host<typeof settings>;
+
+export const shovel = {
+  name: 'rabbitmq_shovel',
+  api: 1,
+  description: 'Moves messages between queues, exchanges and brokers',
+  settings,
+  classic,
+  start(host) {
+    const { shovels } = host.settings;
+    if (typeof shovels !== 'object' || shovels === null || Array.isArray(shovels)) {
+      throw new Error('plugins.rabbitmq_shovel.shovels: expected an object with one member for each shovel');
+    }
+    const statics = Object.entries<Json>(shovels as Record<string, Json>).map(([name, value]) => {
+      return { component: KIND, vhost: STATIC, name, value, user: null, isPaused: false };
+    });
+    host.parameters(component);
+    host.planTasks((all) => [...statics, ...all.parameters(KIND)].map((parameter) => planOf(host, all, parameter)));
+    addOperations(host);
+  },
+} satisfies Plugin<typeof settings>;
+
+function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter): TaskPlan {
+  const { vhost, name, user } = parameter;
+  const type = vhost === STATIC ? 'static' : 'dynamic';
+  const problem = parameter.isPaused ? PAUSED : definitions.problemOf(parameter);
+  if (problem !== null) {
+    return { kind: KIND, vhost, name, config: problem, detail: { type }, run: (task) => task.setOutage(problem) };
+  }
+  const own = shovelOf(parameter.value as Value, type === 'static' || host.settings.predeclared);
+  const config: ShovelConfig = { ...own, type, user, clusterName: definitions.clusterName };
+  const task = new ShovelTask(config, async () => {
+    if (type === 'dynamic') await host.deleteParameter({ component: KIND, vhost, name });
+  });
+  const sides = Object.entries({ src: own.source, dest: own.destination }).map(([prefix, side]) => ({
+    [`${prefix}_uri`]: definitions.uri(side.uris[0]!).shown,
+    [`${prefix}_protocol`]: 'amqp091',
+    ...namesOf(prefix, side, '_'),
+  }));
+  const seconds = own.reconnectSeconds;
+  return {
+    kind: KIND,
+    vhost,
+    name,
+    config,
+    detail: Object.assign({ type }, ...sides),
+    retryMs: seconds === undefined ? undefined : seconds * 1000 || Number.POSITIVE_INFINITY,
+    run: (run) => task.run(run),
+    cleanUp: async (run, next) =>
+      typeof next === 'string' ? undefined : task.cleanUp(run, next as ShovelConfig | null),
+  };
+}
+
+function addOperations(host: ShovelHost): void {
+  const fields = { vhost: { type: 'vhost' }, name: { type: 'string', isRequired: true } } as const;
+  const find = async (vhost: string, name: string): Promise<TaskReport | undefined> => {
+    const named = (await host.listTasks(KIND)).filter((task) => task.name === name);
+    return named.find((task) => task.vhost === vhost) ?? named.find((task) => task.vhost === STATIC);
+  };
+  const missing = 'Shovel with the given name was not found in the virtual host';
+  host.operation({
+    name: 'shovel_status',
+    summary: 'Lists all shovels with their state, last error and counters',
+    tag: 'administrator',
+    isChange: false,
+    run: async () => (await host.listTasks(KIND)).map(rowOf),
+  });
+  host.operation({
+    name: 'restart_shovel',
+    summary: 'Restarts a shovel',
+    tag: 'administrator',
+    isChange: true,
+    fields,
+    run: async ({ vhost, name }, call) => {
+      const task = (await find(vhost, name)) ?? call.refuse(missing);
+      await host.restartTask(task).catch((error: Error) => call.refuse(error.message));
+    },
+  });
+  host.operation({
+    name: 'delete_shovel',
+    summary: 'Deletes a dynamic shovel',
+    tag: 'policymaker',
+    isChange: true,
+    fields,
+    run: async ({ vhost, name }, call) => {
+      if ((await find(vhost, name))?.vhost !== vhost) call.refuse(missing);
+      await host.deleteParameter({ component: KIND, vhost, name });
+    },
+  });
+}
+
+/** The columns of RabbitMQ, followed by Warren's. */
+function rowOf({ name, vhost, state, node, detail = {}, lastError, changedAtMs, counters, gauges }: TaskReport): Json {
+  const columns = ['protocol', 'queue', 'exchange', 'exchange_key'].flatMap((column) => [
+    [`source_${column}`, detail[`src_${column}`] ?? ''],
+    [`destination_${column}`, detail[`dest_${column}`] ?? ''],
+  ]);
+  return {
+    name,
+    type: detail['type'] ?? '',
+    state: state === 'running' ? state : state === 'failed' ? 'terminated' : 'starting',
+    source: detail['src_uri'] ?? '',
+    vhost,
+    destination: detail['dest_uri'] ?? '',
+    last_changed: changedAtMs === undefined ? '' : new Date(changedAtMs).toISOString().slice(0, 19).replace('T', ' '),
+    termination_reason: state === 'running' ? '' : (lastError ?? ''),
+    ...Object.fromEntries(columns),
+    node,
+    forwarded: counters['forwarded'] ?? 0,
+    pending: gauges['unconfirmed'] ?? 0,
+    oldest_unconfirmed_ms: gauges['oldest_unconfirmed_ms'] ?? 0,
+    last_error: lastError ?? '',
+  };
+}

@@ -1,0 +1,133 @@
+/** The task of one shovel. The object outlives its runs, so that `src-delete-after` keeps counting after a reconnect. */
+import type * as api from '../../plugin-api/index.ts';
+import type { Shovel, Side } from './definition.ts';
+
+const NAME_BYTES_MAX = 255;
+
+export interface ShovelConfig extends Shovel {
+  readonly type: 'dynamic' | 'static';
+  readonly user: string | null;
+  readonly clusterName: string;
+}
+
+export class ShovelTask {
+  private readonly config: ShovelConfig;
+  private readonly onFinished: () => Promise<void>;
+  /** The number of messages until the shovel ends. Null until the first run has found it. */
+  private remaining: number | null = null;
+
+  constructor(config: ShovelConfig, onFinished: ShovelTask['onFinished']) {
+    this.config = config;
+    this.onFinished = onFinished;
+  }
+
+  async run(task: api.Task): Promise<void> {
+    const { source, destination, deleteAfter, ackMode, prefetch, consumerArguments } = this.config;
+    // The destination comes first, so that its faults cause no redeliveries.
+    const to = await this.open(task, destination);
+    await prepare(to, destination);
+    const from = await this.open(task, source);
+    const { queue, messageCount } = (await prepare(from, source)) ?? (await this.bind(task, from));
+    task.describe({ src_uri: from.uri, dest_uri: to.uri });
+    if (deleteAfter !== 'never') this.remaining ??= deleteAfter === 'queue-length' ? messageCount : deleteAfter;
+    task.gauge('remaining', () => this.remaining ?? Number.POSITIVE_INFINITY);
+    const flow = await from.forward({
+      queue,
+      to,
+      ackMode,
+      prefetch,
+      arguments: consumerArguments,
+      limit: this.remaining ?? Number.POSITIVE_INFINITY,
+      isRouteRequired: destination.queue !== undefined || destination.exchange === '',
+      change: this.changeOf(task, from, to),
+      onForwarded: (count) => {
+        if (this.remaining !== null) this.remaining -= count;
+      },
+    });
+    flow.ended.then(this.onFinished).catch((fault: unknown) => task.fail(fault));
+  }
+
+  /** Removes the queue behind `src-exchange`, or its outdated binding. A changed shovel keeps the waiting messages. */
+  async cleanUp(task: api.Task, next: ShovelConfig | null): Promise<void> {
+    const { exchange, key: routingKey = '' } = this.config.source;
+    const queue = this.ownQueue(task);
+    if (exchange === undefined) return;
+    const isKept = next?.clusterName === this.config.clusterName && next.source.exchange !== undefined;
+    if (isKept && next.source.exchange === exchange && (next.source.key ?? '') === routingKey) return;
+    const from = await this.open(task, this.config.source);
+    await from.call(next === null ? 'queue.delete' : 'queue.unbind', { queue, exchange, routingKey });
+    if (next !== null && !isKept) throw new Error(`queue '${queue}' at ${from.uri} may still have messages`);
+  }
+
+  private open(task: api.Task, { uris }: Side): Promise<api.Broker> {
+    return task.openBroker({ uris, defaultVhost: '/', name: `Shovel ${task.name}`, user: this.config.user });
+  }
+
+  private ownQueue({ name, vhost }: api.Task): string {
+    return `shovel: ${name} -> ${this.config.clusterName}:${vhost}`;
+  }
+
+  /** Binds a durable queue to `src-exchange`, so that messages wait while the shovel is down. */
+  private async bind(task: api.Task, from: api.Broker): Promise<api.BrokerReply> {
+    const { exchange, key: routingKey = '', queueArguments } = this.config.source;
+    const temporary = (reason: string): Promise<api.BrokerReply> => {
+      task.warn(`messages are lost while the shovel is down, because it cannot declare a durable queue: ${reason}`);
+      return from.call('queue.declare', { exclusive: true });
+    };
+    const queue = this.ownQueue(task);
+    const reply =
+      Buffer.byteLength(queue) > NAME_BYTES_MAX
+        ? await temporary('the name is too long')
+        : await from
+            .ensure('queue.declare', { queue, durable: true, arguments: queueArguments })
+            .catch((error: api.BrokerError) => (error.code === 403 ? temporary(error.message) : Promise.reject(error)));
+    await from.call('queue.bind', { queue: reply.queue, exchange, routingKey });
+    return reply;
+  }
+
+  private changeOf(task: api.Task, from: api.Broker, to: api.Broker): api.Forwarding['change'] {
+    const { source, destination, properties, addsForwardHeaders, addsTimestamp, type, clusterName } = this.config;
+    const { queue, exchange, key } = destination;
+    const changes = { exchange: queue === undefined ? exchange : '', routingKey: queue ?? key, properties };
+    if (!addsForwardHeaders && !addsTimestamp) return () => changes;
+    const entry = {
+      'shovelled-by': clusterName,
+      'shovel-type': type,
+      'shovel-name': task.name,
+      ...(type === 'dynamic' && { 'shovel-vhost': task.vhost }),
+      'src-uri': from.uri,
+      'dest-uri': to.uri,
+      ...namesOf('src', source, '-'),
+      ...namesOf('dest', destination, '-'),
+    };
+    return (message) => {
+      const headers: Record<string, api.FieldValue> = {};
+      if (addsTimestamp) headers['x-shovelled-timestamp'] = Math.floor(task.nowMs() / 1000);
+      if (addsForwardHeaders) {
+        const earlier = message.headers['x-shovelled'];
+        headers['x-shovelled'] = [entry, ...(Array.isArray(earlier) ? earlier : [])];
+      }
+      return { ...changes, headers };
+    };
+  }
+}
+
+/** Runs the declarations of a side. Returns its queue, or null if it names none. */
+async function prepare(broker: api.Broker, side: Side): Promise<api.BrokerReply | null> {
+  // In AMQP, an empty name stands for the queue that was declared last.
+  let last = '';
+  for (const { method, ...fields } of side.declarations) {
+    const queue = method === 'queue.declare' ? (fields['queue'] ?? '') : fields['queue'] || last;
+    last = (await broker.call(method as api.BrokerMethod, { ...fields, queue })).queue || last;
+  }
+  if (side.queue === undefined) return null;
+  const fields = { queue: side.queue || last, durable: true, arguments: side.queueArguments };
+  if (side.isPredeclared) return broker.call('queue.declare', { ...fields, passive: true });
+  return broker.ensure('queue.declare', fields);
+}
+
+/** Returns the queue, exchange and key that are set. */
+export function namesOf(prefix: string, { queue, exchange, key }: Side, mark: string): Record<string, string> {
+  const names = Object.entries({ queue, exchange, [`exchange${mark}key`]: key });
+  return Object.fromEntries(names.flatMap(([name, it]) => (it === undefined ? [] : [[prefix + mark + name, it]])));
+}
