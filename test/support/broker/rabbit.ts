@@ -1,6 +1,6 @@
 /**
  * Starts the distribution's rabbitmq-server in its own folder, and administers it with rabbitmqctl. Tests use it to
- * check their expectations.
+ * check their expectations. WARREN_TEST_RABBIT_BIN names the folder of another release's `rabbitmq-server`.
  *
  * The folder contains `node` (its Erlang name), `dist` (its distribution port) and `rabbitmq.conf`.
  * `RabbitControl` also works with the folder of a RabbitMQ that another process has started.
@@ -15,7 +15,7 @@ import type { BrokerAddress } from '../raw-client/connection.ts';
 import { CommandAdmin } from './command-admin.ts';
 import { freePort, waitUntilServing } from './ports.ts';
 
-const RABBIT_BIN = '/usr/lib/rabbitmq/bin';
+const RABBIT_BIN = process.env.WARREN_TEST_RABBIT_BIN ?? '/usr/lib/rabbitmq/bin';
 const START_WITHIN_MS = 60_000;
 /**
  * A start can fail because another process has taken one of its ports, or because two nodes start Erlang's
@@ -45,14 +45,16 @@ export class RabbitNode {
   /**
    * @param settings as in rabbitmq.conf
    * @param environment additional variables. A file named by RABBITMQ_CONFIG_FILE replaces `settings`
+   * @param plugins with rabbitmq_management, `settings` must have a free `management.tcp.port`
    */
   static async start(
     settings: Readonly<Record<string, string>> = {},
     environment: Readonly<Record<string, string>> = {},
+    plugins: readonly string[] = [],
   ): Promise<RabbitNode> {
     if (!isRabbitInstalled()) throw new Error(`no RabbitMQ in ${RABBIT_BIN}: install the package rabbitmq-server`);
     for (let starts = 1; ; starts++) {
-      const node = await RabbitNode.make(settings);
+      const node = await RabbitNode.make(settings, plugins);
       const listener = { RABBITMQ_NODE_IP_ADDRESS: node.address.host, RABBITMQ_NODE_PORT: String(node.address.port) };
       node.environment = 'RABBITMQ_CONFIG_FILE' in environment ? { ...listener, ...environment } : environment;
       try {
@@ -66,14 +68,17 @@ export class RabbitNode {
     }
   }
 
-  private static async make(settings: Readonly<Record<string, string>>): Promise<RabbitNode> {
+  private static async make(
+    settings: Readonly<Record<string, string>>,
+    plugins: readonly string[],
+  ): Promise<RabbitNode> {
     const folder = mkdtempSync(join(tmpdir(), 'warren-oracle-'));
     const port = await freePort();
     const lines = { 'listeners.tcp.1': `127.0.0.1:${port}`, 'log.console.level': 'error', ...settings };
     const files = {
       node: `oracle${port}@localhost`,
       dist: String(await freePort()),
-      enabled_plugins: '[].',
+      enabled_plugins: `[${plugins.join(',')}].`,
       'rabbitmq.conf': Object.entries(lines)
         .map(([key, value]) => `${key} = ${value}\n`)
         .join(''),
