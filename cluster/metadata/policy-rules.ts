@@ -14,7 +14,7 @@ import { HIDDEN, hideSecretMembers, isSecretKey } from '../../proto/base/secret-
 
 type Definition = Readonly<Record<string, unknown>>;
 /** Returns null for a valid value, otherwise the error message. */
-type Check = (value: unknown) => string | null;
+type Check = (value: unknown, definition: Definition) => string | null;
 
 export type PolicyKeys = ReadonlyMap<string, Check>;
 
@@ -144,7 +144,7 @@ function whatIsWrongWithDefinition(definition: Definition, isOperator: boolean, 
     return `[${listed.join(',')}] are not recognised policy settings`;
   }
   for (const [key, value] of entries) {
-    const wrong = (KEYS.get(key) ?? pluginKeys.get(key))?.(value) ?? null;
+    const wrong = (KEYS.get(key) ?? pluginKeys.get(key))?.(value, definition) ?? null;
     if (wrong !== null) return wrong;
   }
   return whatIsWrongWithMirroring(definition);

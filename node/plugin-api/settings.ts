@@ -30,4 +30,12 @@ type ValueOf<Field> = Field extends OperationField
 export type ClassicSettings = Readonly<Record<string, Json | undefined>>;
 
 /** By policy key: lower-case words with hyphens. */
-export type PolicyFields = Readonly<Record<string, Pick<OperationField, 'min' | 'max'> & { readonly type: ValueType }>>;
+export type PolicyFields = Readonly<Record<string, PolicyField>>;
+
+interface PolicyField extends Pick<OperationField, 'min' | 'max'> {
+  readonly type: ValueType;
+  /** True for a string that must be a regular expression. */
+  readonly isPattern?: boolean;
+  /** Keys that the same policy must not have. */
+  readonly excludes?: readonly string[];
+}

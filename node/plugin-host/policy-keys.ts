@@ -1,6 +1,7 @@
 /** Turns the policy keys that a plugin declares into checks of their values. */
 import type { PolicyKeys } from '../../cluster/metadata/policy-rules.ts';
 import { isObject } from '../../proto/base/json.ts';
+import { compilePattern } from '../../proto/base/pattern.ts';
 import { expected, fits, VALUE_TYPES } from '../admin/declared/input.ts';
 import type { Json, PolicyFields } from '../plugin-api/index.ts';
 
@@ -14,7 +15,13 @@ export function policyChecks(fields: PolicyFields): PolicyKeys {
       throw new Error(`policy key '${key}': expected a lower-case name and one of the types ${VALUE_TYPES.join(', ')}`);
     }
     // A definition is parsed JSON. The value is not repeated, because it may be a secret.
-    const check = (value: unknown) => (fits(field, value as Json) ? null : `${key}: expected ${expected(field)}`);
+    const check = (value: unknown, definition: object): string | null => {
+      if (!fits(field, value as Json)) return `${key}: expected ${expected(field)}`;
+      const other = field.excludes?.find((each) => each in definition);
+      if (other !== undefined) return `cannot set ${key} and ${other} simultaneously`;
+      const compiled = field.isPattern === true ? compilePattern(String(value)) : null;
+      return compiled?.type === 'error' ? `${key}: expected a regular expression: ${compiled.message}` : null;
+    };
     return [key, check] as const;
   });
   return new Map(checks);
