@@ -13,6 +13,8 @@ import { declarationOf, forwardingOf, type Link, openDownstream, openUpstream } 
 const BOUND_FROM = 'x-bound-from';
 const PURPOSE = { 'x-internal-purpose': 'federation' };
 const SUFFIXES = ['B', 'A'];
+/** The limit of a name, without the suffix of the exchange. */
+const QUEUE_BYTES_MAX = 253;
 /** Interval of the check that nobody has deleted the link's exchange. */
 const CHECK_MS = 30_000;
 
@@ -27,15 +29,7 @@ export async function runExchangeLink(task: api.Task, link: Link): Promise<void>
   }
   await declareQueue(task, from, link, queue);
   await from.ensure('exchange.declare', declarationOf(link));
-
-  const [hasB, hasA] = await Promise.all(SUFFIXES.map((suffix) => exists(from, `${queue} ${suffix}`)));
-  // If both exist, a run has ended in the middle. It is unknown which of them is complete, so neither is deleted first.
-  const [suffix, former] = hasB && !hasA ? ['A', 'B'] : ['B', 'A'];
-  const exchange = `${queue} ${suffix}`;
-  if (!(hasA && hasB)) await declareExchange(task, link, exchange);
-  await from.call('queue.bind', { queue, exchange });
-  await task.watchBindings(object.name, binderOf(link, from, exchange, `${task.vhost}:${object.name} ${suffix}`));
-  await from.call('exchange.delete', { exchange: `${queue} ${former}` });
+  const exchange = await followBindings(task, link, from, queue);
 
   const { properties, ...forwarding } = forwardingOf(link);
   await from.forward({
@@ -62,6 +56,27 @@ export async function runExchangeLink(task: api.Task, link: Link): Promise<void>
   task.after(CHECK_MS, check);
 }
 
+/** Moves the bindings to the other exchange, and keeps them up to date. Returns the name of that exchange. */
+async function followBindings(task: api.Task, link: Link, from: api.Broker, queue: string): Promise<string> {
+  const [hasB, hasA] = await Promise.all(SUFFIXES.map((suffix) => exists(from, `${queue} ${suffix}`)));
+  // If both exist, a run has ended in the middle, and either may be incomplete or stale. So B is completed first.
+  const switches = hasB ? (hasA ? ['B', 'A'] : ['A']) : ['B'];
+  let exchange = '';
+  let bind: api.BindingsListener;
+  await task.watchBindings(link.object.name, async (bindings) => {
+    for (const suffix of switches.splice(0)) {
+      exchange = `${queue} ${suffix}`;
+      if (suffix === 'A' || !hasB) await declareExchange(task, link, exchange);
+      await from.call('queue.bind', { queue, exchange });
+      bind = binderOf(link, from, exchange, `${task.vhost}:${link.object.name} ${suffix}`);
+      await bind(bindings);
+      await from.call('exchange.delete', { exchange: `${queue} ${suffix === 'A' ? 'B' : 'A'}` });
+    }
+    await bind(bindings);
+  });
+  return exchange;
+}
+
 /** Deletes the objects on the upstream, with their messages. */
 export async function removeExchangeLink(task: api.Task, link: Link): Promise<void> {
   const from = await openUpstream(task, link);
@@ -72,7 +87,12 @@ export async function removeExchangeLink(task: api.Task, link: Link): Promise<vo
 
 function queueOf({ remoteName, clusterName, object: { vhost, name } }: Link, from: api.Broker): string {
   const place = from.vhost !== vhost ? `:${vhost}:${name}` : remoteName !== name ? `:${name}` : '';
-  return `federation: ${remoteName} -> ${clusterName}${place}`;
+  const queue = `federation: ${remoteName} -> ${clusterName}${place}`;
+  const bytes = Buffer.byteLength(queue);
+  if (bytes <= QUEUE_BYTES_MAX) return queue;
+  throw new Error(
+    `the queue on the upstream would have a name of ${bytes} bytes, expected at most ${QUEUE_BYTES_MAX}: ${queue}`,
+  );
 }
 
 async function declareQueue(task: api.Task, from: api.Broker, { upstream }: Link, queue: string): Promise<void> {

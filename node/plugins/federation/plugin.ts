@@ -33,21 +33,22 @@ function planOf(definitions: Definitions, link: Link | BrokenLink): TaskPlan {
   const id = createHash('sha256').update(`${vhost}\0${name}`).digest('hex').slice(0, 8);
   const detail = { type, [type]: object.name, [`upstream_${type}`]: remoteName, upstream, id };
   const common = { kind: KIND, vhost, name, detail };
-  if ('problem' in link) return { ...common, config: link.problem, run: (task) => task.setOutage(link.problem) };
+  // The arguments of the object are not JSON, and cannot change.
+  const config = { ...link, object: { ...object, arguments: null } };
+  if ('problem' in link) return { ...common, config, run: (task) => task.setOutage(link.problem) };
   const { uri, 'reconnect-delay': seconds, 'resource-cleanup-mode': cleanUpMode } = link.upstream;
   return {
     ...common,
-    // The arguments of the object are not JSON, and cannot change.
-    config: { ...link, object: { ...object, arguments: null } },
+    config,
     detail: { ...detail, uri: definitions.uri([uri].flat()[0]!).shown },
-    retryMs: seconds === undefined ? undefined : seconds * 1000 || Number.POSITIVE_INFINITY,
+    // Clients send 0 for an absent value. Unlike for shovels, it does not mean "never".
+    retryMs: seconds ? seconds * 1000 : undefined,
     run: async (task) =>
       type === 'queue'
         ? (await import('./queue-link.ts')).runQueueLink(task, link)
         : (await import('./exchange-link.ts')).runExchangeLink(task, link),
     cleanUp: async (task, next) => {
-      // A text is the problem of a link that still exists, but whose upstream has been deleted or is invalid.
-      const isRemoved = next === null || String(next).startsWith('there is no upstream');
+      const isRemoved = next === null || (next as BrokenLink).isUpstreamMissing === true;
       if (type === 'queue' || !isRemoved || cleanUpMode === 'never') return;
       await (await import('./exchange-link.ts')).removeExchangeLink(task, link);
     },

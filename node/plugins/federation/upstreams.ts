@@ -3,7 +3,6 @@ import type * as api from '../../plugin-api/index.ts';
 
 const NAME = { type: 'name' } as const;
 const FLAG = { type: 'boolean' } as const;
-const MS = { type: 'integer', min: 0 } as const;
 const SHARED: Readonly<Record<string, api.ParameterField>> = {
   exchange: NAME,
   queue: NAME,
@@ -11,8 +10,8 @@ const SHARED: Readonly<Record<string, api.ParameterField>> = {
   'prefetch-count': { type: 'integer', min: 0, max: 65_535 },
   'reconnect-delay': { type: 'integer', min: 0, max: 86_400 },
   'max-hops': { type: 'integer', min: 0, max: 32_767 },
-  expires: MS,
-  'message-ttl': MS,
+  expires: { type: 'integer', min: 1 },
+  'message-ttl': { type: 'integer', min: 0 },
   'trust-user-id': FLAG,
   'ack-mode': { type: 'name', oneOf: ['on-confirm', 'on-publish', 'no-ack'] },
   'queue-type': { type: 'name', oneOf: ['classic', 'quorum'] },
@@ -32,7 +31,11 @@ export const components: readonly api.ParameterComponent[] = [
   { name: UPSTREAM, fields: { uri: { type: 'uris', isRequired: true }, ...SHARED } },
   { name: SET, isList: true, fields: { upstream: { type: 'name', isRequired: true }, ...SHARED } },
 ];
-export const policyKeys: api.PolicyFields = Object.fromEntries(POLICY_KEYS.map((key) => [key, { type: 'string' }]));
+export const policyKeys: api.PolicyFields = {
+  [UPSTREAM]: { type: 'string', excludes: [SET, PATTERN] },
+  [SET]: { type: 'string', excludes: [PATTERN] },
+  [PATTERN]: { type: 'string', isPattern: true },
+};
 
 /** A valid upstream, with the values of its entry in a set. */
 export interface Upstream {
@@ -61,7 +64,10 @@ export interface Link {
   readonly clusterName: string;
 }
 
-export type BrokenLink = Pick<Link, 'object' | 'upstreamName' | 'remoteName'> & { readonly problem: string };
+export type BrokenLink = Pick<Link, 'object' | 'upstreamName' | 'remoteName'> & {
+  readonly problem: string;
+  readonly isUpstreamMissing?: true;
+};
 
 type Entry = Partial<Upstream> & { readonly upstream: string };
 
@@ -78,7 +84,9 @@ export function linksOf(definitions: api.Definitions): readonly (Link | BrokenLi
         const parameter = own.find(({ name }) => name === upstreamName);
         const upstream = { ...(parameter?.value as object), ...entry } as Upstream;
         const names = { object, upstreamName, remoteName: String(upstream[object.kind] ?? object.name) };
-        if (parameter === undefined) return { ...names, problem: `there is no upstream '${upstreamName}'` };
+        if (parameter === undefined) {
+          return { ...names, problem: `there is no upstream '${upstreamName}'`, isUpstreamMissing: true };
+        }
         const problem = problems.get(parameter) ?? null;
         return problem === null ? { ...names, upstream, user: parameter.user, clusterName } : { ...names, problem };
       });
