@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import axe from 'axe-core';
 import type { Page } from 'playwright-core';
-import { addSample } from './support/sample.ts';
+import { addLinks, addSample } from './support/sample.ts';
 import { resize } from './support/screenshots.ts';
 import { idle, startUi } from './support/ui.ts';
 
@@ -17,6 +17,7 @@ const NAME = `"><i id=markup>a/b?c#d%20&amp;</i>주문처리طلبات${'W'.repe
 const ui = await startUi({ after });
 const { page } = ui;
 const addresses = await addSample({ after }, ui, NAME);
+await addLinks(ui, NAME);
 await ui.open('#/none');
 await page.getByLabel('Refresh interval').selectOption('Paused');
 await page.evaluate(axe.source);

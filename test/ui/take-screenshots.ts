@@ -2,20 +2,34 @@
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
 import { eventually } from '../support/wait-for.ts';
-import { type Addresses, ARABIC_NAME, addQueues, addSample, KOREAN_NAME, routePatterns } from './support/sample.ts';
+import {
+  type Addresses,
+  ARABIC_NAME,
+  addLinks,
+  addQueues,
+  addSample,
+  KOREAN_NAME,
+  routePatterns,
+} from './support/sample.ts';
 import { screenshots, type Theme } from './support/screenshots.ts';
 import { type Lifetime, startUi, type Ui } from './support/ui.ts';
 
 const cleanUps: (() => Promise<void>)[] = [];
 const lifetime: Lifetime = { after: (cleanUp) => cleanUps.push(cleanUp) };
 
+async function withLinks(ui: Ui, name: string): Promise<Addresses> {
+  const addresses = await addSample(lifetime, ui, name);
+  await addLinks(ui, name);
+  return addresses;
+}
+
 /** The states of the cluster, in order. Each one builds on the previous one. */
 const states: Readonly<Record<string, (ui: Ui) => Promise<Addresses>>> = {
   empty: async () =>
     new Map(routePatterns().flatMap((pattern) => (pattern.includes(':') ? [] : [[pattern, `#${pattern}`]]))),
-  little: (ui) => addSample(lifetime, ui, 'orders'),
-  korean: (ui) => addSample(lifetime, ui, KOREAN_NAME),
-  arabic: (ui) => addSample(lifetime, ui, ARABIC_NAME),
+  little: (ui) => withLinks(ui, 'orders'),
+  korean: (ui) => withLinks(ui, KOREAN_NAME),
+  arabic: (ui) => withLinks(ui, ARABIC_NAME),
   many: async (ui) => {
     await addQueues(ui.api, 10_000);
     return addSample(lifetime, ui, 'invoices');

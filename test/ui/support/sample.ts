@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'amqplib';
-import { publish } from '../../clustered/support/local-cluster.ts';
+import type { Page } from 'playwright-core';
+import { control, publish } from '../../clustered/support/local-cluster.ts';
 import type { ApiClient } from '../../plugins/management/support/api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
@@ -65,6 +66,44 @@ export async function addSample(lifetime: Lifetime, { api, nodes }: Ui, name: st
   const addressOf = (pattern: string) =>
     `#${pattern.replace(/:\w+/g, encodeURIComponent(names[pattern.split('/')[1]!] ?? name))}`;
   return new Map(routePatterns().map((pattern) => [pattern, addressOf(pattern)]));
+}
+
+/** Adds a shovel and a federation link, both called `name`, to the sample of that name, and shows a migration. */
+export async function addLinks({ api, nodes, page }: Ui, name: string): Promise<void> {
+  await control(nodes[0], 'plugins', 'enable', 'rabbitmq_shovel', 'rabbitmq_federation');
+  const vhost = encodeURIComponent(name);
+  const uri = `amqp://guest:wrong@127.0.0.1:${nodes[0].ports.amqp}/${vhost}`;
+  const shovel = { 'src-uri': uri, 'src-queue': name, 'dest-uri': uri, 'dest-exchange': name, 'reconnect-delay': 0 };
+  await api.ok('PUT', `/api/parameters/shovel/${vhost}/${vhost}`, { value: shovel });
+  await api.ok('PUT', `/api/parameters/federation-upstream/${vhost}/${vhost}`, {
+    value: { uri, 'reconnect-delay': 0 },
+  });
+  const policy = { pattern: '^amq.topic$', 'apply-to': 'exchanges', definition: { 'federation-upstream': name } };
+  await api.ok('PUT', `/api/policies/${vhost}/federated`, policy);
+  for (const list of ['shovels', 'federation-links']) {
+    await eventually(true, async () => Boolean((await api.ok('GET', `/api/${list}/${vhost}`))[0]?.last_error));
+  }
+  await showMigration(page, sampleMigration(name));
+}
+
+/** Answers `GET /api/migration` in the browser, because a real migration needs a RabbitMQ. */
+export async function showMigration(page: Page, json: object): Promise<void> {
+  await page.route('**/api/migration', (route) => route.fulfill({ json }));
+}
+
+export function sampleMigration(name: string) {
+  const counts = { on_source: 30_000, on_warren: 12, consumers_on_source: 0, consumers_on_warren: 2, moved: 10_000 };
+  const queue = { vhost: name, name, direction: 'to_warren', ...counts, rate: 100, progress: 0.25, seconds_left: 300 };
+  return {
+    phase: 'moving',
+    source: 'http://old:15672',
+    source_error: null,
+    queues: [
+      { ...queue, error: null },
+      { ...queue, name: 'audit', rate: 0, seconds_left: null, error: `no permission for ${name}` },
+    ],
+    applications: [{ name, user: name, vhost: name, host: '10.0.0.7', protocol: 'AMQP 0-9-1', connections: 4 }],
+  };
 }
 
 /** Declares the queues `q00000`, `q00001` and so on in the virtual host `/`. */

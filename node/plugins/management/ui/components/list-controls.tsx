@@ -67,6 +67,17 @@ export function Filter({ label }: { readonly label: string }) {
   );
 }
 
+/** Applies the `Filter` in the browser, for lists that the API does not filter. */
+export function matchesFilter(name: string): boolean {
+  const text = queryValue('name');
+  if (queryValue('use_regex') !== 'true') return name.toLowerCase().includes(text.toLowerCase());
+  try {
+    return new RegExp(text, 'i').test(name);
+  } catch {
+    return false; // expected: the expression is not complete yet
+  }
+}
+
 /** Returns the columns to show. A column that the user has chosen is shown on narrow screens too. */
 export function chosenColumns<T>(columns: readonly Column<T>[], choice: ColumnChoice): readonly Column<T>[] {
   return columns

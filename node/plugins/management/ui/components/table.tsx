@@ -34,7 +34,7 @@ export interface Order {
   readonly isReverse: boolean;
 }
 
-interface TableProps<T> {
+export interface TableProps<T> {
   /** The name for screen readers. */
   readonly label: string;
   readonly columns: readonly Column<T>[];

@@ -4,7 +4,7 @@ import { href, navigate, queryValue } from '../../address.ts';
 import { ApiError, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { DialogButton } from '../../components/dialog.tsx';
-import { Filter } from '../../components/list-controls.tsx';
+import { Filter, matchesFilter } from '../../components/list-controls.tsx';
 import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Name, Pairs } from '../../components/text.tsx';
@@ -87,7 +87,7 @@ function PolicyList({
             <Table
               label={kind.title}
               columns={columns}
-              rows={all.filter(matchesFilter)}
+              rows={all.filter(({ name }) => matchesFilter(name))}
               keyOf={({ vhost, name }) => path`${vhost}/${name}`}
               view={queryValue('name')}
               empty={`No ${kind.noun} matches the filter.`}
@@ -97,17 +97,6 @@ function PolicyList({
       </Loaded>
     </Section>
   );
-}
-
-/** Returns whether a policy matches the filter. The API has no filter for policies. */
-function matchesFilter({ name }: Policy): boolean {
-  const text = queryValue('name');
-  if (queryValue('use_regex') !== 'true') return name.toLowerCase().includes(text.toLowerCase());
-  try {
-    return new RegExp(text, 'i').test(name);
-  } catch {
-    return false; // expected: the expression is not complete yet
-  }
 }
 
 /**

@@ -12,6 +12,7 @@ import { Facts, Name } from '../../components/text.tsx';
 import { formatCount } from '../../format.ts';
 import { inVhost, selectedVhost, stored } from '../../state/preferences.ts';
 import { hasTag } from '../../state/user.ts';
+import { MigrationNotice } from '../links/migration.tsx';
 import { NodesTable } from '../nodes/nodes-table.tsx';
 import type { Listener } from '../nodes/types.ts';
 import { type ClusterHealth, Health } from './health.tsx';
@@ -69,6 +70,7 @@ export function OverviewPage() {
       <Loaded from={health} what="virtual host">
         {(data) => <Health {...data} />}
       </Loaded>
+      {hasTag('administrator') && <MigrationNotice />}
       <Loaded from={overview}>
         {(data) => (
           <>

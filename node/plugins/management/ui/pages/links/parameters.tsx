@@ -1,0 +1,172 @@
+/** The parameters that define links: dynamic shovels and federation upstreams. The API hides their credentials. */
+import { signal, useSignal } from '@preact/signals';
+import { useMemo } from 'preact/hooks';
+import { navigate } from '../../address.ts';
+import { api, path } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { ArgumentsField, useArguments } from '../../components/arguments.tsx';
+import { Button } from '../../components/buttons.tsx';
+import { confirmAction, DialogButton } from '../../components/dialog.tsx';
+import { Form, TextField, VhostField } from '../../components/form.tsx';
+import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
+import { PagedTable } from '../../components/paged-table.tsx';
+import type { Column } from '../../components/table.tsx';
+import { Facts, Name, Pairs } from '../../components/text.tsx';
+import { shellWord } from '../../format.ts';
+import { inVhost, vhostOption } from '../../state/preferences.ts';
+import { hasTag } from '../../state/user.ts';
+import { checkIsNew, OwnerLink } from '../admin/parts.tsx';
+import { End, type Link, type LinkKind, ParameterLink, parameterOf } from './kinds.tsx';
+import { LinksTable, PluginNotice } from './status.tsx';
+
+interface Parameter {
+  readonly vhost: string;
+  readonly name: string;
+  /** Imported definitions may contain any JSON value. */
+  readonly value: Readonly<Record<string, unknown>> | null;
+}
+
+export function parametersPage(kind: LinkKind) {
+  const { component, noun, parametersTitle: title } = kind;
+  const columns: readonly Column<Parameter>[] = [
+    { title: 'Name', cell: ({ vhost, name }) => <ParameterLink kind={kind} vhost={vhost} name={name} /> },
+    { title: 'Virtual host', priority: 2, cell: ({ vhost }) => <Name text={vhost} /> },
+    ...kind.sides.map(
+      ([key, title], i): Column<Parameter> => ({
+        title,
+        priority: i === 0 ? 1 : 2,
+        cell: ({ value }) => (
+          <End uri={value?.[`${key}uri`]} queue={value?.[`${key}queue`]} exchange={value?.[`${key}exchange`]} />
+        ),
+      }),
+    ),
+  ];
+  return function ParametersPage() {
+    const call = inVhost(`parameters/${component}`);
+    const parameters = useApi<readonly Parameter[]>(call);
+    const add = (
+      <DialogButton text={`Add ${noun}`} kind="primary">
+        <AddForm kind={kind} />
+      </DialogButton>
+    );
+    const empty = (
+      <Empty
+        title={`No ${title.toLowerCase()}`}
+        command={`warrenctl set_parameter ${vhostOption()} ${component} example '${kind.example}'`}
+      >
+        {kind.purpose}
+      </Empty>
+    );
+    return (
+      <Page title={title} actions={add} api={call} command={`list_parameters ${vhostOption()}`}>
+        <PluginNotice kind={kind} />
+        <Loaded from={parameters} what="virtual host">
+          {(rows) => (
+            <PagedTable
+              label={title}
+              columns={columns}
+              rows={rows}
+              keyOf={({ vhost, name }) => path`${vhost}/${name}`}
+              nameOf={({ name }) => name}
+              empty={empty}
+            />
+          )}
+        </Loaded>
+      </Page>
+    );
+  };
+}
+
+export function parameterPage(kind: LinkKind) {
+  const { noun, address } = kind;
+  return function ParameterPage({ vhost, name }: Omit<Parameter, 'value'>) {
+    const call = path`parameters/${kind.component}/${vhost}/${name}`;
+    const parameter = useApi<Parameter>(call);
+    const links = useApi<readonly Link[]>(hasTag('monitoring') ? path`${kind.statusPath}/${vhost}` : null);
+    const remove = () =>
+      confirmAction({
+        title: `Delete this ${noun}?`,
+        text: kind.deletion,
+        button: `Delete ${noun}`,
+        run: () => api.delete(call).then(() => navigate(`#/${address}`)),
+        done: 'Deleted',
+      });
+    return (
+      <Page
+        title={<Name text={name} />}
+        note={noun}
+        parent={[kind.parametersTitle, `#/${address}`]}
+        actions={parameter.data && <Button onClick={remove}>Delete…</Button>}
+        api={call}
+        command={`list_parameters -p ${shellWord(vhost)}`}
+      >
+        <PluginNotice kind={kind} />
+        <Loaded from={parameter} what={noun}>
+          {({ value }) => (
+            <>
+              {links.data && (
+                <Section title="Status">
+                  <LinksTable
+                    kind={kind}
+                    rows={links.data.filter((link) => link.vhost === vhost && parameterOf(link) === name)}
+                    empty={`Not in use. ${kind.purpose}`}
+                  />
+                </Section>
+              )}
+              <Section title="Details">
+                <Facts
+                  items={[
+                    ['Virtual host', <OwnerLink kind="vhost" name={vhost} />],
+                    ['Definition', <Pairs of={value} />],
+                  ]}
+                />
+              </Section>
+            </>
+          )}
+        </Loaded>
+      </Page>
+    );
+  };
+}
+
+function AddForm({ kind }: { readonly kind: LinkKind }) {
+  const vhost = useSignal('');
+  const name = useSignal('');
+  const sides = useMemo(
+    () => kind.sides.map(([key, title]) => ({ key, title, uri: signal(''), queue: signal('') })),
+    [kind],
+  );
+  const more = useArguments();
+  const add = async (): Promise<void> => {
+    const value = more.read();
+    for (const { key, uri, queue } of sides) {
+      const uris = uri.value.trim().split(/\s+/);
+      value[`${key}uri`] = uris.length === 1 ? uris[0] : uris;
+      if (queue.value !== '') value[`${key}queue`] = queue.value;
+    }
+    const target = path`parameters/${kind.component}/${vhost.value}/${name.value}`;
+    await checkIsNew(target, kind.noun);
+    await api.put(target, { value });
+  };
+  return (
+    <Form submit={`Add ${kind.noun}`} onSubmit={add} done="Added">
+      <div class="fields">
+        <TextField label="Name" value={name} isRequired />
+        <VhostField value={vhost} />
+      </div>
+      {sides.map(({ key, title, uri, queue }) => (
+        <div class="fields" key={key}>
+          <TextField
+            label={`${title} URI`}
+            value={uri}
+            isRequired
+            placeholder="amqp://user:password@host/vhost"
+            hint="amqp:// is this cluster. Separate several with spaces."
+          />
+          <TextField label={`${title} queue`} value={queue} hint={kind.queueHint} />
+        </div>
+      ))}
+      <ArgumentsField label="More keys" value={more} presets={kind.presets} />
+    </Form>
+  );
+}
