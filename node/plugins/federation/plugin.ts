@@ -37,10 +37,12 @@ function planOf(definitions: Definitions, link: Link | BrokenLink): TaskPlan {
   const config = { ...link, object: { ...object, arguments: null } };
   if ('problem' in link) return { ...common, config, run: (task) => task.setOutage(link.problem) };
   const { uri, 'reconnect-delay': seconds, 'resource-cleanup-mode': cleanUpMode } = link.upstream;
+  const { shown } = definitions.uri([uri].flat()[0]!);
+  const place = `queue for '${link.clusterName}' at ${shown}`;
   return {
     ...common,
-    config,
-    detail: { ...detail, uri: definitions.uri([uri].flat()[0]!).shown },
+    config: { ...config, place },
+    detail: { ...detail, uri: shown },
     // Clients send 0 for an absent value. Unlike for shovels, it does not mean "never".
     retryMs: seconds ? seconds * 1000 : undefined,
     run: async (task) =>
@@ -48,9 +50,14 @@ function planOf(definitions: Definitions, link: Link | BrokenLink): TaskPlan {
         ? (await import('./queue-link.ts')).runQueueLink(task, link)
         : (await import('./exchange-link.ts')).runExchangeLink(task, link),
     cleanUp: async (task, next) => {
-      const isRemoved = next === null || (next as BrokenLink).isUpstreamMissing === true;
-      if (type === 'queue' || !isRemoved || cleanUpMode === 'never') return;
-      await (await import('./exchange-link.ts')).removeExchangeLink(task, link);
+      const later = next as (Partial<BrokenLink> & { readonly place?: string }) | null; // a `config` of this function
+      if (type === 'queue' || cleanUpMode === 'never') return;
+      if (later === null || later.isUpstreamMissing) {
+        await (await import('./exchange-link.ts')).removeExchangeLink(task, link);
+      } else if ((later.place ?? place) !== place) {
+        // The new URI may lead to the same broker, so nothing is deleted.
+        throw new Error(`check whether the ${place} is still in use, and delete it otherwise`);
+      }
     },
   };
 }

@@ -9,7 +9,7 @@ import { Site, startBroker } from './support.ts';
 const ask = async (node: LocalNode, ...words: string[]) =>
   JSON.parse(await control(node, ...words, '--formatter=json'));
 
-test('the backlog on the upstream survives the death of the node of a link, and a restart of all nodes', async (context) => {
+test('the backlog of a link survives the death of its node, a disabled plugin, and a restart', async (context) => {
   const up = await Site.open(context, await startBroker(context, 'east'), 'v');
   const siteOf = ({ ports }: LocalNode) =>
     Site.open(context, { api: new ApiClient(ports.management), amqpUrl: `amqp://127.0.0.1:${ports.amqp}` }, 'v');
@@ -36,6 +36,14 @@ test('the backlog on the upstream survives the death of the node of a link, and 
   await control(other, 'restart_federation_link', id);
   await assert.rejects(control(other, 'restart_federation_link', '0'), /Link with the given ID was not found/);
   await down.untilLinks([['running']], 'status');
+
+  const [queue = ''] = await up.leftovers();
+  const living = nodes.filter(({ nodeName }) => nodeName !== name);
+  for (const node of living) await control(node, 'plugins', 'disable', 'rabbitmq_federation');
+  await eventually(0, async () => (await up.channel.checkQueue(queue)).consumerCount);
+  await up.publish(['disabled']);
+  for (const node of living) await control(node, 'plugins', 'enable', 'rabbitmq_federation');
+  await waitFor(() => received.has('disabled'));
 
   await cluster.stop();
   await up.publish(['late']);

@@ -4,7 +4,7 @@ import { after, test } from 'node:test';
 import type { Definitions, Parameter, PolicyObject } from '../../../node/plugin-api/index.ts';
 import { linksOf } from '../../../node/plugins/federation/upstreams.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { NEWS, Site, startBroker } from './support.ts';
+import { NEWS, Site, startBroker, textsOf } from './support.ts';
 
 const broker = await startBroker({ after }, 'home');
 const { api } = broker;
@@ -129,6 +129,21 @@ test('a link has the permissions of the user who has set its upstream', async (c
   await site.untilLinks([['running']], 'status');
   await origin.publish(['k']);
   await site.expect('q', ['k']);
+});
+
+test('links work with the permissions that the manual lists', async (context) => {
+  const [up, down] = [await Site.open(context, broker, 'least-up'), await Site.open(context, broker, 'least')];
+  const user = await addUser('least', 'policymaker', {});
+  const own = '^federation: ';
+  await api.ok('PUT', '/api/permissions/least-up/least', { configure: own, write: own, read: `${own}|^(news|jobs)$` });
+  await api.ok('PUT', '/api/permissions/least/least', { configure: '', write: '^(news|amq.default)$', read: '' });
+  await up.bind('jobs', 'moved');
+  await down.bind('jobs', 'copied');
+  await user.ok('PUT', `/api/parameters/${UPSTREAM}/least/up`, { value: { uri: 'amqp:///least-up' } });
+  await down.setPolicy({ [UPSTREAM]: 'up' }, '^(news|jobs)$');
+  await down.untilLinks([['running'], ['running']], 'status');
+  await up.publish(['copied', 'moved']);
+  assert.deepEqual(textsOf(await down.receive('jobs', 2)).sort(), ['copied', 'moved']);
 });
 
 test('the routes need a tag, and a restart needs access to the virtual host', async (context) => {

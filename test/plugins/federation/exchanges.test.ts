@@ -1,10 +1,12 @@
 /** Federated exchanges between two nodes. Each test has its own virtual hosts. */
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
-import { eventually } from '../../support/wait-for.ts';
+import { eventually, waitFor } from '../../support/wait-for.ts';
 import { checkRing, NEWS, Site, startBroker } from './support.ts';
 
-const [east, west] = [await startBroker({ after }, 'east'), await startBroker({ after }, 'west')];
+const warnings: string[] = [];
+const log = { debug() {}, info() {}, warn: (text: string) => void warnings.push(text), error() {} };
+const [east, west] = [await startBroker({ after }, 'east'), await startBroker({ after }, 'west', { log })];
 const QUEUE = 'federation: news -> west';
 const RUNNING = [['running']];
 let count = 0;
@@ -115,6 +117,14 @@ test('the backlog survives a change of the upstream, and a time without a workin
   await down.follow(up, { 'message-ttl': 600_000 });
   await down.expect('q', ['a', 'b']);
   assert.match((await down.links())[0].last_error, /keeps its earlier arguments/);
+});
+
+test('after a move to another upstream, the earlier queue stays, and the log names it', async (context) => {
+  const [up, down] = await pair(context);
+  await down.follow(up);
+  await down.follow(await Site.open(context, east, 'elsewhere'));
+  await waitFor(() => warnings.some((text) => text.includes(`the queue for 'west' at ${up.uri} is still in use`)));
+  assert.deepEqual(await up.leftovers(), [QUEUE, `${QUEUE} B`]);
 });
 
 test('a link declares its queue again, also with a reconnect-delay of 0', async (context) => {

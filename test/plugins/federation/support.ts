@@ -1,6 +1,7 @@
 /** One virtual host of a broker, Warren or RabbitMQ, as the tests of federation use it. */
 import assert from 'node:assert/strict';
 import { type ConfirmChannel, connect, type Message, type Options } from 'amqplib';
+import type { StartNodeOptions } from '../../../node/index.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { type ApiClient, startApiNode } from '../management/support/api.ts';
 
@@ -14,9 +15,9 @@ export interface Broker {
 /** The exchange that `Site.open` declares. */
 export const NEWS = 'news';
 
-export function startBroker(scope: Scope, clusterName: string) {
+export function startBroker(scope: Scope, clusterName: string, options: StartNodeOptions = {}) {
   const plugins = ['rabbitmq_federation', 'rabbitmq_shovel'];
-  return startApiNode(scope, { plugins, config: { cluster_name: clusterName } });
+  return startApiNode(scope, { ...options, plugins, config: { cluster_name: clusterName } });
 }
 
 export class Site {
