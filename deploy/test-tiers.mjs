@@ -108,6 +108,7 @@ export const longTests = [
   'plugins/mqtt/session-cluster',
   'plugins/amqp10/messages/cluster',
   'plugins/amqp10/nodes/cluster',
+  'plugins/shovel/kill',
   'plugins/stomp/cluster',
   'plugins/stomp/operations',
 ];

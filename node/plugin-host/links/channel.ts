@@ -57,13 +57,18 @@ export class LinkChannel {
     return new Promise((resolve, reject) => {
       if (this.error !== null) throw this.error;
       if (method !== null) this.send(method);
-      const cancel = this.connection.run.after(withinMs, () => {
-        this.connection.fail(`no answer to ${method?.name ?? 'the protocol header'} within ${withinMs / 1000} s`);
-      });
+      const { connection } = this;
+      const request = method?.name ?? 'the protocol header';
+      const onLate = (): void => {
+        if (connection.isHeldUp) cancel = connection.run.after(withinMs, onLate);
+        else connection.fail(`no answer to ${request} within ${withinMs / 1000} s`);
+      };
+      let cancel = connection.run.after(withinMs, onLate);
       this.calls.push((answer) => {
         cancel();
         if (answer instanceof BrokerError) reject(answer);
-        else resolve(answer);
+        else if (this.number === 0 || answer.name === `${request}-ok`) resolve(answer);
+        else reject(connection.fail(`unexpected ${answer.name} after ${request}`));
       });
     });
   }

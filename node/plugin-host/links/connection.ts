@@ -7,6 +7,7 @@ import { encodeTable } from '../../../proto/amqp091/field-table-codec.ts';
 import { FrameParser, type FrameSink } from '../../../proto/amqp091/frame-parser.ts';
 import { HEARTBEAT_FRAME_BYTES, writeHeartbeatFrame } from '../../../proto/amqp091/frame-writer.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
+import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { ClientSocket, SocketListener } from '../../network/client-socket.ts';
@@ -21,6 +22,8 @@ const FRAME_MAX = 131_072;
 const FRAME_MIN = 4096;
 /** RabbitMQ sends properties in one frame, whatever their size. */
 const RECEIVED_FRAME_MAX = 16 * 1024 * 1024;
+/** For each step. */
+const HANDSHAKE_MS = 10_000;
 const HEARTBEAT_SECONDS = 10;
 /** There are two ticks in each heartbeat interval. */
 const SILENT_TICKS_MAX = 4;
@@ -63,7 +66,9 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
   /** Logs in, after the protocol header has been sent. @throws BrokerError */
   async open({ user, password, query, host }: ParsedUri, vhost: string, name: string): Promise<void> {
     const { control } = this;
-    const start = await control.call(null, Number(query.get('connection_timeout') ?? 10_000));
+    const withinMs = Number(query.get('connection_timeout') ?? HANDSHAKE_MS);
+    const call = (method: Method | null) => control.call(method, withinMs);
+    const start = await call(null);
     if (start.name !== 'connection.start') throw this.fail(`unexpected ${start.name}`);
     const cluster = findField(start.serverProperties, 'cluster_name');
     this.clusterName = cluster?.t === 'S' ? cluster.v : 'unknown';
@@ -71,7 +76,7 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
     const mechanism = wanted.map((it) => it.toUpperCase()).find((it) => start.mechanisms.split(' ').includes(it));
     if (mechanism === undefined) throw this.fail(`auth_mechanism: expected one of ${start.mechanisms}`);
     const amqPlain = encodeTable(fieldTable({ LOGIN: user, PASSWORD: password })).subarray(4);
-    const tune = await control.call({
+    const tune = await call({
       name: 'connection.start-ok',
       clientProperties: fieldTable({ product: 'Warren', connection_name: name, capabilities: CAPABILITIES }),
       mechanism,
@@ -84,8 +89,19 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
     this.frameMax = Math.max(FRAME_MIN, Math.min(...limits.filter((limit) => limit > 0)));
     const heartbeat = host === null ? 0 : Number(query.get('heartbeat') ?? HEARTBEAT_SECONDS);
     control.send({ name: 'connection.tune-ok', channelMax: tune.channelMax, frameMax: this.frameMax, heartbeat });
-    await control.call({ name: 'connection.open', virtualHost: vhost });
+    const opened = await call({ name: 'connection.open', virtualHost: vhost });
+    if (opened.name !== 'connection.open-ok') throw this.fail(`unexpected ${opened.name}`);
     if (heartbeat > 0) this.tick(heartbeat);
+  }
+
+  /** Why the connection has ended. */
+  get error(): BrokerError | null {
+    return this.control.error;
+  }
+
+  /** True while one side does not read, so that answers are late through no fault of the broker. */
+  get isHeldUp(): boolean {
+    return this.isPaused || this.isBlocked;
   }
 
   /** The channel can be used immediately. */

@@ -53,14 +53,17 @@ export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
   private pauseMs = PAUSE_MS_MIN;
   private ending: 'no' | 'cancelling' | 'cancelled' | 'closing' = 'no';
   private isStopped = false;
+  private hasDropped = false;
   private isDue = false;
   private onEnded: () => void = () => {};
 
   constructor(source: LinkConnection, to: LinkConnection | string, options: api.Forwarding) {
     this.run = source.run;
     this.source = source;
-    this.options = options;
     this.left = options.limit ?? Number.POSITIVE_INFINITY;
+    // Without acknowledgements, the source would not take back the deliveries beyond the limit.
+    const needsAcks = options.ackMode === 'no-ack' && Number.isFinite(this.left);
+    this.options = needsAcks ? { ...options, ackMode: 'on-publish' } : options;
     this.channel = source.openChannel(this);
     this.outlet = typeof to === 'string' ? new QueueOutlet(this.run, to, this) : new ChannelOutlet(to, this);
     this.ended = new Promise((resolve) => {
@@ -138,8 +141,11 @@ export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
 
   onUnroutable(exchange: string, routingKey: string): void {
     // The broker does not say which message it returns, so none of the later confirms can be trusted.
-    if (this.options.isRouteRequired) this.run.fail(`exchange '${exchange}' has no route for the key '${routingKey}'`);
-    else this.run.count('unroutable');
+    const text = `exchange '${exchange}' has no route for the key '${routingKey}'`;
+    if (this.options.isRouteRequired) return void this.run.fail(text);
+    if (!this.hasDropped) this.run.warn(`a message was dropped: ${text}`);
+    this.hasDropped = true;
+    this.run.count('unroutable');
   }
 
   private get nowMs(): number {
@@ -155,7 +161,10 @@ export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
   private readonly guardedStep = (): void => this.run.guard(() => this.step());
 
   private step(): void {
-    if (!this.run.mayAct()) return void this.run.after(LEASE_MS, this.guardedStep);
+    if (!this.run.mayAct()) {
+      this.limitInput();
+      return void this.run.after(LEASE_MS, this.guardedStep);
+    }
     this.isDue = false;
     if (this.ending === 'closing') return;
     const isGivingUp = this.isStopped && this.state !== 'sending' && this.options.ackMode === 'on-confirm';
@@ -168,11 +177,15 @@ export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
       this.outlet.send(held);
     }
     this.acknowledge();
-    this.source.setPaused(this.unconfirmedBytes >= UNCONFIRMED_BYTES_MAX && this.left > 0);
+    this.limitInput();
     if (this.ending !== 'cancelled' || this.inFlight > 0 || (this.unconfirmed.size > 0 && !isGivingUp)) return;
     this.ending = 'closing';
     this.unconfirmed.clear();
     Promise.all([this.channel.close(), this.outlet.close()]).then(this.onEnded, this.run.fail);
+  }
+
+  private limitInput(): void {
+    this.source.setPaused(this.unconfirmedBytes >= UNCONFIRMED_BYTES_MAX && this.left > 0);
   }
 
   private acknowledge(): void {

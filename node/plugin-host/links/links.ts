@@ -81,6 +81,7 @@ export class Links {
       connection.close();
       throw fault;
     }
+    if (connection.error !== null) throw connection.error; // it has ended directly after the login
     if (options.isExpendable !== true) connection.onLost = run.fail;
     return new LinkedBroker(connection, vhost);
   }

@@ -22,7 +22,12 @@ export interface ParsedUri extends BrokerUri {
  */
 export function parseUri(text: string, mayNameFiles = true): ParsedUri {
   const [whole, tls, user = 'guest', password = 'guest', host = '', port, path, search = ''] = FORM.exec(text) ?? [];
-  if (whole === undefined) throw new Error('expected amqp[s]://[user:password@][host[:port]][/vhost][?query]');
+  const scheme = /^(?!amqps?:)([a-z][a-z\d+]{0,15}):\/\//.exec(text)?.[1];
+  if (scheme !== undefined) throw new Error(`the scheme '${scheme}' is not supported, expected amqp or amqps`);
+  // A password with a raw `?` would be read as a port, which is shown, and a query.
+  if (whole === undefined || /^[^=]*@/.test(search)) {
+    throw new Error('expected amqp[s]://[user:password@][host[:port]][/vhost][?query]');
+  }
   if (port !== undefined && !(Number(port) >= 1 && Number(port) <= 65_535)) {
     throw new Error('expected a port from 1 to 65535');
   }

@@ -9,14 +9,16 @@ export function classic(key: string, value: Json, ignore: (part: string) => void
   const shovels = Object.entries(optionsOf(value)).map(([name, options]) => {
     const { sources, destinations, source = sources, destination = destinations, ...common } = optionsOf(options);
     // The older form has the keys of both sides at the top.
-    const { ack_mode, reconnect_delay, ...own } = { ...common, ...ownKeys(source), ...ownKeys(destination) };
-    const { queue, prefetch_count, consumer_args, delete_after, publish_fields, publish_properties, ...rest } = own;
-    const { add_forward_headers, add_timestamp_header, ...unknown } = rest;
+    const { ack_mode, reconnect_delay, ...own } = { ...common, ...ownKeys(source) };
+    const { queue, prefetch_count, consumer_args, delete_after, ...rest } = own;
+    const { publish_fields, publish_properties, ...flags } = { ...rest, ...ownKeys(destination) };
+    const { add_forward_headers, add_timestamp_header, ...unknown } = flags;
     for (const each in unknown) ignore(`${name}.${each}`);
     const shovel: Value = {
       ...sideOf('src', source),
       ...sideOf('dest', destination),
       'src-queue': queue,
+      'src-predeclared': true,
       'src-prefetch-count': prefetch_count,
       'src-consumer-args': tableOf(consumer_args),
       'src-delete-after': withHyphens(delete_after),

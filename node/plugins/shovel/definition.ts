@@ -17,8 +17,6 @@ const SIDE: Readonly<Record<string, ParameterField>> = {
   'exchange-key': NAME,
   predeclared: FLAG,
   declarations: ANY,
-  // A key of AMQP 1.0, which `check` refuses with a better text.
-  address: NAME,
 };
 /** These keys are also accepted without the prefix of their side. */
 const RENAMED: Readonly<Record<string, ParameterField>> = {
@@ -28,6 +26,15 @@ const RENAMED: Readonly<Record<string, ParameterField>> = {
   'dest-add-forward-headers': FLAG,
   'dest-add-timestamp-header': FLAG,
 };
+/** `check` refuses these with a better text than that for unknown keys. */
+const AMQP10_KEYS = [
+  ...['src-address', 'dest-address'],
+  ...['dest-properties', 'dest-application-properties', 'dest-message-annotations'],
+];
+const METHODS = [
+  ...['queue.declare', 'queue.bind', 'queue.unbind', 'queue.purge', 'queue.delete'],
+  ...['exchange.declare', 'exchange.bind', 'exchange.unbind', 'exchange.delete'],
+];
 const PROTOCOLS = ['amqp091', 'local'];
 const TEXT_PROPERTIES = [
   ...['content_type', 'content_encoding', 'correlation_id', 'reply_to', 'expiration', 'message_id', 'type'],
@@ -47,9 +54,7 @@ export const component: ParameterComponent = {
     ),
     ...Object.fromEntries(Object.entries(RENAMED).flatMap(([key, it]) => [key, olderName(key)].map((k) => [k, it]))),
     'src-consumer-args': OBJECT,
-    'dest-properties': OBJECT,
-    'dest-application-properties': OBJECT,
-    'dest-message-annotations': OBJECT,
+    ...Object.fromEntries(AMQP10_KEYS.map((key) => [key, ANY])),
     'ack-mode': { type: 'name', oneOf: ['on-confirm', 'on-publish', 'no-ack'] },
     'reconnect-delay': { type: 'integer', min: 0, max: 86_400 },
   },
@@ -63,10 +68,12 @@ export const component: ParameterComponent = {
       if (has(`${side}-exchange`) && has(`${side}-queue`))
         return `Cannot specify '${side}-exchange' and '${side}-queue'`;
       const declarations = value[`${side}-declarations`] ?? [];
-      if (!Array.isArray(declarations) || declarations.some((it) => typeof it?.method !== 'string')) {
-        return `${side}-declarations: expected a list of objects with a method`;
+      if (!Array.isArray(declarations) || declarations.some((it) => !METHODS.includes(it?.method))) {
+        return `${side}-declarations: expected a list of objects with a method, one of ${METHODS.join(', ')}`;
       }
     }
+    const foreign = AMQP10_KEYS.find(has);
+    if (foreign !== undefined) return `${foreign}: a key of amqp10, which shovels do not support`;
     if (!has('src-exchange') && !has('src-queue')) return "Must specify 'src-exchange' or 'src-queue'";
     const after = renamed(value, 'src-delete-after') ?? 'never';
     if (after !== 'never' && after !== 'queue-length' && !isUpTo(Number.MAX_SAFE_INTEGER, after)) {

@@ -47,8 +47,9 @@ function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter
   if (problem !== null) {
     return { kind: KIND, vhost, name, config: problem, detail: { type }, run: (task) => task.setOutage(problem) };
   }
-  const own = shovelOf(parameter.value as Value, type === 'static' || host.settings.predeclared);
-  const config: ShovelConfig = { ...own, type, user, clusterName: definitions.clusterName };
+  const own = shovelOf(parameter.value as Value, host.settings.predeclared);
+  const sourceUris = own.source.uris.map((uri) => definitions.uri(uri).shown);
+  const config: ShovelConfig = { ...own, type, user, clusterName: definitions.clusterName, sourceUris };
   const task = new ShovelTask(config, async () => {
     if (type === 'dynamic') await host.deleteParameter({ component: KIND, vhost, name });
   });

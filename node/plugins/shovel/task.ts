@@ -8,6 +8,8 @@ export interface ShovelConfig extends Shovel {
   readonly type: 'dynamic' | 'static';
   readonly user: string | null;
   readonly clusterName: string;
+  /** Without credentials and queries. */
+  readonly sourceUris: readonly string[];
 }
 
 export class ShovelTask {
@@ -25,7 +27,13 @@ export class ShovelTask {
     const { source, destination, deleteAfter, ackMode, prefetch, consumerArguments } = this.config;
     // The destination comes first, so that its faults cause no redeliveries.
     const to = await this.open(task, destination);
-    await prepare(to, destination);
+    const target = (await prepare(to, destination))?.queue ?? (destination.exchange === '' && destination.key);
+    // Without this check, each run would get the messages and return them, until the source's delivery limit drops them.
+    if (target && destination.queue === undefined) {
+      await to.call('queue.declare', { queue: target, passive: true }).catch((error: api.BrokerError) => {
+        if (error.code !== 403 && error.code !== 405) throw error; // the user may still be able to publish to it
+      });
+    }
     const from = await this.open(task, source);
     const { queue, messageCount } = (await prepare(from, source)) ?? (await this.bind(task, from));
     task.describe({ src_uri: from.uri, dest_uri: to.uri });
@@ -38,7 +46,7 @@ export class ShovelTask {
       prefetch,
       arguments: consumerArguments,
       limit: this.remaining ?? Number.POSITIVE_INFINITY,
-      isRouteRequired: destination.queue !== undefined || destination.exchange === '',
+      isRouteRequired: Boolean(target),
       change: this.changeOf(task, from, to),
       onForwarded: (count) => {
         if (this.remaining !== null) this.remaining -= count;
@@ -51,8 +59,11 @@ export class ShovelTask {
   async cleanUp(task: api.Task, next: ShovelConfig | null): Promise<void> {
     const { exchange, key: routingKey = '' } = this.config.source;
     const queue = this.ownQueue(task);
-    if (exchange === undefined) return;
-    const isKept = next?.clusterName === this.config.clusterName && next.source.exchange !== undefined;
+    if (exchange === undefined || Buffer.byteLength(queue) > NAME_BYTES_MAX) return;
+    const isKept =
+      next?.clusterName === this.config.clusterName &&
+      next.source.exchange !== undefined &&
+      next.sourceUris.some((uri) => this.config.sourceUris.includes(uri));
     if (isKept && next.source.exchange === exchange && (next.source.key ?? '') === routingKey) return;
     const from = await this.open(task, this.config.source);
     await from.call(next === null ? 'queue.delete' : 'queue.unbind', { queue, exchange, routingKey });
