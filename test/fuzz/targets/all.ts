@@ -15,6 +15,7 @@ import { httpBodies, httpForms, httpUrls } from './http-publish.ts';
 import { influxLines } from './influxdb.ts';
 import { levelBlocks, levelFiles } from './level-files.ts';
 import { levelTables } from './level-tables.ts';
+import { linkInput } from './links.ts';
 import { authorizations, sessionCookies, tokenClaims, webSocketRequests } from './logins.ts';
 import { apiBodies, apiLists, apiProperties, apiUploads } from './management.ts';
 import { messageRows } from './message-rows.ts';
@@ -37,6 +38,7 @@ export const targets: readonly Target[] = [
   methods,
   tables,
   properties,
+  linkInput,
   mqttPackets,
   mqttMapping,
   amqp10Messages,
