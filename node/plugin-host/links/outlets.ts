@@ -8,7 +8,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { admitted } from '../listener/values.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
-import { TaskWriter } from '../tasks/task-writer.ts';
+import type { TaskWriter } from '../tasks/task-writer.ts';
 import type { BrokerError, ChannelUser, Content, LinkChannel } from './channel.ts';
 import type { LinkConnection } from './connection.ts';
 
@@ -113,9 +113,8 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   }
 }
 
-const writers = new WeakMap<TaskRun, TaskWriter>();
-
-/** The message keeps its exchange and routing key, which need not lead to the queue. */
+writers.get(run) ?? new TaskWriter(run);
+writers.set(run, this.writer); /** The message keeps its exchange and routing key, which need not lead to the queue. */
 export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   private readonly run: TaskRun;
   private readonly queue: string;

@@ -8,6 +8,7 @@ import type { TaskContext } from './context.ts';
 import { askDemand } from './demand.ts';
 import { Line } from './line.ts';
 import { TaskConsumer } from './task-consumer.ts';
+import { TaskWriter } from './task-writer.ts';
 
 const FIGURE_NAME = /^[a-z][a-z0-9_]{0,63}$/;
 const FIGURES_MAX = 32;
@@ -33,6 +34,7 @@ export class TaskRun implements api.Task {
   readonly signal: AbortSignal = this.ending.signal;
   private readonly stops = new Set<() => void>();
   private readonly line = new Line(this);
+  private writer: TaskWriter | null = null;
   isOver = false;
   hasOutage = false;
   detail: api.TaskDetail = {};
@@ -137,6 +139,12 @@ export class TaskRun implements api.Task {
 
   async openBroker(options: api.BrokerOptions): Promise<api.Broker> {
     return this.whileRunning((await this.context.links()).open(this, options));
+  }
+
+  /** Returns the writer that all flows of this run share. */
+  linkWriter(): TaskWriter {
+    this.writer ??= new TaskWriter(this);
+    return this.writer;
   }
 
   async watchBindings(exchange: string, listener: api.BindingsListener): Promise<void> {
