@@ -9,6 +9,8 @@
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { FEATURE_LEVEL, featureLevelOf } from '../../cluster/metadata/features.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { errorText } from '../../proto/base/error-text.ts';
@@ -28,6 +30,9 @@ import type { NodeStores } from '../stores/stores.ts';
  * behind. Without this file, a supervisor's next attempt would find data and start without the definitions.
  */
 const PENDING_FILE = 'definitions-pending';
+/** A new node waits this long for the features of its cluster. It waits in vain if a member runs an earlier release. */
+const FEATURES_WAIT_MS = 5000;
+const FEATURES_POLL_MS = 50;
 
 export class BootDefinitions {
   /** Names of the users in the definitions. Set by `read`. */
@@ -73,6 +78,7 @@ export class BootDefinitions {
     const { source, files } = this;
     this.files = [];
     if (source !== null && files.length > 0) {
+      if (this.isNewNode) await untilFeaturesEnabled(metadata);
       const { values } = this.options.config;
       const hashPassword = (password: string) => newPasswordHash(password, values.passwordHashing);
       const defaults = new VhostDefaults(values);
@@ -113,5 +119,15 @@ export class BootDefinitions {
       'boot-definitions',
       `the node started without the definitions from ${name}; its log has the errors`,
     );
+  }
+}
+
+/**
+ * A new cluster enables its features shortly after it is founded. An import before that would pause shovels, and refuse
+ * the exchange types of plugins.
+ */
+async function untilFeaturesEnabled({ view }: MetadataClient): Promise<void> {
+  for (let ms = 0; ms < FEATURES_WAIT_MS && featureLevelOf(view) < FEATURE_LEVEL; ms += FEATURES_POLL_MS) {
+    await delay(FEATURES_POLL_MS);
   }
 }

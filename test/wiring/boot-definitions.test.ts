@@ -12,7 +12,9 @@ import { type TestContext, test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import type { Operable } from '../../node/wiring/node-options.ts';
+import { freePort } from '../support/broker/ports.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { eventually } from '../support/wait-for.ts';
 
 const PERMISSIONS = [{ user: 'lena', vhost: '/', configure: '.*', write: '.*', read: '.*' }];
 const OWN_ADMIN = { vhosts: [{ name: '/' }], users: [{ name: 'lena', password: 'winter', tags: 'administrator' }] };
@@ -76,6 +78,24 @@ test('a new node whose definitions have users has no default user', async (t) =>
   const again = await place.boot({ ...OWN_ADMIN, permissions: PERMISSIONS });
   assert.equal([...again.admin.definitions.export()].join(''), exported, 'the hash of the same password stays');
   await again.node.stop();
+});
+
+test('the founder of a cluster imports with all features, and its shovels are not paused', async (t) => {
+  const value = { 'src-uri': 'amqp://', 'src-queue': 'a', 'dest-uri': 'amqp://', 'dest-queue': 'b' };
+  const parameters = [{ vhost: '/', component: 'shovel', name: 's', value }];
+  const { node, admin } = await (await placeOf(t)).boot(
+    { parameters, exchanges: [{ vhost: '/', name: 'any', type: 'x-random' }] },
+    {
+      'cluster.port': String(await freePort()),
+      'cluster.interface': '127.0.0.1',
+      'plugins.rabbitmq_shovel.predeclared': false,
+    },
+  );
+  try {
+    await eventually([['running', null]], async () => (await admin.tasks.list()).map((it) => [it.state, it.lastError]));
+  } finally {
+    await node.stop();
+  }
 });
 
 test('a new node whose definitions have no users has the default user', async (t) => {
