@@ -58,6 +58,11 @@ export class UpgradedNode {
     return this.running.ready;
   }
 
+  /** The log since the last start. */
+  get output(): string {
+    return this.running?.output ?? '';
+  }
+
   /** @param program the `bin/warren` to run, or null for the one of this checkout */
   async start(program: string | null, settings: Readonly<Record<string, string>> = {}): Promise<void> {
     this.running = await WarrenProcess.start({

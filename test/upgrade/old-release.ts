@@ -20,6 +20,8 @@ const RELEASES = {
   level5: { commit: '3db8cfb156', variable: 'WARREN_UPGRADE_FROM_LEVEL_5' },
   /** The last one with feature level 6, which has no journal. */
   level6: { commit: '06d9fb851e', variable: 'WARREN_UPGRADE_FROM_LEVEL_6' },
+  /** The last one with feature level 7, which imports shovels and federation without effect. */
+  level7: { commit: '3c36393c59', variable: 'WARREN_UPGRADE_FROM_LEVEL_7' },
 };
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */

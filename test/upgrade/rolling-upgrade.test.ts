@@ -4,6 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -34,6 +35,20 @@ const DELAYED = { arguments: { 'x-delayed-type': 'fanout' } };
 const IDLE_PLUGIN = `export default { name: 'idle', api: 1, start(host) {
   host.task({ kind: 'idle', vhost: '/', name: 'work', run() {} });
 } };`;
+/** A shovel and a federation link that both lead to the queue `local`. */
+const LINKS = {
+  queues: ['source', 'remote', 'local'].map((name) => ({ vhost: '/', name, durable: true })),
+  policies: [{ vhost: '/', name: 'federated', pattern: '^local$', definition: { 'federation-upstream-set': 'all' } }],
+  parameters: [
+    {
+      vhost: '/',
+      component: 'shovel',
+      name: 'move',
+      value: { 'src-uri': 'amqp://', 'src-queue': 'source', 'dest-uri': 'amqp://', 'dest-queue': 'local' },
+    },
+    { vhost: '/', component: 'federation-upstream', name: 'origin', value: { uri: 'amqp://', queue: 'remote' } },
+  ],
+};
 
 /**
  * The program of the first release. Building it in another test file at the same time would distort the measured
@@ -229,6 +244,49 @@ test('an upgraded node writes no journal until every node is upgraded', async (c
   const channel = await channelTo(nodes[0]!);
   await eventually(3, () => publish(channel, 'work', ['after']).then(journals));
   assert.deepEqual((await takeAll(channel, 'work')).slice(0, 4), ['before 0', 'before 1', 'before 2', 'after']);
+});
+
+test('shovels and federation that an earlier release has imported are paused until they are set again', async (context) => {
+  const nodes = await startOldCluster(context, 2, oldRelease('level7'));
+  const [first, last] = nodes;
+  assert.ok(first !== undefined && last !== undefined);
+  const upgrade = async (node: UpgradedNode): Promise<void> => {
+    await node.stop();
+    await node.start(null);
+    await node.control('plugins', 'enable', 'rabbitmq_shovel', 'rabbitmq_federation');
+  };
+  const channelTo = async (node: UpgradedNode) => (await amqpClient(node.place.amqp, '/')).channel;
+  const set = ({ component, name, value }: (typeof LINKS.parameters)[number]) =>
+    first.control('set_parameter', component, name, JSON.stringify(value));
+  const paused = async () => (await first.control('list_tasks')).match(/\w+(?=\tfailed\t.*paused: .*again)/g)?.sort();
+  const file = join(writeFiles({ 'links.json': JSON.stringify(LINKS) }), 'links.json');
+  await eventually('', () => featuresDisabled(last));
+  await last.control('import_definitions', file);
+  await publish(await channelTo(last), 'source', ['shovelled']);
+  await publish(await channelTo(last), 'remote', ['federated']);
+
+  await upgrade(first);
+  await eventually(['federation', 'shovel'], paused);
+  for (const parameter of LINKS.parameters) await assert.rejects(set(parameter), /needs the feature 'broker_links'/);
+  for (const link of ['shovel', 'federation'])
+    await eventually(true, async () => new RegExp(`task ${link} .*paused`).test(first.output));
+  // A downstream RabbitMQ falls back to a fanout exchange after this error.
+  const downstream = await connect(first.url);
+  const closed = once(downstream, 'error');
+  await assert.rejects((await downstream.createChannel()).assertExchange('link', 'x-federation-upstream'));
+  assert.match(String(await closed), /503.*unknown exchange type/);
+
+  await upgrade(last);
+  for (const node of nodes) await eventually('', () => featuresDisabled(node));
+  await last.control('import_definitions', file); // as load_definitions does at each start
+  const channel = await channelTo(last);
+  const received: string[] = [];
+  await channel.consume('local', (message) => received.push(String(message?.content)), { noAck: true });
+  await eventually(['federation', 'shovel'], paused);
+  for (const queue of ['source', 'remote']) assert.equal((await channel.checkQueue(queue)).messageCount, 1);
+
+  for (const parameter of LINKS.parameters) await set(parameter);
+  await eventually(['federated', 'shovelled'], async () => received.toSorted());
 });
 
 for (const release of ['level3', 'level4'] as const) {
