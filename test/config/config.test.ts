@@ -163,7 +163,7 @@ test("each of RabbitMQ's keys that has no effect here causes one warning with th
     'shovel.topology.predeclared = true\nstream.heartbeat = 60\nvm_memory_calculation_strategy = rss\nssl_options.log_alert = true',
   );
   assert.deepEqual(warnings, [
-    'rabbitmq.conf:1: shovel.topology.predeclared has no effect: shovels and federation are not built yet',
+    'rabbitmq.conf:1: shovel.topology.predeclared has no effect: shovels and federation are configured by parameters and by plugins.rabbitmq_shovel.*',
     'rabbitmq.conf:2: stream.heartbeat has no effect: this protocol is not built yet',
     'rabbitmq.conf:3: vm_memory_calculation_strategy has no effect: it configures the Erlang runtime, which Warren does not use',
     'rabbitmq.conf:4: ssl_options.log_alert has no effect: OpenSSL decides this',

@@ -65,7 +65,6 @@ function casesOf(rights: string): Case[] {
     { method: 'exchange.declare', fields: { exchange: `${rights}-new`, type: 'fanout' } },
     { method: 'exchange.declare', fields: { exchange: `${rights}-x`, type: 'fanout', durable: true } },
     { method: 'exchange.declare', fields: { exchange: `${rights}-x`, type: 'direct' } },
-    { method: 'exchange.declare', fields: { exchange: `${rights}-new`, type: 'nope' } },
     ...RIGHTS.flatMap((others) => pairsOf(rights, others)),
   ];
 }

@@ -85,7 +85,8 @@ const oddExchange = method(
   'exchange.declare',
   fieldsOf({
     exchange: exchangeName,
-    type: weighted([10, fc.constantFrom(...EXCHANGE_TYPES)], [1, fc.constantFrom('', 'nope', 'Direct')]),
+    // No unknown types: RabbitMQ 3.10 closes the connection for them, and Warren the channel (behaviour 46).
+    type: fc.constantFrom(...EXCHANGE_TYPES),
     passive: rarely(5),
     durable: fc.boolean(),
     autoDelete: fewTrue,

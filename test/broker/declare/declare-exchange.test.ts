@@ -17,9 +17,17 @@ const declare = (world: World, name: string, options: Partial<DeclareExchange> =
 const precondition = (message: string) => ({ kind: 'precondition-failed', message });
 const denied = (message: string) => ({ kind: 'access-refused', message });
 
-test('behaviour 46: an unknown exchange type is refused as an invalid command', async () => {
-  const refusal = { kind: 'command-invalid', message: `unknown exchange type 'nope'` };
-  await assert.rejects(declare(new World(), 'x', { type: 'nope' }), refusal);
+test('behaviour 46: an unknown exchange type is an invalid command, and a failed precondition with broker_links', async () => {
+  const world = new World();
+  world.exchangeTypes.add({ ...randomType, name: 'x-federation-upstream' }, assert.ifError);
+  for (const type of ['nope', 'x-federation-upstream']) {
+    const refusal = { kind: 'command-invalid', message: `unknown exchange type '${type}'` };
+    await assert.rejects(declare(world, 'x', { type }), refusal);
+  }
+  world.metadata.view.put('cluster', { clusterId: 'c', name: 'c', featureLevel: FEATURE_LEVEL });
+  for (const type of ['nope', '', 'Direct'])
+    await assert.rejects(declare(world, 'x', { type }), precondition(`unknown exchange type '${type}'`));
+  await declare(world, 'x', { type: 'x-federation-upstream' });
 });
 
 for (const [name, feature] of [

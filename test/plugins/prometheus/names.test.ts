@@ -14,7 +14,8 @@ import { scrape } from './support/scrape.ts';
 const absent: readonly RegExp[] = [
   /_erlang_(?!uptime)|_reductions_/, // the Erlang runtime
   /_(msg_store|queue_index|schema_db|io_read|io_reopen|io_seek|io_sync_time)_/, // RabbitMQ's storage
-  /_stream_|_federation_/, // features that Warren does not have
+  /_stream_/, // a feature that Warren does not have
+  /_federation_/, // links have the metrics of tasks
   /_raft_entry_commit_latency_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
 ];
 

@@ -64,7 +64,12 @@ test('a policymaker cannot use parameters to lift limits, and cannot read the li
   await runSteps(api, [
     ['DELETE /parameters/vhost-limits/%2F/limits', null, 204],
     ['DELETE /parameters/operator_policy/%2F/p', null, 204],
-    ['PUT /parameters/shovel/%2F/s', { value: {} }, 400, /^Validation failed\n\ncomponent shovel not found\n$/],
+    [
+      'PUT /parameters/shovel/%2F/s',
+      { value: {} },
+      400,
+      /^Validation failed\n\ncomponent shovel not found; enable the plugin rabbitmq_shovel\n$/,
+    ],
     ['GET /parameters', null, 200, []],
   ]);
 });
