@@ -6,6 +6,7 @@ import { Table, type TableProps } from './table.tsx';
 /** @param nameOf returns the text that the filter searches */
 export function PagedTable<T>({ nameOf, ...table }: TableProps<T> & { nameOf(row: T): string }) {
   if (table.rows.length === 0) return <>{table.empty}</>;
+  if (table.rows.length === 1) return <Table {...table} />;
   const rows = table.rows.filter((row) => matchesFilter(nameOf(row)));
   const size = pageSize();
   const page_count = Math.ceil(rows.length / size);

@@ -160,7 +160,7 @@ export function End({ uri, queue, exchange }: Readonly<Record<'uri' | 'queue' | 
           <span class="dim">{queue === undefined ? 'exchange' : 'queue'}</span> <Name text={String(name)} />
         </div>
       )}
-      {uri !== undefined && <Name text={[uri].flat().join(' ')} />}
+      {uri !== undefined && <div class="pair">{[uri].flat().join(' ')}</div>}
     </>
   );
 }

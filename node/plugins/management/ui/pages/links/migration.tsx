@@ -114,9 +114,9 @@ function Progress(migration: Migration) {
           nameOf={({ name }) => name}
           detail={({ error }) =>
             error && (
-              <>
+              <div class="row-error">
                 <Badge tone="bad">Error</Badge> <bdi>{error}</bdi>
-              </>
+              </div>
             )
           }
           empty="None"

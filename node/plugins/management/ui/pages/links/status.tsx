@@ -32,7 +32,7 @@ const FIGURES: readonly Column<Link>[] = [
     ),
   },
   { title: 'Forwarded', isNumber: true, priority: 2, cell: ({ forwarded }) => <Count value={forwarded} /> },
-  { title: 'Unconfirmed', isNumber: true, priority: 3, cell: unconfirmedOf },
+  { title: 'Unconfirmed', isNumber: true, priority: 2, cell: unconfirmedOf },
   { title: 'Failures', isNumber: true, priority: 3, cell: ({ failures = 0 }) => <Count value={failures} /> },
 ];
 
@@ -170,10 +170,10 @@ function unconfirmedOf({ pending, oldest_unconfirmed_ms }: Link) {
 function errorOf({ last_error, last_error_at }: Link) {
   return (
     last_error && (
-      <>
+      <div class="row-error">
         <span class="dim">Last error{last_error_at && ` at ${formatTime(last_error_at)}`}:</span>{' '}
         <bdi>{last_error}</bdi>
-      </>
+      </div>
     )
   );
 }
