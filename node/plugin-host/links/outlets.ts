@@ -113,8 +113,7 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   }
 }
 
-writers.get(run) ?? new TaskWriter(run);
-writers.set(run, this.writer); /** The message keeps its exchange and routing key, which need not lead to the queue. */
+/** The message keeps its exchange and routing key, which need not lead to the queue. */
 export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   private readonly run: TaskRun;
   private readonly queue: string;
@@ -127,8 +126,7 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     this.run = run;
     this.queue = queue;
     this.user = user;
-    this.writer = writers.get(run) ?? new TaskWriter(run);
-    writers.set(run, this.writer);
+    this.writer = run.linkWriter();
   }
 
   get isBlocked(): boolean {
