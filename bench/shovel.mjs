@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'amqplib';
 import { brokerKinds } from './support/broker-node.mjs';
+import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { backlogQueue, LoadGenerator } from './support/load.mjs';
 import { exitWithUsage, readOptions } from './support/options.mjs';
@@ -66,9 +67,9 @@ async function startPair(name) {
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
   };
-  const set = (queue, more = {}) => {
+  const set = (queue) => {
     const uris = { 'src-uri': 'amqp://', 'dest-uri': `amqp://127.0.0.1:${to.port}` };
-    const value = { ...uris, 'src-queue': queue, 'dest-queue': queue, 'ack-mode': 'on-confirm', ...more };
+    const value = { ...uris, 'src-queue': queue, 'dest-queue': queue, 'ack-mode': 'on-confirm' };
     return call('PUT', `parameters/shovel/%2F/${queue}`, JSON.stringify({ value }));
   };
   const remove = (queue) => call('DELETE', `parameters/shovel/%2F/${queue}`);
@@ -132,16 +133,14 @@ async function compareRates() {
 async function compareMemory() {
   const rows = [];
   for (const name of usable) {
-    const { title, from, source, destination, set, discard } = await startPair(name);
+    const { title, from, to, source, destination, set, discard } = await startPair(name);
     const queues = Array.from({ length: links }, (_, index) => `link${index}`);
-    for (const queue of queues) await Promise.all([source, destination].map((channel) => channel.assertQueue(queue)));
+    for (const { port } of [from, to]) await declareQueues(port, { prefix: 'link', count: links, isDurable: true });
     await sleep(seconds * 1000);
     const beforeKib = from.memory().rssKib;
-    for (const queue of queues) await set(queue);
-    for (const queue of queues) {
-      source.sendToQueue(queue, Buffer.alloc(1024), { persistent: true });
-      await reached(1, async () => (await destination.checkQueue(queue)).messageCount);
-    }
+    for (let at = 0; at < links; at += 20) await Promise.all(queues.slice(at, at + 20).map((queue) => set(queue)));
+    for (const queue of queues) source.sendToQueue(queue, Buffer.alloc(1024), { persistent: true });
+    for (const queue of queues) await reached(1, async () => (await destination.checkQueue(queue)).messageCount);
     const beforeUs = cpuUsOf(from);
     await sleep(seconds * 1000);
     const addedMb = ((from.memory().rssKib - beforeKib) * 1024) / 1e6;

@@ -19,6 +19,7 @@ import { LOCAL, startShovels } from './support.ts';
 
 /** The small prefetch makes the transfer last until the kill. */
 const KEYS = { 'src-queue': 'from', 'dest-queue': 'to', 'src-prefetch-count': 5 };
+const FAST = { 'src-prefetch-count': 1000 };
 const MESSAGES = bodies(5000);
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
 
@@ -58,6 +59,7 @@ test('no message is lost when the source and then the destination is killed', as
     await eventually('terminated', async () => (await statusOf('s')).state);
     side.process = await WarrenProcess.start(side.options);
   }
+  await api.ok('PUT', '/api/parameters/shovel/%2F/s', { value: { ...value, ...FAST } });
   await expectAll(t, to.side.process.ready);
 });
 
@@ -76,6 +78,7 @@ test('another node continues a shovel whose node is killed, and no message is lo
   const other = nodes.find(({ nodeName }) => nodeName !== node)!;
   const listed = () => new ApiClient(other.ports.management).ok('GET', '/api/shovels');
   await eventually(true, async () => (await listed())[0].forwarded > 0);
+  await control(other, 'set_parameter', 'shovel', 's', JSON.stringify({ ...LOCAL, ...KEYS, ...FAST }));
   await expectAll(t, other);
   assert.equal((await listed()).length, 1);
 });
