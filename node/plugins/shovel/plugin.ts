@@ -1,5 +1,14 @@
 /** Shovels: each one is a task that forwards messages from a queue or an exchange to another, on any two brokers. */
-import type { Definitions, Host, Json, Parameter, Plugin, TaskPlan, TaskReport } from '../../plugin-api/index.ts';
+import type {
+  Definitions,
+  Host,
+  Json,
+  Parameter,
+  Plugin,
+  TaskPlan,
+  TaskPlanner,
+  TaskReport,
+} from '../../plugin-api/index.ts';
 import { classic } from './classic.ts';
 import { component, shovelOf, type Value } from './definition.ts';
 import { namesOf, type ShovelConfig, ShovelTask } from './task.ts';
@@ -35,10 +44,25 @@ export const shovel = {
       return { component: KIND, vhost: STATIC, name, value, user: null, isPaused: false };
     });
     host.parameters(component);
-    host.planTasks((all) => [...statics, ...all.parameters(KIND)].map((parameter) => planOf(host, all, parameter)));
+    host.planTasks(plannerOf(host, statics));
     addOperations(host);
   },
 } satisfies Plugin<typeof settings>;
+
+/** Keeps the plans of unchanged shovels. Planning all at each change caused 600 MB of garbage while 1,000 were added. */
+function plannerOf(host: ShovelHost, statics: readonly Parameter[]): TaskPlanner {
+  const known = new WeakMap<object, { readonly key: string; readonly plan: TaskPlan }>();
+  return (definitions) =>
+    [...statics, ...definitions.parameters(KIND)].map((parameter) => {
+      const { vhost, name, user, isPaused, value } = parameter;
+      const key = JSON.stringify([vhost, name, user, isPaused, definitions.clusterName]);
+      const earlier = known.get(Object(value));
+      if (earlier?.key === key) return earlier.plan;
+      const plan = planOf(host, definitions, parameter);
+      known.set(Object(value), { key, plan });
+      return plan;
+    });
+}
 
 function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter): TaskPlan {
   const { vhost, name, user } = parameter;
