@@ -63,7 +63,7 @@ test('links follow new objects, but not default, internal and exclusive ones, no
 test('invalid parameters and policies are refused with the reason', async () => {
   const cases: [string, unknown, RegExp][] = [
     [UPSTREAM, {}, /Key "uri" not found/],
-    [UPSTREAM, { uri: 'http://u:secret@' }, /uri is not a valid URI: expected amqp/],
+    [UPSTREAM, { uri: 'http://u:secret@' }, /uri is not a valid URI: .*expected amqp/],
     [UPSTREAM, { uri, hops: 1 }, /Unrecognised terms \[hops\]/],
     [UPSTREAM, { uri, 'max-hops': 'two' }, /max-hops: expected/],
     [UPSTREAM, { uri, expires: 0 }, /expires: expected/],
