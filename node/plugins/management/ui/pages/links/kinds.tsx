@@ -4,6 +4,7 @@ import { path } from '../../api/client.ts';
 import type { Preset } from '../../components/arguments.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Name } from '../../components/text.tsx';
+import { InlineName } from '../../findings/finding-text.tsx';
 import { hasTag } from '../../state/user.ts';
 import { NameLink } from '../exchanges/names.tsx';
 
@@ -160,7 +161,11 @@ export function End({ uri, queue, exchange }: Readonly<Record<'uri' | 'queue' | 
           <span class="dim">{queue === undefined ? 'exchange' : 'queue'}</span> <Name text={String(name)} />
         </div>
       )}
-      {uri !== undefined && <div class="pair">{[uri].flat().join(' ')}</div>}
+      {uri !== undefined && (
+        <div class="pair">
+          <InlineName text={[uri].flat().join(' ')} />
+        </div>
+      )}
     </>
   );
 }
