@@ -1,4 +1,4 @@
-/** The URIs of brokers. */
+/** The URIs of links: their parts, their defaults, and errors that never show a password. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseUri } from '../../../node/plugin-host/links/uri.ts';
