@@ -14,11 +14,17 @@ import { taskKey } from './task-owner.ts';
 /** Collects changes, because each call of a planner reads all its definitions. */
 const DELAY_MS = 100;
 
+interface Planned {
+  readonly plan: api.TaskPlan;
+  readonly config: string;
+  readonly remove: (isDeleted?: boolean) => void;
+}
+
 interface Planner {
   readonly plan: api.TaskPlanner;
   readonly onFault: (reason: string) => void;
   /** By the key of the task. */
-  readonly tasks: Map<string, { readonly config: string; readonly remove: (isDeleted?: boolean) => void }>;
+  readonly tasks: Map<string, Planned>;
 }
 
 export class Planners {
@@ -86,10 +92,11 @@ export class Planners {
   private follow({ tasks }: Planner, plans: ReadonlyMap<string, api.TaskPlan>): void {
     for (const [key, { remove }] of tasks) if (!plans.has(key) && tasks.delete(key)) remove(true);
     for (const [key, plan] of plans) {
+      if (tasks.get(key)?.plan === plan) continue;
       const config = JSON.stringify(plan.config ?? null);
       if (tasks.get(key)?.config === config) continue;
       tasks.get(key)?.remove();
-      tasks.set(key, { config, remove: this.addTask(plan) });
+      tasks.set(key, { plan, config, remove: this.addTask(plan) });
     }
   }
 

@@ -49,7 +49,7 @@ export const shovel = {
   },
 } satisfies Plugin<typeof settings>;
 
-/** Keeps the plans of unchanged shovels. Planning all at each change caused 600 MB of garbage while 1,000 were added. */
+/** Keeps the plans of unchanged shovels. With many of them, planning all at each change would make the heap grow. */
 function plannerOf(host: ShovelHost, statics: readonly Parameter[]): TaskPlanner {
   const known = new WeakMap<object, { readonly key: string; readonly plan: TaskPlan }>();
   return (definitions) =>
