@@ -5,7 +5,6 @@
  * A built-in plugin is always loaded, so its `plugin.ts` loads other code on demand. The parts that an operator can switch
  * have the names of RabbitMQ's plugins.
  */
-import type { Socket } from 'node:net';
 import type { BackendFactories } from '../access/backends/registry.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
@@ -21,7 +20,7 @@ import type { Route } from '../http/route.ts';
 import type { FrontEndContext } from '../network/front-end-context.ts';
 import type { PortPlan } from '../network/ports/port-plans.ts';
 import type { PortService } from '../network/ports/service.ts';
-import type { Host, Metric, OutboundAddress, Plugin } from '../plugin-api/index.ts';
+import type { Host, Metric, Plugin } from '../plugin-api/index.ts';
 import type { Embedding } from './embedding.ts';
 
 export interface BuiltIn
@@ -70,8 +69,6 @@ export interface Additions {
 export interface BuiltInHost extends Host {
   /** Checks the logins of HTTP requests. */
   readonly login: Login;
-  /** Opens a connection under the rules of `task.connect`. `signal` destroys it. */
-  connect(address: OutboundAddress, signal: AbortSignal): Promise<Socket>;
   /** Adds routes to the management API. */
   routes(load: () => Promise<readonly Route[]>): void;
   /** Implements methods of admin.proto. */

@@ -99,7 +99,7 @@ export class PluginHost {
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
     operations.pluginOperations = this.declared.byName;
-    const { connect } = this.tasks.start(parts, this.outbound, stops);
+    this.tasks.start(parts, this.outbound, stops);
     operations.tasks = this.tasks.reports;
     operations.parameters.components = this.tasks.planners.components;
     this.operations = operations;
@@ -114,7 +114,7 @@ export class PluginHost {
         fail: (reason) => invariant(false, reason),
       }),
       login: http.login,
-      connect,
+      operation: (operation) => void this.declared.byName.set(operation.name, operation as Operation),
       metrics: (family, read) => void this.added.metrics.set(family, read),
       routes: (load) => void this.added.routes.push(load),
       methods: (methods) => {

@@ -15,6 +15,7 @@ import { influxdb } from '../plugins/influxdb/plugin.ts';
 import { ldap } from '../plugins/ldap/plugin.ts';
 import { localRandom } from '../plugins/local-random/plugin.ts';
 import { management } from '../plugins/management/plugin.ts';
+import { migration } from '../plugins/migration/plugin.ts';
 import { modulusHash } from '../plugins/modulus-hash/plugin.ts';
 import { mqtt } from '../plugins/mqtt/plugin.ts';
 import { oauth2 } from '../plugins/oauth2/plugin.ts';
@@ -50,6 +51,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   management,
   prometheus,
   httpConsume,
+  migration,
   { ...email, isOptional: true },
   { ...pgsqlListen, isOptional: true },
   { ...influxdb, isOptional: true },

@@ -1,153 +1,217 @@
-/**
- * Moves from a real RabbitMQ to Warren. Both get the same classic configuration file and environment, and Warren gets
- * the definitions that RabbitMQ has exported. The list commands of both must print the same rows.
- */
+/** `warrenctl migrate` moves a real RabbitMQ to three Warren nodes and back, while applications run. */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { after, type TestContext, test } from 'node:test';
+import { type ConsumeMessage, connect } from 'amqplib';
+import { bodies, control, LocalCluster, type LocalNode } from '../clustered/support/local-cluster.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
+import { freePort } from '../support/broker/ports.ts';
 import { RabbitNode } from '../support/broker/rabbit.ts';
-import { WarrenProcess } from '../support/broker/warren-process.ts';
-import { repositoryRoot } from '../support/repository-root.ts';
-import { temporaryFolder } from '../support/temporary-folder.ts';
-import { Program } from './program.ts';
+import { eventually } from '../support/wait-for.ts';
 
-const CLASSIC_CONFIG = `[
-  {rabbit, [
-    {loopback_users, []},
-    {default_permissions, [<<"^own-">>, <<".*">>, <<"^(own|shared)-">>]}
-  ]},
-  {prometheus, [{collectors, []}]}
-].
-`;
-const ERLANG_ARGUMENTS = '-rabbit default_user_tags [monitoring,policymaker]';
+const QUEUES = ['mirrored', 'quorum'];
+const ALL = { configure: '.*', write: '.*', read: '.*' };
+const PASSWORD = 's3cr%40t';
 
-const inShop = (items: readonly object[]) => items.map((item) => ({ vhost: 'shop', ...item }));
-const declared = (items: readonly object[]) =>
-  inShop(items.map((item) => ({ durable: true, auto_delete: false, arguments: {}, ...item })));
-const binding = (source: string, kind: string, destination: string, key: string, args = {}) => ({
-  source,
-  destination_type: kind,
-  destination,
-  routing_key: key,
-  arguments: args,
-});
-const policy = (pattern: string, applyTo: string, definition: object) => ({
-  pattern,
-  'apply-to': applyTo,
-  definition,
-  priority: 2,
-});
+const port = await freePort();
+const cluster = new LocalCluster({ after });
+const [rabbit, started] = await Promise.all([
+  RabbitNode.start({ 'management.tcp.ip': '127.0.0.1', 'management.tcp.port': String(port) }, {}, [
+    'rabbitmq_management',
+  ]),
+  cluster.start(),
+]);
+after(() => rabbit.stop());
+let nodes = started;
+const old = new ApiClient(port);
+const url = `http://mover:${PASSWORD}@127.0.0.1:${port}`;
+const warren = (node = nodes[0]!) => new ApiClient(node.ports.management);
+const migrate = (...words: readonly string[]) => control(nodes[0]!, 'migrate', ...words);
+const status = () => warren().ok('GET', '/api/migration');
+const names = async (api: ApiClient, path: string): Promise<string[]> =>
+  (await api.ok('GET', path)).map(({ name }: { name: string }) => name).sort();
 
-const OBJECTS = {
-  vhosts: [{ name: 'shop', metadata: { description: 'the shop', tags: ['eu', 'live'] } }],
-  users: [
-    { name: 'lena', password: 'winter', tags: 'administrator', limits: { 'max-connections': 5, 'max-channels': 50 } },
-    { name: 'by-certificate', password_hash: '', tags: '' },
-  ],
-  permissions: inShop([{ user: 'lena', configure: '^orders\\.', write: '.*', read: '' }]),
-  topic_permissions: inShop([{ user: 'lena', exchange: 'topic', write: '^{username}\\.', read: '.*' }]),
-  global_parameters: [
-    { name: 'cluster_name', value: 'east' },
-    { name: 'owners', value: { team: ['a', 'b'] } },
-  ],
-  parameters: inShop([
-    { component: 'vhost-limits', name: 'limits', value: { 'max-connections': 70, 'max-queues': 90 } },
-    { component: 'operator_policy', name: 'cap', value: policy('^orders', 'queues', { 'max-length': 1000 }) },
-  ]),
-  policies: inShop([
-    { name: 'mirror', ...policy('^orders', 'queues', { 'ha-mode': 'exactly', 'ha-params': 2, 'message-ttl': 9000 }) },
-    { name: 'rest', ...policy('^direct$', 'exchanges', { 'alternate-exchange': 'fanout' }) },
-  ]),
-  exchanges: declared([
-    ...['direct', 'fanout', 'topic', 'headers'].map((type) => ({ name: type, type })),
-    { name: 'brief', type: 'direct', durable: false, auto_delete: true, arguments: { 'alternate-exchange': 'fanout' } },
-  ]),
-  queues: declared([
-    { name: 'orders', arguments: { 'x-dead-letter-exchange': 'fanout', 'x-max-priority': 5, 'x-message-ttl': 60000 } },
-    { name: 'payments', arguments: { 'x-delivery-limit': 3, 'x-queue-type': 'quorum' } },
-    { name: 'größe 1', arguments: { 'x-queue-mode': 'lazy', 'x-single-active-consumer': true } },
-    { name: 'brief', durable: false, auto_delete: true },
-  ]),
-  bindings: inShop([
-    binding('topic', 'queue', 'orders', 'orders.#'),
-    binding('amq.direct', 'queue', 'payments', 'pay'),
-    binding('headers', 'queue', 'größe 1', '', { size: 1, 'x-match': 'any' }),
-    binding('fanout', 'exchange', 'topic', ''),
-  ]),
-};
+await old.ok('PUT', '/api/vhosts/shop');
+for (const [user, password, tags] of [
+  ['mover', decodeURIComponent(PASSWORD), 'administrator'],
+  ['app', 'app', ''],
+  ['watcher', 'watcher', 'monitoring'],
+]) {
+  await old.ok('PUT', `/api/users/${user}`, { password, tags });
+  await old.ok('PUT', `/api/permissions/shop/${user}`, ALL);
+}
+await old.ok('PUT', '/api/users/outsider', { password: 'outsider', tags: 'administrator' });
+const mirroring = { pattern: '^mirrored$', definition: { 'ha-mode': 'all' } };
+// RabbitMQ 4 has no mirrored queues.
+const hasMirrors = (await old.ok('GET', '/api/overview')).rabbitmq_version < '4';
+if (hasMirrors) await old.ok('PUT', '/api/policies/shop/ha', mirroring);
 
-const DEFAULT_LISTS = ['list_users', 'list_vhosts name description tags', 'list_user_permissions operator'];
-const OBJECT_LISTS = [
-  'list_global_parameters',
-  'list_user_limits --global',
-  ...[
-    'list_permissions',
-    'list_topic_permissions',
-    'list_vhost_limits',
-    'list_parameters',
-    'list_policies',
-    'list_operator_policies',
-    'list_exchanges name type durable auto_delete internal arguments policy',
-    'list_queues name type durable auto_delete arguments policy',
-    'list_bindings',
-  ].map((line) => `${line} -p shop`),
-];
-
-/** RabbitMQ prints rows in no particular order, and each cluster has its own id. */
-function comparable(lines: readonly string[]): readonly string[] {
-  return lines.filter((line) => line !== '' && !line.startsWith('internal_cluster_id')).sort();
+/** An application with the login that it has on the old broker. */
+async function application(context: TestContext, name: string, node: LocalNode | null) {
+  const uri = `amqp://app:app@127.0.0.1:${node?.ports.amqp ?? rabbit.address.port}/shop`;
+  const model = (await connect(uri, { clientProperties: { connection_name: name } })).on('error', () => {});
+  const close = () => model.close().catch(() => {}); // it may be closed already
+  context.after(close);
+  const channel = await model.createConfirmChannel();
+  const publish = (text: string) =>
+    new Promise<boolean>((resolve) => {
+      const properties = { persistent: true, userId: 'app', headers: { small: { '!': 'short', value: 7 } } };
+      channel.publish('orders', 'order.new', Buffer.from(text), properties, (error) => resolve(error === null));
+    });
+  const consume = async (onMessage: (queue: string, message: ConsumeMessage) => void) => {
+    await channel.prefetch(200);
+    for (const queue of QUEUES) {
+      await channel.consume(queue, (message) => {
+        if (message === null) return;
+        onMessage(queue, message);
+        channel.ack(message);
+      });
+    }
+  };
+  return { channel, publish, consume, close };
 }
 
-/** Starts a new Warren in the environment, and compares its lists with RabbitMQ's. */
-async function compare(
-  t: TestContext,
-  rabbit: RabbitNode,
-  environment: Readonly<Record<string, string>>,
-  lists: readonly string[],
-): Promise<void> {
-  const dataDir = join(temporaryFolder('migration'), 'data');
-  const warren = await WarrenProcess.start({ dataDir, environment });
-  t.after(() => warren.stop());
-  const warrenctl = [join(repositoryRoot, 'bin/warrenctl'), '--data-dir', dataDir, '-q'];
-  for (const line of lists) {
-    await t.test(line, async () => {
-      const words = line.split(' ');
-      const [ours, theirs] = await Promise.all([
-        new Program(t, process.execPath, [...warrenctl, ...words]).finish(),
-        rabbit.control.call(...words),
-      ]);
-      assert.notEqual(theirs.trim(), '');
-      assert.deepEqual(comparable(ours), comparable(theirs.split('\n')));
+test('check names what moves, differs and stays, and changes nothing', async (context) => {
+  const { channel } = await application(context, 'setup', null);
+  await channel.assertExchange('orders', 'topic');
+  await channel.assertQueue('mirrored');
+  await channel.assertQueue('quorum', { arguments: { 'x-queue-type': 'quorum' } });
+  await channel.assertQueue('retry', { messageTtl: 60_000 });
+  await channel.assertQueue('screen', { autoDelete: true });
+  await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
+  for (const queue of QUEUES) await channel.bindQueue(queue, 'orders', 'order.*');
+  const before = await Promise.all([old, warren()].map((api) => api.ok('GET', '/api/definitions')));
+  const report = await migrate('check', url);
+  context.diagnostic(report);
+  assert.match(report, /Will move:\n.*exchanges: 1, queues: 3, bindings: 2, messages: 0\n/);
+  assert.match(report, /Behaves differently:.*TTL again\.\n +'retry' in 'shop'\n +Remedy: .*Cannot move:/s);
+  assert.match(report, /Cannot move:.*auto-delete.*'screen' in 'shop'.*no streams\.\n +'log' in 'shop'\n +Remedy/s);
+  assert.deepEqual(await Promise.all([old, warren()].map((api) => api.ok('GET', '/api/definitions'))), before);
+});
+
+test('each obstacle gets one sentence without the password', async () => {
+  const closed = await freePort();
+  const at = (login: string, otherPort = port) => `http://${login}@127.0.0.1:${otherPort}`;
+  const cases: readonly (readonly [readonly string[], RegExp])[] = [
+    [['127.0.0.1'], /Expected a URL such as/],
+    [[at('mover:s3cr')], /the user 'mover' or the password is wrong/],
+    [[at('watcher:watcher')], /'watcher' needs the tag administrator/],
+    [[at('outsider:outsider')], /'outsider' lacks permissions in 'shop'.*set_permissions/],
+    [[at(`mover:${PASSWORD}`, closed)], /Cannot reach .*rabbitmq_management is enabled/],
+    [[at(`mover:${PASSWORD}`, nodes[0]!.ports.prometheus)], /is not a management API/],
+    [[url, '--amqp-url', `amqp://127.0.0.1:${closed}`], /Cannot reach the AMQP port .*--amqp-url/],
+    [[url, '--amqp-url', `amqp://mover:s3cr@127.0.0.1:${rabbit.address.port}`], /refuses the user 'mover'/],
+  ];
+  for (const [words, sentence] of cases) {
+    await assert.rejects(migrate('start', ...words), ({ stderr }: { stderr: string }) => {
+      assert.match(stderr, sentence);
+      assert.doesNotMatch(stderr, /s3cr/);
+      return true;
     });
   }
-}
+  assert.equal((await status()).phase, 'none');
+});
 
-test('the same configuration, environment and definitions give the same lists as on RabbitMQ', async (t) => {
-  const folder = temporaryFolder('migration');
-  const [config, objects, exported] = [
-    join(folder, 'rabbitmq.config'),
-    join(folder, 'objects.json'),
-    join(folder, 'exported.json'),
-  ];
-  writeFileSync(config, CLASSIC_CONFIG);
-  writeFileSync(objects, JSON.stringify(OBJECTS));
-  const environment = {
-    RABBITMQ_CONFIG_FILE: config,
-    RABBITMQ_DEFAULT_USER: 'operator',
-    RABBITMQ_DEFAULT_PASS: 'autumn',
-    RABBITMQ_DEFAULT_VHOST: 'main',
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: ERLANG_ARGUMENTS,
-  };
-  const rabbit = await RabbitNode.start({}, environment);
-  t.after(() => rabbit.stop());
-  await t.test('without definitions', (t) => compare(t, rabbit, environment, DEFAULT_LISTS));
+test('abort moves waiting messages back, with their routing keys and in their order', async (context) => {
+  await migrate('start', url);
+  const publisher = await application(context, 'publisher', nodes[0]!);
+  const texts = bodies(300);
+  assert.ok((await Promise.all(texts.map(publisher.publish))).every(Boolean));
+  await assert.rejects(migrate('abort'), /Still connected to Warren:\n.*user 'app' in 'shop'/);
+  await publisher.close();
+  assert.match(await migrate('abort'), /has ended\. No application and no message is left on Warren/);
+  assert.match(await migrate('abort'), /No migration is running/);
+  assert.ok(!(await names(old, '/api/exchanges/shop')).some((name) => name.includes('migration')));
+  const received: Record<string, string[]> = { mirrored: [], quorum: [] };
+  const consumer = await application(context, 'consumer', null);
+  await consumer.consume((queue, { fields, content }) => received[queue]!.push(`${fields.routingKey} ${content}`));
+  const expected = texts.map((text) => `order.new ${text}`);
+  await eventually({ mirrored: expected, quorum: expected }, () => received);
+  await consumer.channel.close();
+});
 
-  await rabbit.control.call('import_definitions', objects);
-  await rabbit.control.call('export_definitions', exported);
-  const loading = {
-    ...environment,
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `${ERLANG_ARGUMENTS} -rabbitmq_management load_definitions "${exported}"`,
+test('applications switch one at a time while a node is killed, and no confirmed message is lost', async (context) => {
+  if (!hasMirrors) await warren().ok('PUT', '/api/policies/shop/ha', mirroring);
+  const confirmed: string[] = [];
+  const received: Record<string, Set<string>> = { mirrored: new Set(), quorum: new Set() };
+  let deliveries = 0;
+  const note = (queue: string, { content }: ConsumeMessage): void => {
+    received[queue]!.add(String(content));
+    deliveries++;
   };
-  await t.test('with definitions', (t) => compare(t, rabbit, loading, [...DEFAULT_LISTS, ...OBJECT_LISTS]));
+  const missing = () => QUEUES.map((queue) => confirmed.filter((text) => !received[queue]!.has(text)).length);
+  const publishing = async (name: string, node: LocalNode | null) => {
+    const { publish, close } = await application(context, name, node);
+    let isRunning = true;
+    const loop = (async () => {
+      for (let count = 0; isRunning; count++) if (await publish(`${name} ${count}`)) confirmed.push(`${name} ${count}`);
+    })();
+    context.after(() => {
+      isRunning = false;
+    });
+    return async () => {
+      isRunning = false;
+      await loop;
+      await close();
+    };
+  };
+  const untilReceived = (text: string) => eventually([true, true], () => QUEUES.map((it) => received[it]!.has(text)));
+
+  // A publisher switches first. The consumer on the old broker gets its messages.
+  const oldConsumer = await application(context, 'billing', null);
+  await oldConsumer.consume(note);
+  const stopOld = await publishing('checkout', null);
+  await migrate('start', url);
+  await migrate('start', url);
+  for (const queue of QUEUES) {
+    await eventually(3, async () => {
+      const { json } = await warren().request('GET', `/api/queues/shop/${queue}`);
+      return json.online?.length ?? json.synchronised_slave_nodes?.length + 1;
+    });
+  }
+  const stopNew = await publishing('returns', nodes[0]!);
+  await untilReceived('returns 50');
+  await stopNew();
+  await eventually(true, async () =>
+    (await migrate('status')).includes("billing: user 'app' in 'shop' from 127.0.0.1"),
+  );
+  await assert.rejects(migrate('finish'), /Still connected to the old broker:.*checkout: user 'app'/s);
+  assert.doesNotMatch(await control(nodes[0]!, 'export_definitions', '-'), /s3cr/);
+
+  // The consumer switches, and leaves a backlog behind.
+  await oldConsumer.close();
+  const loader = await application(context, 'loader', null);
+  const backlog = bodies(20_000);
+  assert.ok((await Promise.all(backlog.map(loader.publish))).every(Boolean));
+  confirmed.push(...backlog);
+  await loader.close();
+  const tasks: { name: string; node: string }[] = await warren().ok('GET', '/api/tasks');
+  const victim = nodes.find(({ nodeName }) => nodeName === tasks.find(({ name }) => name === 'quorum')!.node)!;
+  nodes = nodes.filter((node) => node !== victim);
+  let kept: ConsumeMessage | undefined;
+  let isKilled = false;
+  await (await application(context, 'billing', nodes[0]!)).consume((queue, message) => {
+    note(queue, message);
+    if (String(message.content) === backlog[0]) kept = message;
+    if (!isKilled && queue === 'quorum' && String(message.content) === backlog[1000]) {
+      isKilled = process.kill(victim.pid, 'SIGKILL');
+    }
+  });
+  await untilReceived(backlog.at(-1)!);
+  context.diagnostic(await migrate('status'));
+  assert.deepEqual([kept?.fields.exchange, kept?.fields.routingKey], ['orders', 'order.new']);
+  assert.deepEqual([kept?.properties.userId, kept?.properties.headers?.['small']], ['app', 7]);
+
+  // The last publisher switches.
+  await stopOld();
+  await eventually([], async () => (await status()).applications);
+  assert.match(await migrate('finish'), /has ended\. No application and no message is left on the old broker/);
+  await eventually([0, 0], missing);
+  context.diagnostic(`${confirmed.length} confirmed, ${deliveries - 2 * confirmed.length} repeated deliveries`);
+  assert.deepEqual(await names(old, '/api/queues/shop'), ['log', 'mirrored', 'quorum', 'retry', 'screen']);
+  assert.deepEqual(await names(warren(), '/api/queues/shop'), ['mirrored', 'quorum', 'retry']);
+  assert.deepEqual(
+    (await names(old, '/api/exchanges/shop')).filter((name) => !/^(amq\.|$)/.test(name)),
+    ['orders'],
+  );
+  assert.deepEqual([(await status()).phase, await warren().ok('GET', '/api/tasks')], ['none', []]);
 });

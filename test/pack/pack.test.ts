@@ -24,7 +24,7 @@ import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { usePrefixExchange } from './plugin-in-cluster.ts';
 
-const packagesMax = 123;
+const packagesMax = 124;
 const stepTimeoutMs = 180_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'warren-pack-'));
@@ -72,7 +72,6 @@ before(() => {
   writeFileSync(join(place, 'package.json'), '{"name":"place","private":true,"type":"module"}');
   // Fails if a dependency does not support this version of Node.js.
   run(place, 'npm', ['install', ...quiet, '--engine-strict', tarball]);
-  symlinkSync(join(repositoryRoot, 'node_modules/amqplib'), join(place, 'node_modules/amqplib'));
   cpSync(join(installed, 'examples/plugins/prefix-exchange'), example, { recursive: true });
 });
 

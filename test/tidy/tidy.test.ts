@@ -91,6 +91,7 @@ test('each package is imported only by the files that may use it', () => {
     [/^ws$/, /^node\/network\/websocket\//],
     [/^(preact|@preact\/signals)(\/|$)/, /^node\/plugins\/management\/ui\//],
     [/^uplot(\/|$)/, /^node\/plugins\/management\/ui\/charts\//],
+    [/^amqplib$/, /^node\/plugins\/migration\/source\.ts$/],
     [/^pino$/, /^node\/logging\/log-pino\.ts$/],
     [/^(smtp-server|nodemailer)(\/|$)/, /^node\/plugins\/email\//],
     [/^fastify$/, /^node\/http\/http-server\.ts$/],

@@ -268,6 +268,7 @@ test('shovels and federation that an earlier release has imported are paused unt
   await upgrade(first);
   await eventually(['federation', 'shovel'], paused);
   for (const parameter of LINKS.parameters) await assert.rejects(set(parameter), /needs the feature 'broker_links'/);
+  await assert.rejects(first.control('migrate', 'start', 'http://a:b@127.0.0.1'), /needs the feature 'broker_links'/);
   for (const link of ['shovel', 'federation'])
     await eventually(true, async () => new RegExp(`task ${link} .*paused`).test(first.output));
   // A downstream RabbitMQ falls back to a fanout exchange after this error.

@@ -5,7 +5,6 @@ import type { Stops } from '../../base/stops.ts';
 import { SystemTimers } from '../../base/timers.ts';
 import type { OutboundAddress, TaskPlan } from '../../plugin-api/index.ts';
 import type { OutboundRules } from '../outbound-rules.ts';
-import type { TaskContext } from './context.ts';
 import type { Outbound } from './outbound.ts';
 import { type Plan, taskText } from './owned-task.ts';
 import { Planners } from './planners.ts';
@@ -43,7 +42,7 @@ export class Tasks {
     };
   }
 
-  start(node: NodeParts, rules: OutboundRules, stops: Stops): Pick<TaskContext, 'connect'> {
+  start(node: NodeParts, rules: OutboundRules, stops: Stops): void {
     const { clusterNodeTimeoutMs: nodeTimeoutMs, maxMessageBytes } = node.config.values;
     const isLeaseCurrent = (): boolean => node.peers?.isLeaseCurrent() ?? true;
     const timers = new SystemTimers();
@@ -58,7 +57,6 @@ export class Tasks {
     this.owner = stops.own(new TaskOwner(context, this.plans));
     this.startedReports = new TaskReports(this.owner, () => this.planners.flush());
     stops.own(this.planners).start(node);
-    return context;
   }
 
   get reports(): TaskReports {

@@ -1,0 +1,87 @@
+/**
+ * The task of one queue. It counts messages and consumers on both brokers, and moves messages as `directionOf` says.
+ *
+ * A message enters Warren's queue directly, so it keeps its exchange and routing key. On the way back, it passes a fanout
+ * exchange that leads only to its queue, so it keeps its routing key.
+ */
+import { createHash } from 'node:crypto';
+import type * as api from '../../plugin-api/index.ts';
+import { type Direction, directionOf, OWN_PREFIX, type Plan } from './plan.ts';
+
+/** The interval of the counts: while messages move, and otherwise. */
+const BUSY_MS = 200;
+const IDLE_MS = 1000;
+const RATE_MS = 2000;
+const PREFETCH = 1000;
+const MISSING = { queue: '', messageCount: 0, consumerCount: 0 };
+
+type Config = Pick<Plan, 'amqpUrl' | 'mayImpersonate'>;
+
+export function returnExchangeOf(queue: string): string {
+  return `${OWN_PREFIX}.${createHash('sha256').update(queue).digest('hex').slice(0, 32)}`;
+}
+
+export async function runBridge(task: api.Task, config: Config, phase: () => Plan['phase']): Promise<void> {
+  const { name: queue, vhost } = task;
+  const open = (uri: string) =>
+    task.openBroker({ uris: [uri], defaultVhost: vhost, name: `${OWN_PREFIX} ${queue}`, user: null });
+  const source = await open(config.amqpUrl);
+  const warren = await open('amqp://');
+  let flow: api.Flow | null = null;
+  let flowing: Direction = 'none';
+  let usedAtMs = task.nowMs();
+  let window = { sinceMs: usedAtMs, count: 0 };
+  let rate = 0;
+
+  const forward = async (direction: Direction): Promise<api.Flow> => {
+    const common = {
+      queue,
+      ackMode: 'on-confirm',
+      prefetch: PREFETCH,
+      consumerTag: OWN_PREFIX,
+      // An application that arrives is served first, until the next count finds it.
+      arguments: { 'x-priority': -1 },
+      isRouteRequired: true,
+      onForwarded: (count: number) => {
+        window.count += count;
+      },
+    } as const;
+    if (direction === 'to_warren') return source.forward({ ...common, to: { queue }, change: () => ({}) });
+    const exchange = returnExchangeOf(queue);
+    await source.call('exchange.declare', { exchange, type: 'fanout', durable: true });
+    await source.call('queue.bind', { queue, exchange });
+    const changes = { exchange, properties: config.mayImpersonate ? undefined : { userId: null } };
+    return warren.forward({ ...common, to: source, change: () => changes as api.MessageChanges });
+  };
+
+  const step = async (): Promise<void> => {
+    const count = (broker: api.Broker) => broker.call('queue.declare', { queue, passive: true });
+    const [there, here] = await Promise.all([
+      count(source).catch((error: api.BrokerError) => {
+        // A queue whose node is down also gets 404, with another text.
+        if (error.code === 404 && error.message.includes('no queue')) return MISSING;
+        throw error;
+      }),
+      count(warren),
+    ]);
+    const nowMs = task.nowMs();
+    const onSource = Math.max(0, there.consumerCount - Number(flowing === 'to_warren'));
+    const onWarren = Math.max(0, here.consumerCount - Number(flowing === 'to_source'));
+    if (onSource + onWarren > 0) usedAtMs = nowMs;
+    const direction = there === MISSING ? 'none' : directionOf({ onSource, onWarren }, nowMs - usedAtMs, phase());
+    if (nowMs - window.sinceMs >= RATE_MS) {
+      rate = Math.round((window.count * 1000) / (nowMs - window.sinceMs));
+      window = { sinceMs: nowMs, count: 0 };
+    }
+    const counts = { on_source: there.messageCount, on_warren: here.messageCount, rate };
+    task.describe({ direction, ...counts, consumers_on_source: onSource, consumers_on_warren: onWarren });
+    if (flow !== null && direction !== flowing) {
+      await flow.stop();
+      [flow, flowing] = [null, 'none'];
+    } else if (flow === null && direction !== 'none' && (direction === 'to_warren' ? there : here).messageCount > 0) {
+      [flow, flowing] = [await forward(direction), direction];
+    }
+    task.after(rate + window.count > 0 ? BUSY_MS : IDLE_MS, step);
+  };
+  await step();
+}
