@@ -114,7 +114,7 @@ test('each obstacle gets one sentence without the password', async () => {
 test('abort moves waiting messages back, with their routing keys and in their order', async (context) => {
   await migrate('start', url);
   const publisher = await application(context, 'publisher', nodes[0]!);
-  const texts = bodies(300);
+  const texts = bodies(300).map((text) => `early ${text}`);
   assert.ok((await Promise.all(texts.map(publisher.publish))).every(Boolean));
   await assert.rejects(migrate('abort'), /Still connected to Warren:\n.*user 'app' in 'shop'/);
   await publisher.close();
@@ -127,6 +127,25 @@ test('abort moves waiting messages back, with their routing keys and in their or
   const expected = texts.map((text) => `order.new ${text}`);
   await eventually({ mirrored: expected, quorum: expected }, () => received);
   await consumer.channel.close();
+});
+
+test('an alarm of the old broker does not keep its backlog from a consumer on Warren', async (context) => {
+  await migrate('start', url);
+  const [stuck, fresh] = [await application(context, 'stuck', null), await application(context, 'fresh', nodes[0]!)];
+  await stuck.channel.prefetch(1);
+  await stuck.channel.consume('mirrored', () => {});
+  for (const text of ['a', 'b']) stuck.channel.sendToQueue('mirrored', Buffer.from(text));
+  await stuck.channel.waitForConfirms();
+  await rabbit.control.call('set_disk_free_limit', '1000000GB');
+  context.after(() => rabbit.control.call('set_disk_free_limit', '50MB'));
+  await eventually(true, async () => (await old.ok('GET', '/api/nodes'))[0].disk_free_alarm);
+  fresh.channel.sendToQueue('mirrored', Buffer.from('c'));
+  await eventually(true, async () => /has blocked publishers/.test(await migrate('status')));
+  await stuck.close();
+  const received = new Set<string>();
+  await fresh.consume((_queue, { content }) => received.add(String(content)));
+  await eventually([], () => ['a', 'b', 'c'].filter((text) => !received.has(text)));
+  await fresh.channel.close();
 });
 
 test('applications switch one at a time while a node is killed, and no confirmed message is lost', async (context) => {

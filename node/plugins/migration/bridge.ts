@@ -13,6 +13,8 @@ const BUSY_MS = 200;
 const IDLE_MS = 1000;
 const RATE_MS = 2000;
 const PREFETCH = 1000;
+/** A broker with an alarm does not confirm the last messages. The next run can move the other way. */
+const STOP_MS_MAX = 10_000;
 const MISSING = { queue: '', messageCount: 0, consumerCount: 0 };
 
 type Config = Pick<Plan, 'amqpUrl' | 'mayImpersonate'>;
@@ -51,7 +53,11 @@ export async function runBridge(task: api.Task, config: Config, phase: () => Pla
     await source.call('exchange.declare', { exchange, type: 'fanout', durable: true });
     await source.call('queue.bind', { queue, exchange });
     const changes = { exchange, properties: config.mayImpersonate ? undefined : { userId: null } };
-    return warren.forward({ ...common, to: source, change: () => changes as api.MessageChanges });
+    // An alarm blocks the connection that publishes, and must not block the counts.
+    const to = await open(config.amqpUrl);
+    const back = await warren.forward({ ...common, to, change: () => changes as api.MessageChanges });
+    void back.ended.then(() => to.close());
+    return back;
   };
 
   const step = async (): Promise<void> => {
@@ -76,7 +82,9 @@ export async function runBridge(task: api.Task, config: Config, phase: () => Pla
     const counts = { on_source: there.messageCount, on_warren: here.messageCount, rate };
     task.describe({ direction, ...counts, consumers_on_source: onSource, consumers_on_warren: onWarren });
     if (flow !== null && direction !== flowing) {
+      const cancel = task.after(STOP_MS_MAX, () => task.fail('the last messages in one direction were not confirmed'));
       await flow.stop();
+      cancel();
       [flow, flowing] = [null, 'none'];
     } else if (flow === null && direction !== 'none' && (direction === 'to_warren' ? there : here).messageCount > 0) {
       [flow, flowing] = [await forward(direction), direction];

@@ -21,7 +21,7 @@ export const migrateCommand = command({
   name: 'migrate',
   group: 'Definitions',
   usage: 'check <url> | start <url> | status | finish | abort [--amqp-url <url>] [--force]',
-  summary: 'Moves a running RabbitMQ to this cluster, or back',
+  summary: 'Moves a running RabbitMQ to this cluster, or back.',
   details: `
 check <url>\treads the old broker and changes nothing. <url> is http://USER:PASSWORD@HOST:15672, or - for standard input
 start <url>\tcopies the definitions, and moves messages to the broker that has their consumers

@@ -184,7 +184,8 @@ export class Steps {
     const waiting: Left['waiting'][number][] = [];
     for (const { name: vhost } of [...this.node.metadata.view.rows('vhosts')]) {
       for (const [name, messages] of await this.rows('queues', vhost, ['name', 'messages'])) {
-        waiting.push({ vhost, name: String(name), messages: Number(messages) });
+        if (typeof messages !== 'number') throw new MigrationFault(`The queue '${name}' is down: start its node.`);
+        waiting.push({ vhost, name: String(name), messages });
       }
     }
     const connections = (await this.rows('connections', '', ['peer_host', 'user', 'vhost']))

@@ -74,7 +74,11 @@ async function start(context: TestContext, others: readonly Plugin[] = []) {
 test('warrenctl learns arguments, options and help from the node, and prints the result in every format', async (context) => {
   const { control } = await start(context);
   const cases: readonly (readonly [line: string, code: number, output: RegExp])[] = [
-    ['list_operations', 0, /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n$/],
+    [
+      'list_operations',
+      0,
+      /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n(migration_.*\n)*$/,
+    ],
     ['echo q', 0, /^vhost\tqueue\tpage_size\tall\twait\tfilter\n\/\tq\t10\tfalse\ttrue\t\n$/],
     [
       '--formatter json echo --all q --page-size 7 --wait false --filter {"a":[1]}',
@@ -195,7 +199,7 @@ test('an invalid declaration or a taken name fails the plugin, and only running 
   for (const [index, [, reason]] of cases.entries()) {
     assert.match(logged.find((line) => line.includes(`plugin wrong_${index} has failed`)) ?? '', reason);
   }
-  assert.match((await control('list_operations -s')).out, /^((?!good_).*\n)*echo\t.*\nact\t.*\n$/);
+  assert.match((await control('list_operations -s')).out, /^((?!good_).*\n)*echo\t.*\nact\t.*\n(migration_.*\n)*$/);
   await control('plugins disable sample');
   assert.equal((await control('echo q')).code, 64);
   await control('plugins enable sample');
