@@ -190,9 +190,11 @@ test('applications switch one at a time while a node is killed, and no confirmed
   const stopNew = await publishing('returns', nodes[0]!);
   await untilReceived('returns 50');
   await stopNew();
-  await eventually(true, async () =>
-    (await migrate('status')).includes("billing: user 'app' in 'shop' from 127.0.0.1"),
-  );
+  for (const name of ['billing', 'checkout']) {
+    await eventually(true, async () =>
+      (await migrate('status')).includes(`${name}: user 'app' in 'shop' from 127.0.0.1`),
+    );
+  }
   await assert.rejects(migrate('finish'), /Still connected to the old broker:.*checkout: user 'app'/s);
   assert.doesNotMatch(await control(nodes[0]!, 'export_definitions', '-'), /s3cr/);
 

@@ -23,8 +23,10 @@ import {
 } from './source.ts';
 
 /** The wait for the tasks to close their connections: this many times, for this long. */
-const ATTEMPTS_MAX = 75;
+const ATTEMPTS_MAX = 50;
 const RETRY_MS = 200;
+/** RabbitMQ lists a new connection only with its next statistics, by default within 5 s. */
+const LISTED_MS = 6000;
 const LEFT_MAX = 100;
 const COUNTS = ['on_source', 'on_warren', 'consumers_on_source', 'consumers_on_warren', 'rate'] as const;
 
@@ -163,6 +165,7 @@ export class Steps {
       if (!(await mayEnd())) return { state: 'running', ...left };
       // Messages in flight return to their queue when the tasks end, so only the second count is reliable.
       await this.store({ ...plan, phase: 'ending' });
+      await delay(LISTED_MS);
       await untilDisconnected(source);
       if (!(await mayEnd())) {
         await this.store(plan);
