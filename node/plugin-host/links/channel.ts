@@ -91,6 +91,9 @@ export class LinkChannel {
 
   onMethod(method: Method): void {
     if (this.incoming !== null) throw new Error(`${method.name} in the middle of a message`);
+    if (method.name === 'basic.deliver' && !Number.isSafeInteger(method.deliveryTag)) {
+      throw new Error(`delivery tag ${method.deliveryTag}, expected less than 2^53`);
+    }
     if (method.name === 'basic.deliver' || method.name === 'basic.return') this.incoming = method;
     else if (method.name === 'basic.ack' || method.name === 'basic.nack') {
       this.user?.onConfirm?.(method.deliveryTag, method.multiple, method.name === 'basic.ack');
