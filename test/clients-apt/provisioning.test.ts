@@ -88,7 +88,7 @@ test("Puppet's module changes nothing in its second run, and then only a passwor
     assert.doesNotMatch(output, /^Error/m);
     return [...output.matchAll(/^Notice: \/Stage\[main\]\/Main\/(\S+):/gm)].map(([, changed]) => changed!);
   };
-  assert.equal((await apply('winter')).length, 7);
+  assert.equal((await apply('winter')).length, 8);
   assert.deepEqual(await apply('winter'), []);
   assert.deepEqual(await apply('summer'), ['Rabbitmq_user[ana]/password']);
 });
