@@ -3,6 +3,7 @@
 //
 // The shovel runs on the source with `on-confirm`, and moves a backlog of persistent 1 KiB messages between durable
 // classic queues. The clock runs from the first tenth of the backlog to its end, so the start of the shovel is left out.
+// `migrate` moves the same backlog from RabbitMQ to Warren with `warrenctl migrate`.
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'amqplib';
@@ -15,7 +16,7 @@ import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/shovel.mjs [options]
-  --only LIST      scenarios (rate,idle)
+  --only LIST      scenarios (rate,idle,migrate)
   --brokers LIST   brokers to measure (warren,rabbitmq)
   --rounds N       transfers of each broker, after one to warm up (3)
   --messages N     messages of each transfer (100000)
@@ -24,7 +25,7 @@ const usage = `node bench/shovel.mjs [options]
 const withinMs = 600_000;
 
 const values = readOptions(usage, {
-  only: { type: 'string', default: 'rate,idle' },
+  only: { type: 'string', default: 'rate,idle,migrate' },
   brokers: { type: 'string', default: 'warren,rabbitmq' },
   rounds: { type: 'string', default: '3' },
   messages: { type: 'string', default: '100000' },
@@ -34,7 +35,7 @@ const values = readOptions(usage, {
 const [keys, names] = [values.only.split(','), values.brokers.split(',')];
 const [rounds, count, links, seconds] = ['rounds', 'messages', 'links', 'seconds'].map((key) => Number(values[key]));
 const isValid =
-  keys.every((key) => key === 'rate' || key === 'idle') &&
+  keys.every((key) => ['rate', 'idle', 'migrate'].includes(key)) &&
   names.every((name) => name in brokerKinds) &&
   [rounds, count, links, seconds].every((value) => Number.isInteger(value) && value > 0);
 if (!isValid) exitWithUsage(usage);
@@ -49,30 +50,41 @@ const usable = names.filter((name) => {
 console.log(`${describeMachine()}; medians of ${rounds} x ${number(count)} messages`);
 if (keys.includes('rate')) await compareRates();
 if (keys.includes('idle')) await compareMemory();
+if (keys.includes('migrate') && usable.length === 2) await measureMigration();
 workshop.close();
 
-async function startPair(name) {
-  const [from, to] = [new brokerKinds[name](workshop), new brokerKinds[name](workshop)];
-  const port = await findFreePort();
-  from.settings = [`management.tcp.port=${port}`, 'management.tcp.ip=127.0.0.1'];
+/** With another kind of destination, the destination pulls the messages by a migration. */
+async function startPair(name, toName = name) {
+  const [from, to] = [new brokerKinds[name](workshop), new brokerKinds[toName](workshop)];
+  const isMigration = toName !== name;
+  const serve = async (node) => {
+    const port = await findFreePort();
+    node.settings = [`management.tcp.port=${port}`, 'management.tcp.ip=127.0.0.1'];
+    return port;
+  };
+  const fromPort = await serve(from);
+  const port = isMigration ? await serve(to) : fromPort;
   // A setting of a plugin enables it.
   if (name === 'warren') from.settings.push('plugins.rabbitmq_shovel.predeclared=false');
   else from.plugins = ['rabbitmq_shovel', 'rabbitmq_management'];
   await from.start();
   await to.start();
-  await waitUntilListening(port);
+  for (const each of [fromPort, port]) await waitUntilListening(each);
   const call = async (method, path, body) => {
     const headers = { authorization: `Basic ${btoa('guest:guest')}`, 'content-type': 'application/json' };
     const response = await fetch(`http://127.0.0.1:${port}/api/${path}`, { method, headers, body });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
   };
+  const migrate = (input) => call('POST', 'operations/migration_step', JSON.stringify(input));
   const set = (queue) => {
+    if (isMigration) return migrate({ step: 'start', url: `http://guest:guest@127.0.0.1:${fromPort}` });
     const uris = { 'src-uri': 'amqp://', 'dest-uri': `amqp://127.0.0.1:${to.port}` };
     const value = { ...uris, 'src-queue': queue, 'dest-queue': queue, 'ack-mode': 'on-confirm' };
     return call('PUT', `parameters/shovel/%2F/${queue}`, JSON.stringify({ value }));
   };
-  const remove = (queue) => call('DELETE', `parameters/shovel/%2F/${queue}`);
+  const remove = (queue) =>
+    isMigration ? migrate({ step: 'finish', force: true }) : call('DELETE', `parameters/shovel/%2F/${queue}`);
   const models = await Promise.all([from, to].map((node) => connect(`amqp://127.0.0.1:${node.port}`)));
   const [source, destination] = await Promise.all(models.map((model) => model.createChannel()));
   const discard = async () => {
@@ -127,6 +139,17 @@ async function compareRates() {
   const columns = ['messages/s', 'CPU per message: source and shovel, µs', 'destination, µs', 'first row / this row'];
   console.log(`\n${markdownTable(['shovel', ...columns], rows)}`);
   for (const pair of pairs) await pair.discard();
+}
+
+/** The broker with the greater CPU time for each message limits the rate. */
+async function measureMigration() {
+  const pair = await startPair('rabbitmq', 'warren');
+  const runs = [];
+  for (let round = 0; round <= rounds; round++) runs.push(await transfer(pair));
+  const medians = ['rate', 'fromUs', 'toUs'].map((key) => number(median(runs.slice(1).map((run) => run[key]))));
+  const columns = ['migration from', 'messages/s', 'CPU per message: source, µs', 'Warren, µs'];
+  console.log(`\n${markdownTable(columns, [[pair.title, ...medians]])}`);
+  await pair.discard();
 }
 
 /** The queues exist before the first reading, so the difference belongs to the shovels and their connections. */
