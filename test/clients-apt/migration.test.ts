@@ -129,6 +129,14 @@ test('abort moves waiting messages back, with their routing keys and in their or
   await consumer.channel.close();
 });
 
+test('--force ends a migration, and names what is left', async (context) => {
+  await application(context, 'late', null);
+  await migrate('start', url);
+  await eventually(true, async () => (await migrate('status')).includes('late: user'));
+  assert.match(await migrate('finish', '--force'), /has ended\.\n\nStill connected to the old broker:.*late: user/s);
+  assert.equal((await status()).phase, 'none');
+});
+
 test('an alarm of the old broker does not keep its backlog from a consumer on Warren', async (context) => {
   await migrate('start', url);
   const [stuck, fresh] = [await application(context, 'stuck', null), await application(context, 'fresh', nodes[0]!)];

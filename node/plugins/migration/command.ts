@@ -32,7 +32,7 @@ abort\tmoves waiting messages back, and ends the migration when nothing is left 
 --force\tends the migration although something is left
 `,
   args: [1, 2],
-  flags: ['--amqp-url <url>'],
+  flags: ['--amqp-url <url>', '--force'],
   check: ([step = '', url]) => {
     if (!STEPS.includes(step)) throw new UsageMistake(`migrate: expected one of ${STEPS.join(', ')}`);
     const needsUrl = step === 'check' || step === 'start';
