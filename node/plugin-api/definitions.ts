@@ -32,7 +32,7 @@ export interface ParameterName {
 export interface Parameter extends ParameterName {
   /** An import does not check it: see `Definitions.problemOf`. */
   readonly value: Json;
-  /** The user who has set it. Null for an administrator, warrenctl and an import. */
+  /** The author of the parameter. Null for an administrator, warrenctl and an import. */
   readonly user: string | null;
   /** True if it was stored by a release in which it had no effect, and has not been set since. */
   readonly isPaused: boolean;

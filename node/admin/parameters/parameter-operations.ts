@@ -44,7 +44,7 @@ export function isOperatorComponent(component: string): boolean {
   return component === OPERATOR_POLICY || component === VHOST_LIMITS;
 }
 
-/** A user who is not an administrator. */
+/** A user without the tag `administrator`. */
 export interface ParameterUser {
   readonly name: string;
   mayEnter(vhost: string): boolean;

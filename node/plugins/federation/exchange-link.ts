@@ -15,7 +15,7 @@ const PURPOSE = { 'x-internal-purpose': 'federation' };
 const SUFFIXES = ['B', 'A'];
 /** The limit of a name, without the suffix of the exchange. */
 const QUEUE_BYTES_MAX = 253;
-/** Interval of the check that nobody has deleted the link's exchange. */
+/** The link checks this often that its exchange still exists. */
 const CHECK_MS = 30_000;
 
 export async function runExchangeLink(task: api.Task, link: Link): Promise<void> {

@@ -1,4 +1,4 @@
-/** Decides what is copied from the old broker, and names what behaves differently or cannot move. Pure. */
+/** Selects the definitions to copy, and lists the findings of `migrate check`. Pure. */
 import { keyOf, OWN_PREFIX, type QueueName, textOf } from './plan.ts';
 import type { SourceExchange, SourceQueue } from './source.ts';
 

@@ -47,7 +47,7 @@ export type Status = {
   readonly applications: readonly Application[];
 };
 
-/** What is still on the broker that is given up. */
+/** The remaining applications and messages: on the old broker for `finish`, and on Warren for `abort`. */
 export interface Left {
   readonly applications: readonly Application[];
   readonly waiting: readonly (QueueName & { readonly messages: number })[];
