@@ -24,7 +24,10 @@ test('streams and polls appear in lists and metrics, and an operator can close t
   await queue.client.poll();
   const stream = await queue.client.stream({ prefetch: 2 }, { 'user-agent': 'test/1' });
   await stream.next();
-  const [poll, events] = await httpConnections();
+  // The list is in the order of names, which contain ports that the kernel chose.
+  const connections = await httpConnections();
+  connections.sort((a: { protocol: string }, b: { protocol: string }) => b.protocol.localeCompare(a.protocol));
+  const [poll, events] = connections;
   assert.deepEqual([poll.protocol, events.protocol], ['HTTP long poll', 'HTTP event stream']);
   assert.deepEqual(events.client_properties, { product: 'test/1', ack_timeout_ms: 60_000 });
   const [consumer] = await api.ok('GET', '/api/consumers');
