@@ -120,7 +120,7 @@ const QUEUE: Shape = {
   fields: {
     vhost: 'text',
     name: 'text',
-    type: { oneOf: ['classic', 'quorum'] },
+    type: { oneOf: ['classic', 'quorum', 'stream'] },
     isDurable: 'flag',
     isExclusive: 'flag',
     isAutoDelete: 'flag',

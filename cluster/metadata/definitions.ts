@@ -115,7 +115,7 @@ export interface QueueDefinition {
   readonly id: number;
   readonly vhost: string;
   readonly name: string;
-  readonly type: 'classic' | 'quorum';
+  readonly type: 'classic' | 'quorum' | 'stream';
   readonly isDurable: boolean;
   readonly isExclusive: boolean;
   readonly isAutoDelete: boolean;

@@ -16,7 +16,7 @@ import type { PolicyDefinition } from './definitions.ts';
 import { isInternalQueue } from './internal-queue.ts';
 
 export type PolicySubject =
-  | { readonly kind: 'queue'; readonly type: 'classic' | 'quorum'; readonly name: string }
+  | { readonly kind: 'queue'; readonly type: 'classic' | 'quorum' | 'stream'; readonly name: string }
   | { readonly kind: 'exchange'; readonly name: string };
 
 export interface EffectivePolicy {
@@ -121,8 +121,10 @@ export function isMeantFor(applyTo: string, subject: PolicySubject): boolean {
       return subject.kind === 'queue' && subject.type === 'classic';
     case 'quorum_queues':
       return subject.kind === 'queue' && subject.type === 'quorum';
+    case 'streams':
+      return subject.kind === 'queue' && subject.type === 'stream';
     default:
-      return false; // streams, and values of later versions
+      return false; // values of later versions
   }
 }
 

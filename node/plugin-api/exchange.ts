@@ -49,7 +49,7 @@ export interface Binding {
   /** The name of the bound queue or exchange. */
   readonly destination: string;
   /** The type of the bound queue, or `exchange`. */
-  readonly destinationType: 'classic' | 'quorum' | 'exchange';
+  readonly destinationType: 'classic' | 'quorum' | 'stream' | 'exchange';
   readonly routingKey: string;
   readonly arguments: Fields;
 }

@@ -12,7 +12,7 @@ import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import type { QueueReply } from '../queue/queue.ts';
-import { queueTypes } from '../queue/registry.ts';
+import { createQueue } from '../queue/registry.ts';
 import type { QueueClient } from '../remote/queue-client.ts';
 import { LedQueue } from './led-queue.ts';
 
@@ -87,7 +87,7 @@ export class LedQueues implements LeadershipListener {
       },
     };
     const policy = context.policyOf(definition);
-    const queue = queueTypes[definition.type].create(definition, policy, { ...queues, store, positions: log });
+    const queue = createQueue(definition, policy, { ...queues, store, positions: log });
     queue.isOpening = true;
     const led = new LedQueue(queue, leader, log, queues.deadlines, context.liveNodes());
     this.queues.set(queueId, led);

@@ -30,6 +30,7 @@ export class BrokerMeters {
   readonly queueTypes: Readonly<Record<QueueDefinition['type'], QueueTypeMeters>> = {
     classic: new QueueTypeMeters(this),
     quorum: new QueueTypeMeters(this),
+    stream: new QueueTypeMeters(this),
   };
   /** Null unless spans are exported. */
   observer: MessageObserver | null = null;

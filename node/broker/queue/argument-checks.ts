@@ -90,7 +90,26 @@ export function queueVersion(value: FieldValue): string | null {
 
 export function queueType(value: FieldValue): string | null {
   if (value.t !== 'S') return longString(value);
-  return value.v === 'classic' || value.v === 'quorum' ? null : unsupported('type', value);
+  return ['classic', 'quorum', 'stream'].includes(value.v) ? null : unsupported('type', value);
+}
+
+const UNIT_SECONDS: Readonly<Record<string, number>> = { Y: 31_536_000, M: 2_592_000, D: 86_400, h: 3600, m: 60, s: 1 };
+
+/** Returns the milliseconds of a text such as `7D`, or null if it is not a number with one of the units. */
+export function ageMsOf(text: string): number | null {
+  const match = /^(\d{1,12})([YMDhms])$/.exec(text);
+  return match === null ? null : Number(match[1]) * UNIT_SECONDS[match[2]!]! * 1000;
+}
+
+export function maxAge(value: FieldValue): string | null {
+  if (value.t !== 'S') return longString(value);
+  return ageMsOf(value.v) ? null : 'invalid_max_age (expected a number above 0 and one of the units Y, M, D, h, m, s)';
+}
+
+export function filterSize(value: FieldValue): string | null {
+  const number = integerOf(value);
+  if (number === null) return integer(value);
+  return number >= 16 && number <= 255 ? null : `"expected 16 to 255, got ${number}"`;
 }
 
 function unsupported(what: string, value: FieldValue): string {

@@ -14,13 +14,16 @@ import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../.
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, type Refusal } from '../refusal.ts';
 import {
+  ageMsOf,
   anything,
   boolean,
   type Check,
   deadLetterRoutingKey,
   deadLetterStrategy,
+  filterSize,
   integerOf,
   longString,
+  maxAge,
   notNegative,
   oneOf,
   positive,
@@ -56,6 +59,13 @@ export interface QueueSettings {
   readonly consumerTimeoutMs: number | null;
 }
 
+export interface StreamSettings {
+  readonly maxAgeMs: number | null;
+  readonly maxBytes: number | null;
+  readonly segmentBytes: number | null;
+  readonly filterBytes: number;
+}
+
 export interface QueueProperties {
   readonly isDurable: boolean;
   readonly isExclusive: boolean;
@@ -75,11 +85,14 @@ export interface QueueArgument {
 export const RABBIT_TYPE_NAMES: Readonly<Record<QueueTypeName, string>> = {
   classic: 'rabbit_classic_queue',
   quorum: 'rabbit_quorum_queue',
+  stream: 'rabbit_stream_queue',
 };
 const BOTH: readonly QueueTypeName[] = ['classic', 'quorum'];
 const CLASSIC: readonly QueueTypeName[] = ['classic'];
 const QUORUM: readonly QueueTypeName[] = ['quorum'];
-const NEITHER: readonly QueueTypeName[] = [];
+const STREAM: readonly QueueTypeName[] = ['stream'];
+const ALL: readonly QueueTypeName[] = [...BOTH, ...STREAM];
+const FILTER_SIZE = 'x-stream-filter-size-bytes';
 /** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
@@ -91,7 +104,7 @@ export const queueArguments: readonly QueueArgument[] = [
   argument('x-dead-letter-routing-key', 'dead-letter-routing-key', 'string', BOTH, deadLetterRoutingKey),
   argument('x-dead-letter-strategy', 'dead-letter-strategy', 'string', QUORUM, deadLetterStrategy),
   argument('x-max-length', 'max-length', 'number', BOTH, notNegative),
-  argument('x-max-length-bytes', 'max-length-bytes', 'number', BOTH, notNegative),
+  argument('x-max-length-bytes', 'max-length-bytes', 'number', ALL, notNegative),
   argument('x-max-in-memory-length', 'max-in-memory-length', 'number', QUORUM, notNegative),
   argument('x-max-in-memory-bytes', 'max-in-memory-bytes', 'number', QUORUM, notNegative),
   argument('x-max-priority', null, 'number', CLASSIC, priorityRange),
@@ -105,16 +118,16 @@ export const queueArguments: readonly QueueArgument[] = [
   argument('x-queue-mode', 'queue-mode', 'string', CLASSIC, queueMode),
   argument('x-queue-version', 'queue-version', 'number', CLASSIC, queueVersion),
   argument('x-single-active-consumer', null, 'boolean', BOTH, boolean),
-  argument('x-queue-type', null, 'string', BOTH, queueType),
+  argument('x-queue-type', null, 'string', ALL, queueType),
   argument('x-quorum-initial-group-size', null, 'number', QUORUM, positive),
-  argument('x-max-age', 'max-age', 'string', NEITHER, anything),
-  argument('x-stream-max-segment-size-bytes', 'stream-max-segment-size-bytes', 'number', NEITHER, notNegative),
-  argument('x-initial-cluster-size', null, 'number', NEITHER, positive),
+  argument('x-max-age', 'max-age', 'string', STREAM, maxAge),
+  argument('x-stream-max-segment-size-bytes', 'stream-max-segment-size-bytes', 'number', STREAM, notNegative),
+  argument('x-initial-cluster-size', null, 'number', STREAM, positive),
   argument(
     'x-queue-leader-locator',
     'queue-leader-locator',
     'string',
-    BOTH, // as in RabbitMQ 4; Spring sets it on its anonymous queues
+    ALL, // as in RabbitMQ 4; Spring sets it on its anonymous queues
     oneOf(['client-local', 'balanced', 'random', 'least-leaders'], 'invalid_queue_locator_arg'),
   ),
   argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // not checked, as in RabbitMQ
@@ -124,7 +137,8 @@ export const queueArguments: readonly QueueArgument[] = [
 
 /** The arguments that a redeclaration compares, by the type of the existing queue, in RabbitMQ's order. */
 const comparedArguments: Readonly<Record<QueueTypeName, readonly string[]>> = {
-  classic: queueArguments.filter(({ types }) => types.includes('classic')).map(({ name }) => name),
+  classic: namesFor('classic'),
+  stream: namesFor('stream'),
   quorum: [
     'x-dead-letter-exchange',
     'x-dead-letter-routing-key',
@@ -154,7 +168,7 @@ export function queueTypeOf(name: string, vhost: string, table: FieldTable, defa
   if (value === null) return defaultType;
   const wrong = queueType(value);
   if (wrong !== null) throw invalidArgument('x-queue-type', name, vhost, wrong);
-  return value.t === 'S' && value.v === 'quorum' ? 'quorum' : 'classic';
+  return value.t === 'S' && (value.v === 'quorum' || value.v === 'stream') ? value.v : 'classic';
 }
 
 /**
@@ -186,7 +200,11 @@ export function checkQueueArguments(
       `invalid arg '${key}' for ${queueText(name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`,
     );
   }
-  if (type === 'quorum') checkQuorumProperties(name, vhost, properties);
+  if (type !== 'classic') checkDurable(name, vhost, properties);
+  // Other types ignore this argument.
+  const size = type === 'stream' ? findField(table, FILTER_SIZE) : null;
+  const wrong = size === null ? null : filterSize(size);
+  if (wrong !== null) throw invalidArgument(FILTER_SIZE, name, vhost, wrong);
 }
 
 /**
@@ -233,6 +251,20 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
   };
 }
 
+/** Combines the arguments and the policy of a stream. As in RabbitMQ, the policy takes precedence. */
+export function streamSettings({ arguments: table }: QueueDefinition, policy: EffectivePolicy): StreamSettings {
+  const number = (name: string): number | null => numberSetting([], policy, name) ?? numberSetting(table, null, name);
+  const age = stringSetting([], policy, 'x-max-age') ?? stringSetting(table, null, 'x-max-age');
+  const filterBytes =
+    numberFrom(16, policy?.['stream-filter-size-bytes']) ?? numberSetting(table, null, FILTER_SIZE, 16) ?? 16;
+  return {
+    maxAgeMs: ageMsOf(age ?? '') || null,
+    maxBytes: number('x-max-length-bytes'),
+    segmentBytes: number('x-stream-max-segment-size-bytes'),
+    filterBytes: Math.min(Math.floor(filterBytes), 255),
+  };
+}
+
 function argument(
   name: string,
   policyKey: string | null,
@@ -243,7 +275,11 @@ function argument(
   return { name, policyKey, kind, types, check };
 }
 
-function checkQuorumProperties(name: string, vhost: string, properties: QueueProperties): void {
+function namesFor(type: QueueTypeName): readonly string[] {
+  return queueArguments.filter(({ types }) => types.includes(type)).map(({ name }) => name);
+}
+
+function checkDurable(name: string, vhost: string, properties: QueueProperties): void {
   const wrong = properties.isAutoDelete
     ? 'auto-delete'
     : properties.isExclusive

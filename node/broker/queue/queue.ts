@@ -20,6 +20,7 @@ import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../refusal.ts';
+import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from '../stream/stream.ts';
 
 export type { CreditQuestion, Modification };
 
@@ -64,6 +65,8 @@ export interface SubscribeRequest {
   readonly hasCredit?: boolean;
   /** Longest time that a delivery may stay unsettled, 0 for no limit. See `onAckTimeout`. */
   readonly ackTimeoutMs: number;
+  /** Only for a stream. Absent: the consumer gets all new messages. */
+  readonly stream?: StreamConsuming;
   /** Shown to operators: connection and channel, user, consumer arguments. */
   readonly description: ConsumerDescription;
 }
@@ -209,6 +212,8 @@ export interface QueueStatus {
   readonly state: 'running' | 'idle' | 'flow' | 'down';
   /** Monotonic time of the last activity; null unless the queue is idle. */
   readonly idleSinceMs: number | null;
+  /** Only for a stream, on the node of its leader. */
+  readonly stream?: StreamStatus;
 }
 
 export interface ConsumerStatus {
@@ -231,6 +236,7 @@ export interface ConsumerStatus {
   /** Whether the client can take more deliveries: its socket and its channel have room. */
   readonly isOpen: boolean;
   readonly description: ConsumerDescription;
+  readonly stream?: StreamConsumerStatus;
 }
 
 export interface Queue {

@@ -66,13 +66,17 @@ export class TotalsReader {
   /** Computes the totals. Yields after each object. */
   *read(): Generator<void, Totals> {
     const { connections, meters } = this.sources.broker;
-    const { classic, quorum } = meters.queueTypes;
+    const { classic, quorum, stream } = meters.queueTypes;
     const totals: Totals = {
       protocols: new Map(),
       connections: { ...connections.closedConnections },
       channels: sumsOf(new ChannelCounters()),
-      queues: { classic: { ...classic.ended }, quorum: { ...quorum.ended } },
-      amqpQueues: { classic: { ...classic.endedOfDefaultProtocol }, quorum: { ...quorum.endedOfDefaultProtocol } },
+      queues: { classic: { ...classic.ended }, quorum: { ...quorum.ended }, stream: { ...stream.ended } },
+      amqpQueues: {
+        classic: { ...classic.endedOfDefaultProtocol },
+        quorum: { ...quorum.endedOfDefaultProtocol },
+        stream: { ...stream.endedOfDefaultProtocol },
+      },
       gauges: new Map(),
       queueCount: 0,
       unavailableQueueCount: 0,
@@ -92,7 +96,7 @@ export class TotalsReader {
     raiseTo(totals.connections, previous.connections);
     for (const [protocol, { channels }] of previous.protocols) raiseTo(totalsOf(protocol, totals).channels, channels);
     for (const { channels } of totals.protocols.values()) addCounters(totals.channels, channels);
-    for (const type of ['classic', 'quorum'] as const) {
+    for (const type of ['classic', 'quorum', 'stream'] as const) {
       raiseTo(totals.queues[type], previous.queues[type]);
       raiseTo(totals.amqpQueues[type], previous.amqpQueues[type]);
     }

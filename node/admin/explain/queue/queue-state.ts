@@ -91,7 +91,7 @@ export interface PermissionState {
 export interface QueueState {
   readonly vhost: string;
   readonly name: string;
-  readonly type: 'classic' | 'quorum';
+  readonly type: 'classic' | 'quorum' | 'stream';
   /** The error in its definition, or null. */
   readonly definitionProblem: string | null;
   /** Name of the leader's node, or null if there is no leader. */
