@@ -18,6 +18,7 @@ import type { MessageStoreEvents } from '../../storage/messages/message-store.ts
 import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
+import { memoryStreamStore } from '../../storage/segments/memory-files.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
 import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } from './stores.ts';
 
@@ -114,6 +115,7 @@ async function openIn(
     writeBufferBytes,
     messages,
     replicas,
+    streams: memoryStreamStore(turn),
     raft,
     databases: [dataDir.raft, dataDir.messages.level],
     stalls: new StallWatch([messages.database, raft.database]),
