@@ -1,9 +1,9 @@
 /** Measures in nanoseconds of processor time how AMQP 1.0 messages of 1 KiB are read, and prepared for a delivery. */
 import { MessageValidator } from '../../node/broker/message-validator.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
-import { IncomingMessage } from '../../node/plugins/amqp10/mapping/incoming.ts';
-import { OutgoingMessage } from '../../node/plugins/amqp10/mapping/outgoing.ts';
+import { IncomingMessage } from '../../node/plugins/amqp10/links/incoming-message.ts';
 import { composite } from '../../proto/amqp10/composites.ts';
+import { OutgoingMessage } from '../../proto/amqp10/outgoing-message.ts';
 import { encodeValues } from '../../proto/amqp10/value-writer.ts';
 import { Descriptor, described, pairsOf, typed } from '../../proto/amqp10/values.ts';
 import { Address } from '../../proto/entry/address.ts';

@@ -7,9 +7,9 @@
 import { type FieldTable, type FieldValue, findField } from '../../proto/amqp091/field-table.ts';
 import { TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
 import { decodeProperties, rewriteProperties } from '../../proto/amqp091/properties.ts';
+import { TIME_HEADER } from '../../proto/entry/message.ts';
 import { isReadable } from './readable-properties.ts';
 
-export const TIME_HEADER = 'timestamp_in_ms';
 const NODE_HEADER = 'x-routed-by';
 
 /** How a header is added: `overwrite` replaces the client's value, `keep` does not, and null adds no header. */

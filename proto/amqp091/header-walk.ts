@@ -5,6 +5,8 @@
  * Accepts exactly what `decodeTable` accepts; a test compares the two.
  */
 import { isUtf8Range } from '../base/byte-reader.ts';
+import { equalsRange } from '../base/equals-range.ts';
+import { readU32BE } from '../base/integers.ts';
 import { TABLE_DEPTH_MAX, TABLE_VALUES_MAX } from './field-table-codec.ts';
 import { malformedProperties } from './property-layout.ts';
 
@@ -74,6 +76,18 @@ export class HeaderWalk {
     let at = start;
     while (at < end) at = this.walkValue(bytes, at, end, depth);
   }
+}
+
+/** Returns the offset of the tag of the last header with this name, or -1. The table at `start` must be valid. */
+export function findHeader(bytes: Buffer, start: number, name: Buffer): number {
+  let found = -1;
+  for (let at = start + 4, end = at + readU32BE(bytes, start); at < end; ) {
+    const tagAt = at + 1 + bytes[at]!;
+    if (equalsRange(name, bytes, at + 1, tagAt)) found = tagAt;
+    const fixedBytes = FIXED_BYTES[bytes[tagAt]!]!;
+    at = tagAt + 1 + (fixedBytes >= 0 ? fixedBytes : 4 + readU32BE(bytes, tagAt + 1));
+  }
+  return found;
 }
 
 const UNKNOWN = -1;

@@ -31,6 +31,11 @@ export class MessageLayout {
   bodyEnd = 0;
   isEncoded = false;
   private readonly check = new ValueCheck(this.reader);
+  private readonly sectionsBytesMax: number;
+
+  constructor(sectionsBytesMax = SECTIONS_BYTES_MAX) {
+    this.sectionsBytesMax = sectionsBytesMax;
+  }
 
   /**
    * @param restBytes the size of what follows `end`. Unless it is 0, the range must have at least `LEADING_BYTES`.
@@ -55,7 +60,7 @@ export class MessageLayout {
       if (restBytes > 0) return false;
       reader.at = valueAt;
       this.readBody(kind);
-      checkSize(leadingBytes + end - this.bodyEnd);
+      checkSize(leadingBytes + end - this.bodyEnd, this.sectionsBytesMax);
     }
     if (!this.isEncoded) this.bodyStart = contentStart;
     return true;
@@ -95,7 +100,7 @@ export class MessageLayout {
       reader.end += restBytes;
       reader.content(this.checkType(kind));
       reader.end -= restBytes;
-      checkSize(reader.at - start);
+      checkSize(reader.at - start, this.sectionsBytesMax);
       if (kind < Descriptor['message-annotations']) this.keptStart = reader.at;
       else {
         reader.at = at;
@@ -149,9 +154,9 @@ export class MessageLayout {
   }
 }
 
-function checkSize(bytes: number): void {
-  if (bytes <= SECTIONS_BYTES_MAX) return;
-  const problem = `the sections besides the body have ${bytes} bytes, expected at most ${SECTIONS_BYTES_MAX}`;
+function checkSize(bytes: number, bytesMax: number): void {
+  if (bytes <= bytesMax) return;
+  const problem = `the sections besides the body have ${bytes} bytes, expected at most ${bytesMax}`;
   throw new Amqp10Error('link:message-size-exceeded', problem);
 }
 

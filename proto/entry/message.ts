@@ -31,6 +31,8 @@ const NO_BYTES = Buffer.alloc(0);
 export const HEADER_FRAME_PREFIX_BYTES = 19;
 /** Estimated memory of a message in addition to its bytes. Limits use it; it is not exact. */
 export const MESSAGE_OVERHEAD_BYTES = 400;
+/** Maximum size of a part in the tail of a body. */
+export const TAIL_PART_BYTES = 256 * 1024;
 /** The flags in the first byte of the sections. */
 export const SectionFlag = {
   /** The annotations must be brought in line with the headers before a delivery. */
@@ -42,6 +44,8 @@ export const SectionFlag = {
 /** How other protocols mark a body that consists of encoded AMQP 1.0 sections, as in RabbitMQ. */
 export const ENCODED_TYPE = 'amqp-1.0';
 export const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
+/** The header to which the message interceptor writes the time of arrival. */
+export const TIME_HEADER = 'timestamp_in_ms';
 /** The lowest id of an idempotent publisher. Ids have at most 48 bits. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
@@ -275,6 +279,13 @@ export class Message {
     copy.deaths = this.deaths;
     return copy;
   }
+}
+
+/** Splits a large body into the parts of a message, without copying it. */
+export function partsOf(bytes: Buffer): Buffer[] {
+  const parts: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += TAIL_PART_BYTES) parts.push(bytes.subarray(at, at + TAIL_PART_BYTES));
+  return parts;
 }
 
 /** Returns the `bytes` of a message whose properties were changed. */

@@ -5,12 +5,13 @@
  * same turn. Medium ones serve the hundreds of receivers of a fan-out. Large ones serve busy connections. Buffers for
  * body parts are needed in bursts, so unused ones are freed after a delay.
  */
+import { TAIL_PART_BYTES } from '../../../proto/entry/message.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 
 export const SMALL_BUFFER_BYTES = 4 * 1024;
 export const MEDIUM_BUFFER_BYTES = 32 * 1024;
 export const LARGE_BUFFER_BYTES = 128 * 1024;
-export const PART_BUFFER_BYTES = 256 * 1024;
+export const PART_BUFFER_BYTES = TAIL_PART_BYTES;
 
 /** Maximum number of free buffers per size: 8 MiB each of large and medium ones, 4 MiB of small ones, 128 MiB of parts. */
 const LARGE_BUFFERS_KEPT = 64;
@@ -74,11 +75,4 @@ export class BufferPool {
     this.parts.length -= this.partsUnwanted;
     if (this.parts.length > 0) this.watchParts();
   }
-}
-
-/** Splits a large body into the parts of a message, without copying it. */
-export function partsOf(bytes: Buffer): Buffer[] {
-  const parts: Buffer[] = [];
-  for (let at = 0; at < bytes.length; at += PART_BUFFER_BYTES) parts.push(bytes.subarray(at, at + PART_BUFFER_BYTES));
-  return parts;
 }

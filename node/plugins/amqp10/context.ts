@@ -1,8 +1,8 @@
 /** The services, settings and reused objects that all AMQP 1.0 connections of a node share. */
 import type { Disposition, Flow, Transfer } from '../../../proto/amqp10/delivery-frames.ts';
+import type { OutgoingMessage } from '../../../proto/amqp10/outgoing-message.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
-import type { OutgoingMessage } from './mapping/outgoing.ts';
 import type { Amqp10Settings } from './settings.ts';
 
 export interface Amqp10Context {

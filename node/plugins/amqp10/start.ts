@@ -5,9 +5,9 @@
  *   session/       windows, delivery ids and dispositions
  *   links/         credit; publishers, consumers, replies, management requests
  *   nodes/         what an address means; the management node
- *   mapping/       sections, to and from the broker's messages
  */
 import { Disposition, Flow, Transfer } from '../../../proto/amqp10/delivery-frames.ts';
+import { OutgoingMessage } from '../../../proto/amqp10/outgoing-message.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { ClientSocket } from '../../network/client-socket.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
@@ -15,7 +15,6 @@ import { PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import { topicExchangeOf } from '../mqtt/plugin.ts';
 import { Amqp10Connection } from './connection/connection.ts';
 import type { Amqp10Context } from './context.ts';
-import { OutgoingMessage } from './mapping/outgoing.ts';
 import { amqp10Settings } from './settings.ts';
 
 export function startAmqp10(parts: NodeParts, node: FrontEndContext) {

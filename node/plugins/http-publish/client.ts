@@ -5,7 +5,7 @@
  */
 
 import { hasFeature } from '../../../cluster/metadata/features.ts';
-import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import { type Message, NO_PARTS, partsOf } from '../../../proto/entry/message.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
 import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
@@ -13,7 +13,7 @@ import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER, type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
 import { identityOf, reportLogin } from '../../network/login.ts';
-import { PART_BUFFER_BYTES, partsOf } from '../../network/output/buffer-pool.ts';
+import { PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import type { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, tooLarge } from './http-refusal.ts';

@@ -11,12 +11,12 @@ import { encodeProperties, PROPERTIES_BYTES_MAX } from '../../../../proto/amqp09
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
-import { type Message, NO_PARTS, plainMessage } from '../../../../proto/entry/message.ts';
+import { type Message, NO_PARTS, partsOf, plainMessage } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { PublishView, Will } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties, NO_MQTT_PROPERTIES } from '../../../../proto/mqtt/properties.ts';
 import { REPLY_NAME } from '../../../broker/reply-to.ts';
-import { PART_BUFFER_BYTES, partsOf } from '../../../network/output/buffer-pool.ts';
+import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
 import { Header, isMappingHeader, PLAIN_PROPERTIES, QOS_2_HEADER } from './headers.ts';
 import { KEY_BYTES_MAX, TopicMapping } from './topic-mapping.ts';
 

@@ -7,8 +7,8 @@
  * record is the body of a message without properties, so the queue never expires it by itself.
  */
 import { Address } from '../../../../proto/entry/address.ts';
-import { type Message, NO_PARTS, plainMessage } from '../../../../proto/entry/message.ts';
-import { PART_BUFFER_BYTES, partsOf } from '../../../network/output/buffer-pool.ts';
+import { type Message, NO_PARTS, partsOf, plainMessage } from '../../../../proto/entry/message.ts';
+import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
 
 const PERSISTENT_AT = 8;
 const FIELDS_AT = 9;

@@ -7,7 +7,7 @@
 
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
-import { type Message, NO_PARTS } from '../../../../proto/entry/message.ts';
+import { type Message, NO_PARTS, partsOf } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
 import { every, type TimerHandle } from '../../../base/timers.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
@@ -16,7 +16,7 @@ import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { BLOCKED_PROBE_MS, type HoldReason } from '../../../network/input/reading-gate.ts';
-import { PART_BUFFER_BYTES, partsOf } from '../../../network/output/buffer-pool.ts';
+import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
 import type { StompClient } from '../connection/client.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';

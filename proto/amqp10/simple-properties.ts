@@ -4,23 +4,18 @@
  *
  * Five properties take about a tenth of the time this way (bench/micro/amqp10-messages.ts).
  */
-import { DELIVERY_ANNOTATIONS } from '../../../../proto/amqp10/annotate.ts';
-import { SECONDS_MAX } from '../../../../proto/amqp10/header-values.ts';
-import { endCompound } from '../../../../proto/amqp10/stored-sections.ts';
-import { writeValue } from '../../../../proto/amqp10/value-writer.ts';
-import {
-  endOfValue,
-  flagOf,
-  PROPERTY_COUNT,
-  PropertyPlace,
-  readFlags,
-} from '../../../../proto/amqp091/property-layout.ts';
-import { isUtf8Range } from '../../../../proto/base/byte-reader.ts';
-import type { ByteWriter } from '../../../../proto/base/byte-writer.ts';
-import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
-import { equalsRange } from '../../../../proto/base/equals-range.ts';
-import { ENCODED_CONTENT_TYPE, ENCODED_TYPE, type Message } from '../../../../proto/entry/message.ts';
+
+import { endOfValue, flagOf, PROPERTY_COUNT, PropertyPlace, readFlags } from '../amqp091/property-layout.ts';
+import { isUtf8Range } from '../base/byte-reader.ts';
+import type { ByteWriter } from '../base/byte-writer.ts';
+import { copyBytes } from '../base/copy-bytes.ts';
+import { equalsRange } from '../base/equals-range.ts';
+import { ENCODED_CONTENT_TYPE, ENCODED_TYPE, type Message } from '../entry/message.ts';
+import { DELIVERY_ANNOTATIONS } from './annotate.ts';
 import { OTHER_HEADERS, queueAddressOf } from './from-properties.ts';
+import { SECONDS_MAX } from './header-values.ts';
+import { endCompound } from './stored-sections.ts';
+import { writeValue } from './value-writer.ts';
 
 const HEADERS_MAX = 32;
 const [BINARY, STRING, SYMBOL, NULL] = [0xa0, 0xa1, 0xa3, 0x40];

@@ -4,24 +4,19 @@
  *
  * Source: the conversion tables of RabbitMQ 4.2.
  */
-import { isDeepStrictEqual } from 'node:util';
-import { DELIVERY_ANNOTATIONS } from '../../../../proto/amqp10/annotate.ts';
-import {
-  headerValueOfEncoded,
-  pairsOfTable,
-  timestampOf,
-  valueOfHeader,
-} from '../../../../proto/amqp10/header-values.ts';
-import { type Entries, storedEntries } from '../../../../proto/amqp10/stored-sections.ts';
-import { encodeValues, writeValue } from '../../../../proto/amqp10/value-writer.ts';
-import { Descriptor, described, pairsOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
-import { EMPTY_TABLE, type FieldTable, type FieldValue, findField } from '../../../../proto/amqp091/field-table.ts';
-import { type Properties, rawText } from '../../../../proto/amqp091/properties.ts';
-import { PropertyPlace } from '../../../../proto/amqp091/property-layout.ts';
-import type { ByteWriter } from '../../../../proto/base/byte-writer.ts';
-import type { Message } from '../../../../proto/entry/message.ts';
-import { TIME_HEADER } from '../../../broker/message-stamp.ts';
-import { QUEUE_PREFIX } from './to-properties.ts';
+
+import { EMPTY_TABLE, type FieldTable, type FieldValue, findField } from '../amqp091/field-table.ts';
+import { encodeTable } from '../amqp091/field-table-codec.ts';
+import { type Properties, rawText } from '../amqp091/properties.ts';
+import { PropertyPlace } from '../amqp091/property-layout.ts';
+import type { ByteWriter } from '../base/byte-writer.ts';
+import { type Message, TIME_HEADER } from '../entry/message.ts';
+import { DELIVERY_ANNOTATIONS } from './annotate.ts';
+import { headerValueOfEncoded, pairsOfTable, timestampOf, valueOfHeader } from './header-values.ts';
+import { type Entries, storedEntries } from './stored-sections.ts';
+import { NESTED_HEADERS, QUEUE_PREFIX } from './to-properties.ts';
+import { encodeValues, writeValue } from './value-writer.ts';
+import { Descriptor, described, pairsOf, typed, type Value } from './values.ts';
 
 const ID_HEADERS = { messageId: 'x-message-id', correlationId: 'x-correlation-id' } as const;
 /** The time from the message interceptor, which must not change the bare message. */
@@ -56,6 +51,20 @@ export function annotationsOf(message: Message, { headers, type }: Properties): 
   if (type !== null && message.sectionsBytes === 0) set('x-basic-type', typed('string', type));
   for (const name of DELIVERY_ANNOTATIONS) entries.delete(name);
   return entries;
+}
+
+/** For a stream: adds the tables and arrays that no section can keep, in the encoding of AMQP 0-9-1. */
+export function addNestedHeaders(entries: Entries, message: Message, { headers }: Properties): void {
+  const application = storedEntries(message, 'application-properties');
+  const nested = (headers ?? EMPTY_TABLE).filter(
+    ([name, { t }]) =>
+      (t === 'A' || t === 'F') &&
+      (name === 'x-death' || !isAnnotation(name)) &&
+      name !== 'CC' &&
+      !application.has(name),
+  );
+  if (nested.length === 0) entries.delete(NESTED_HEADERS);
+  else entries.set(NESTED_HEADERS, encodeValues(typed('binary', encodeTable(nested))));
 }
 
 /** Writes the sections properties and application-properties, unless they would be empty. */
@@ -95,7 +104,8 @@ function isAnnotation(name: string): boolean {
 }
 
 function isSource(encoded: Buffer | undefined, field: FieldValue): boolean {
-  return encoded !== undefined && isDeepStrictEqual(headerValueOfEncoded(encoded), field);
+  const source = encoded === undefined ? null : headerValueOfEncoded(encoded);
+  return source !== null && encodeTable([['', source]]).equals(encodeTable([['', field]]));
 }
 
 function idOf(message: Message, properties: Properties, name: keyof typeof ID_HEADERS): Value {

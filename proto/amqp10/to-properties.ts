@@ -5,22 +5,27 @@
  *
  * Source: AMQP 1.0, 3.2.1 to 3.2.5; the conversion tables of RabbitMQ 4.2.
  */
-import { unescape as percentDecode } from 'node:querystring';
-import { DELIVERY_ANNOTATIONS, reservedKey } from '../../../../proto/amqp10/annotate.ts';
-import { Amqp10Error, decodeError } from '../../../../proto/amqp10/errors.ts';
-import { headerValueOf, SHORT_STRING_BYTES_MAX, urnOf } from '../../../../proto/amqp10/header-values.ts';
-import type { MessageLayout } from '../../../../proto/amqp10/message-layout.ts';
-import { enterMap } from '../../../../proto/amqp10/stored-sections.ts';
-import { type ValueReader, wrongCode } from '../../../../proto/amqp10/value-reader.ts';
-import type { Value } from '../../../../proto/amqp10/values.ts';
-import { writeFieldValue } from '../../../../proto/amqp091/field-table-codec.ts';
-import { flagOf, PropertyPlace } from '../../../../proto/amqp091/property-layout.ts';
-import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
-import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
-import { equalsRange } from '../../../../proto/base/equals-range.ts';
-import { ENCODED_TYPE } from '../../../../proto/entry/message.ts';
+
+import { writeFieldValue } from '../amqp091/field-table-codec.ts';
+import { HeaderWalk } from '../amqp091/header-walk.ts';
+import { flagOf, PropertyPlace } from '../amqp091/property-layout.ts';
+import { ByteWriter } from '../base/byte-writer.ts';
+import { copyBytes } from '../base/copy-bytes.ts';
+import { equalsRange } from '../base/equals-range.ts';
+import { readU32BE } from '../base/integers.ts';
+import { ENCODED_TYPE } from '../entry/message.ts';
+import { DELIVERY_ANNOTATIONS, reservedKey } from './annotate.ts';
+import { Amqp10Error, decodeError } from './errors.ts';
+import { headerValueOf, SHORT_STRING_BYTES_MAX, urnOf } from './header-values.ts';
+import type { MessageLayout } from './message-layout.ts';
+import { enterMap } from './stored-sections.ts';
+import { type ValueReader, wrongCode } from './value-reader.ts';
+import type { Value } from './values.ts';
 
 export const QUEUE_PREFIX = '/queues/';
+export const OFFSET_HEADER = 'x-stream-offset';
+/** The annotation of a message in a stream that has its other headers, as a table of AMQP 0-9-1. */
+export const NESTED_HEADERS = 'x-basic-headers';
 
 /** The places in the properties section. `type` is ours, for the annotation x-basic-type. */
 export const Field = {
@@ -52,6 +57,10 @@ const bytesOf = (text: string) => Buffer.from(text);
 const ENCODED_TYPE_BYTES = bytesOf(ENCODED_TYPE);
 const X_CC = bytesOf('x-cc');
 const X_BASIC_TYPE = bytesOf('x-basic-type');
+const OFFSET_NAME = bytesOf(OFFSET_HEADER);
+/** The name and the tag of the header. */
+const OFFSET_FIELD = Buffer.from([OFFSET_NAME.length, ...OFFSET_NAME, 0x6c]);
+const NESTED_NAME = bytesOf(NESTED_HEADERS);
 const DELIVERY_NAMES = DELIVERY_ANNOTATIONS.map(bytesOf);
 /** As headers, these application properties would route the message. */
 const ROUTING_NAMES = ['CC', 'BCC'].map(bytesOf);
@@ -69,18 +78,24 @@ export class PropertyConverter {
   private readonly offsets = new Int32Array(Field.type + 1);
   private present = 0;
   private flags = 0;
-  private isDurable = false;
-  private priority = -1;
-  private ttlMs = -1;
+  isDurable = false;
+  priority = -1;
+  ttlMs = -1;
+  private streamOffset = -1;
 
   constructor(layout: MessageLayout) {
     this.layout = layout;
     this.reader = layout.reader;
   }
 
-  /** Converts the message that the layout has read. @throws Amqp10Error */
-  convert(): void {
+  /**
+   * Converts the message that the layout has read.
+   * @param streamOffset -1 unless the message is from a stream. Its annotations can then have any keys
+   * @throws Amqp10Error, and for a stream also AmqpError
+   */
+  convert(streamOffset = -1): void {
     const { out } = this;
+    this.streamOffset = streamOffset;
     out.at = 2;
     this.flags = 0;
     this.readHeader();
@@ -151,6 +166,11 @@ export class PropertyConverter {
     if (layout.annotationsAt >= 0) this.writeAnnotations();
     if (this.has(Field.messageId)) this.writeLongId('x-message-id', Field.messageId);
     if (this.has(Field.correlationId)) this.writeLongId('x-correlation-id', Field.correlationId);
+    if (this.streamOffset >= 0) {
+      const at = out.reserve(OFFSET_FIELD.length);
+      copyBytes(out.bytes, at, OFFSET_FIELD, 0, OFFSET_FIELD.length);
+      out.u64(this.streamOffset);
+    }
     if (out.at === sizeAt + 4) out.at = sizeAt;
     else this.begin(PropertyPlace.headers).bytes.writeUInt32BE(out.at - sizeAt - 4, sizeAt);
   }
@@ -169,31 +189,47 @@ export class PropertyConverter {
   private writeAnnotations(): void {
     const reader = this.seek(this.layout.annotationsAt);
     const { bytes } = reader;
+    const isStored = this.streamOffset >= 0;
     for (let left = enterMap(reader); left > 0; left--) {
       const keyAt = reader.at;
       const code = reader.code();
-      const start = (code | 0x10) === 0xb3 ? reader.content(code) : reader.at;
+      const start = (code | 0x10) === 0xb3 || (isStored && isText(code)) ? reader.content(code) : reader.at;
       const end = reader.at;
-      if (end - start < 2 || bytes[start] !== 0x78 || bytes[start + 1] !== 0x2d)
-        throw reservedKey(this.seek(keyAt).value());
-      if (equalsRange(X_CC, bytes, start, end)) {
+      if (end - start < 2 || bytes[start] !== 0x78 || bytes[start + 1] !== 0x2d) {
+        if (!isStored) throw reservedKey(this.seek(keyAt).value());
+        reader.at = keyAt;
+        reader.skip();
+        reader.skip();
+      } else if (isStored && equalsRange(NESTED_NAME, bytes, start, end) && (bytes[end]! | 0x10) === 0xb0) {
+        this.writeTable(reader.content(reader.code()));
+      } else if (equalsRange(X_CC, bytes, start, end)) {
         this.writeNamed('CC', checkedCopies(reader.value()));
       } else if (equalsRange(X_BASIC_TYPE, bytes, start, end) && isText(bytes[end]!)) {
         this.note(Field.type, end);
         reader.skip();
       } else if (isOneOf(DELIVERY_NAMES, bytes, start, end)) {
         this.hasDeliveryAnnotations = true;
-        reader.value();
+        if (isText(bytes[end]!)) reader.skip();
+        else reader.value();
       } else this.writeHeader(start);
     }
+  }
+
+  /** Adds the fields of an encoded table, which ends at the reader. */
+  private writeTable(start: number): void {
+    const { bytes, at } = this.reader;
+    if (at - start < 4 || readU32BE(bytes, start) !== at - start - 4) return;
+    new HeaderWalk().walk(bytes, start, at);
+    this.out.raw(bytes, start + 4, at);
   }
 
   /** Converts the value at the reader. Its name lies directly before it. */
   private writeHeader(nameStart: number): void {
     const { reader, out } = this;
     const { bytes, at } = reader;
-    const isNameShort = at - nameStart <= SHORT_STRING_BYTES_MAX;
-    if (isNameShort && isText(bytes[at]!)) {
+    const isReplaced = this.streamOffset >= 0 && equalsRange(OFFSET_NAME, bytes, nameStart, at);
+    const isKept = at - nameStart <= SHORT_STRING_BYTES_MAX && !isReplaced;
+    if (isKept && isText(bytes[at]!)) {
       writeShort(out, bytes, nameStart, at);
       const start = reader.content(reader.code());
       const tagAt = out.reserve(5 + reader.at - start);
@@ -202,7 +238,7 @@ export class PropertyConverter {
       return;
     }
     const value = headerValueOf(reader.value());
-    if (value === null || !isNameShort) return;
+    if (value === null || !isKept) return;
     writeShort(out, bytes, nameStart, at);
     writeFieldValue(out, value);
   }
@@ -292,7 +328,7 @@ function newWriter(): ByteWriter {
 }
 
 /** Returns whether this is the format code of a string or a symbol. */
-function isText(code: number): boolean {
+export function isText(code: number): boolean {
   return (code | 0x12) === 0xb3;
 }
 
@@ -305,6 +341,14 @@ function writeShort(out: ByteWriter, bytes: Buffer, start: number, end: number):
   const at = out.reserve(1 + end - start);
   out.bytes[at] = end - start;
   copyBytes(out.bytes, at + 1, bytes, start, end);
+}
+
+/** Unlike decodeURIComponent, it accepts any text. */
+function percentDecode(text: string): string {
+  if (!text.includes('%')) return text;
+  const escaped = Buffer.from(text).toString('latin1');
+  const plain = escaped.replace(/%[\da-f]{2}/gi, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16)));
+  return Buffer.from(plain, 'latin1').toString();
 }
 
 function checkedCopies(keys: Value): Value {

@@ -6,36 +6,30 @@
  * Hot path: a message of AMQP 1.0 that the broker has not changed, and any message with simple properties, allocate
  * nothing. Consecutive messages with the same address and header share their head.
  */
-import { MessageLayout } from '../../../../proto/amqp10/message-layout.ts';
-import {
-  beginAnnotations,
-  type Entries,
-  endCompound,
-  StoredSections,
-  writeAnnotations,
-} from '../../../../proto/amqp10/stored-sections.ts';
-import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
-import { typed } from '../../../../proto/amqp10/values.ts';
-import { decodeProperties, type Properties } from '../../../../proto/amqp091/properties.ts';
-import {
-  FLAG_DELIVERY_MODE,
-  FLAG_EXPIRATION,
-  FLAG_PRIORITY,
-  readFlags,
-} from '../../../../proto/amqp091/property-layout.ts';
-import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
-import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
-import type { Address } from '../../../../proto/entry/address.ts';
-import {
-  ENCODED_CONTENT_TYPE,
-  ENCODED_TYPE,
-  type Message,
-  NO_PARTS,
-  SectionFlag,
-} from '../../../../proto/entry/message.ts';
-import type { Outbox } from '../../../network/output/outbox.ts';
-import { annotationsOf, writeProperties } from './from-properties.ts';
+
+import { decodeProperties, type Properties } from '../amqp091/properties.ts';
+import { FLAG_DELIVERY_MODE, FLAG_EXPIRATION, FLAG_PRIORITY, readFlags } from '../amqp091/property-layout.ts';
+import { ByteWriter } from '../base/byte-writer.ts';
+import { copyBytes } from '../base/copy-bytes.ts';
+import type { Address } from '../entry/address.ts';
+import { ENCODED_CONTENT_TYPE, ENCODED_TYPE, type Message, NO_PARTS, SectionFlag } from '../entry/message.ts';
+import { addNestedHeaders, annotationsOf, writeProperties } from './from-properties.ts';
+import { MessageLayout } from './message-layout.ts';
 import { SimpleProperties } from './simple-properties.ts';
+import { beginAnnotations, endCompound, StoredSections, writeAnnotations } from './stored-sections.ts';
+import { encodeValues } from './value-writer.ts';
+import { typed } from './values.ts';
+
+/** The output of a connection. */
+export interface PayloadSink {
+  readonly buffer: Buffer;
+  readonly at: number;
+  /** Makes room at `buffer[at]`. */
+  reserve(bytes: number): void;
+  wroteContent(bytes: number): void;
+  /** May keep a reference to the bytes. */
+  appendContent(bytes: Buffer, start: number, end: number): void;
+}
 
 /** A larger body of another protocol is always sent as data, because each delivery would have to check it. */
 export const CHECKED_BODY_BYTES_MAX = 1024 * 1024;
@@ -49,9 +43,10 @@ const EXCHANGE_KEY = keyOf('x-exchange', 0xa1);
 const ROUTING_KEY = keyOf('x-routing-key', 0xa1);
 const DELIVERY_COUNT_KEY = keyOf('x-delivery-count', 0x81);
 
-/** One per node, reused for each message. */
+/** Reused for each message. */
 export class OutgoingMessage {
   private readonly replyExchange: string;
+  private readonly isForStream: boolean;
   private readonly stored = new StoredSections();
   private readonly layout = new MessageLayout();
   private readonly head = new ByteWriter();
@@ -74,7 +69,8 @@ export class OutgoingMessage {
   private partIndex = 0;
 
   /** @param replyExchange the exchange of the routing key in the header x-reply-to-topic */
-  constructor(replyExchange = 'amq.topic') {
+  constructor(replyExchange = 'amq.topic', { isForStream = false } = {}) {
+    this.isForStream = isForStream;
     this.replyExchange = replyExchange;
   }
 
@@ -98,7 +94,7 @@ export class OutgoingMessage {
   }
 
   /** Appends the next `count` bytes of the payload. Without an outbox, they are skipped. */
-  write(outbox: Outbox | null, count: number): void {
+  write(outbox: PayloadSink | null, count: number): void {
     const headBytes = Math.min(count, this.head.at - this.headAt);
     if (outbox !== null && headBytes > 0) {
       // The next message overwrites the head, so the outbox must not borrow it.
@@ -120,6 +116,17 @@ export class OutgoingMessage {
       this.at = end;
     }
     if (this.at < this.end || this.partIndex < this.parts.length) return;
+    this.bytes = NO_BYTES;
+    this.parts = NO_PARTS;
+  }
+
+  /** Appends the whole payload. */
+  writeAll(out: ByteWriter): void {
+    const { head, parts } = this;
+    const at = out.reserve(head.at + this.end - this.at);
+    out.bytes.set(this.wholeHead(), at);
+    copyBytes(out.bytes, at + head.at, this.bytes, this.at, this.end);
+    for (let i = 0; i < parts.length; i++) out.raw(parts[i]!);
     this.bytes = NO_BYTES;
     this.parts = NO_PARTS;
   }
@@ -167,7 +174,7 @@ export class OutgoingMessage {
   /** Returns the size of the sections that are sent from the message's own bytes. */
   private addStored(message: Message, count: number): number {
     const { flags, footerStart, footerEnd, annotationsStart, annotationsCount, bareStart } = this.stored.read(message);
-    if ((flags & SectionFlag.stale) !== 0) this.addAnnotations(annotationsOf(message, propertiesOf(message)), count);
+    if ((flags & SectionFlag.stale) !== 0) this.addAnnotations(message, propertiesOf(message), count);
     else {
       this.copy(message.bytes, annotationsStart, bareStart);
       this.endAnnotations(count + annotationsCount);
@@ -189,7 +196,7 @@ export class OutgoingMessage {
       const marker = markerOf(properties);
       const isEncoded = marker !== null && bodyBytes <= CHECKED_BODY_BYTES_MAX && this.layout.isBody(message.body());
       if (isEncoded) properties = { ...properties, [marker]: null };
-      this.addAnnotations(annotationsOf(message, properties), count);
+      this.addAnnotations(message, properties, count);
       writeProperties(head, message, properties, this.replyExchange);
       if (isEncoded) return;
     }
@@ -197,7 +204,9 @@ export class OutgoingMessage {
     head.u32(bodyBytes);
   }
 
-  private addAnnotations(entries: Entries, count: number): void {
+  private addAnnotations(message: Message, properties: Properties, count: number): void {
+    const entries = annotationsOf(message, properties);
+    if (this.isForStream) addNestedHeaders(entries, message, properties);
     writeAnnotations(this.head, entries);
     this.endAnnotations(count + entries.size);
   }

@@ -6,17 +6,16 @@
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { LEADING_BYTES, MessageLayout } from '../../../../proto/amqp10/message-layout.ts';
+import { Field, PropertyConverter } from '../../../../proto/amqp10/to-properties.ts';
 import { TABLE_VALUES_MAX } from '../../../../proto/amqp091/field-table-codec.ts';
 import { PROPERTIES_BYTES_MAX } from '../../../../proto/amqp091/properties.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import { hasParts } from '../../../../proto/entry/entry-codec.ts';
-import { type Message, NO_PARTS, SectionFlag } from '../../../../proto/entry/message.ts';
+import { type Message, NO_PARTS, partsOf, SectionFlag } from '../../../../proto/entry/message.ts';
 import type { MessageValidator } from '../../../broker/message-validator.ts';
 import { isReadable } from '../../../broker/readable-properties.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { partsOf } from '../../../network/output/buffer-pool.ts';
-import { Field, PropertyConverter } from './to-properties.ts';
 
 /** One per connection, reused for each message. */
 export class IncomingMessage {
