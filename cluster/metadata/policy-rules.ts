@@ -11,6 +11,7 @@
 import { isObject } from '../../proto/base/json.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { HIDDEN, hideSecretMembers, isSecretKey } from '../../proto/base/secret-keys.ts';
+import { ageMsOf } from '../../proto/stream/age.ts';
 
 type Definition = Readonly<Record<string, unknown>>;
 /** Returns null for a valid value, otherwise the error message. */
@@ -35,6 +36,12 @@ const positive =
   (what: string): Check =>
   (value) =>
     isInteger(value) && value > 0 ? null : `${termOf(value)} is not a valid ${what}`;
+const between =
+  (min: number, max: number, what: string): Check =>
+  (value) =>
+    isInteger(value) && value >= min && value <= max
+      ? null
+      : `${termOf(value)} is not a valid ${what}. Valid range is ${min}-${max}`;
 const text =
   (what: string): Check =>
   (value) =>
@@ -77,6 +84,15 @@ const KEYS: PolicyKeys = new Map<string, Check>([
   ['queue-master-locator', oneOf(LOCATORS, 'invalid queue-master-locator value')],
   ['queue-leader-locator', oneOf(LOCATORS, 'is not a valid queue leader locator value')],
   ['initial-cluster-size', positive('cluster size')],
+  [
+    'max-age',
+    (value) =>
+      typeof value === 'string' && ageMsOf(value)
+        ? null
+        : `${termOf(value)} is not a valid max age: expected a number above 0 and one of the units Y, M, D, h, m, s`,
+  ],
+  ['stream-max-segment-size-bytes', between(0, 3_000_000_000, 'segment size')],
+  ['stream-filter-size-bytes', between(16, 255, 'filter size')],
   ['target-group-size', positive('target group size')],
   ['ha-mode', () => null], // checked together with its parameters, below
   ['ha-params', () => null],
@@ -110,8 +126,16 @@ const OPERATOR_KEYS: ReadonlySet<string> = new Set([
   'ha-sync-mode',
 ]);
 
+const STREAM_ONLY_KEYS = ['max-age', 'stream-max-segment-size-bytes', 'stream-filter-size-bytes'];
+const STREAM_KEYS = [...STREAM_ONLY_KEYS, 'max-length-bytes', 'queue-leader-locator'];
+
 export function isCorePolicyKey(key: string): boolean {
   return KEYS.has(key);
+}
+
+/** Returns false for a key that only streams use if the queue is not one, and for a key that a stream ignores. */
+export function isKeyForType(key: string, queueType: string): boolean {
+  return queueType === 'stream' ? STREAM_KEYS.includes(key) : !STREAM_ONLY_KEYS.includes(key);
 }
 
 /** Returns the error message for an invalid policy, or null. Does not check the name and the vhost. */

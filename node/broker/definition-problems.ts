@@ -72,16 +72,13 @@ function ignoredArgument(queue: QueueDefinition): string | null {
   return 'the argument x-message-deduplication has no effect; use an exchange of that type';
 }
 
-/** Policy keys of RabbitMQ's streams and plugins. They have no effect here, and exports may contain them. */
+/** Policy keys of RabbitMQ's plugins. They have no effect here, and exports may contain them. */
 const FOREIGN_POLICY_KEYS: ReadonlySet<string> = new Set([
   'federation-upstream',
   'federation-upstream-pattern',
   'federation-upstream-set',
-  'max-age',
   'routing-key',
   'shards-per-node',
-  'stream-filter-size-bytes',
-  'stream-max-segment-size-bytes',
 ]);
 
 /** Returns whether a key of a valid policy belongs to a plugin. Such keys apply to exchanges. */

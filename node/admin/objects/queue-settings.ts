@@ -2,12 +2,13 @@
  * The settings of a queue with their sources: its arguments, its policy and its operator policy.
  *
  * If both an argument and a policy set a number, the lower one applies. For other values, the argument takes precedence
- * (behaviour 151).
+ * (behaviour 151). For a stream, the policy always takes precedence.
  */
 
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import { isKeyForType } from '../../../cluster/metadata/policy-rules.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { queueArguments } from '../../broker/queue/arguments.ts';
 import { hiddenMembers } from '../hidden-values.ts';
@@ -27,13 +28,17 @@ export interface SourcedSetting extends SourcedValue {
 }
 
 export function sourcedSettings(queue: QueueDefinition, policies: EffectivePolicy): readonly SourcedSetting[] {
-  const settings = new Map(Object.keys(policies.definition).map((name) => [name, policySetting(name, policies)]));
+  const keys = Object.keys(policies.definition).filter((key) => isKeyForType(key, queue.type));
+  const settings = new Map(keys.map((name) => [name, policySetting(name, policies)]));
   for (const [argument, value] of Object.entries(plainTable(queue.arguments))) {
-    const key = queueArguments.find(({ name }) => name === argument)?.policyKey ?? null;
+    const isFilterSize = queue.type === 'stream' && argument === 'x-stream-filter-size-bytes';
+    const key = isFilterSize
+      ? argument.slice(2)
+      : (queueArguments.find(({ name }) => name === argument)?.policyKey ?? null);
     const declared = { value, source: 'declared', policy: null } as const;
     // An unknown argument has no effect, even if it has the name of a policy key.
     if (key === null) settings.set(`argument ${argument}`, { name: argument, ...declared, overridden: [] });
-    else settings.set(key, withArgument(key, declared, settings.get(key)));
+    else settings.set(key, withArgument(queue, key, declared, settings.get(key)));
   }
   return [...settings.values()];
 }
@@ -53,10 +58,15 @@ function policySetting(name: string, { policy, operatorPolicy, definition }: Eff
   return { name, ...winner, value, overridden: values.filter((candidate) => candidate !== winner) };
 }
 
-function withArgument(name: string, declared: SourcedValue, ofPolicies: SourcedSetting | undefined): SourcedSetting {
+function withArgument(
+  { type }: QueueDefinition,
+  name: string,
+  declared: SourcedValue,
+  ofPolicies: SourcedSetting | undefined,
+): SourcedSetting {
   if (ofPolicies === undefined) return { name, ...declared, overridden: [] };
   const { value, source, policy, overridden } = ofPolicies;
-  return typeof value === 'number' && value < Number(declared.value)
+  return type === 'stream' || (typeof value === 'number' && value < Number(declared.value))
     ? { ...ofPolicies, overridden: [declared, ...overridden] }
     : { name, ...declared, overridden: [{ value, source, policy }, ...overridden] };
 }

@@ -4,15 +4,26 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isKeyForType } from '../../../cluster/metadata/policy-rules.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count, duration } from '../../base/words.ts';
 import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
-import { effectiveSettings, type QueueSettings } from '../../broker/queue/arguments.ts';
+import { effectiveSettings, type QueueSettings, streamSettings } from '../../broker/queue/arguments.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
 
-export const CONTENT_COLUMNS = ['state', 'messages', 'messages_ready', 'message_bytes_ready', 'consumers'];
+export const CONTENT_COLUMNS = [
+  'state',
+  'messages',
+  'messages_ready',
+  'message_bytes_ready',
+  'consumers',
+  'disk_bytes',
+];
+
+const UNKNOWN = effect('problem', 'unknown', 'The queue is down. It may lose messages when it returns.');
 
 export type ObjectOutcome = Omit<PreviewedObject, 'kind' | 'name'>;
 
@@ -30,6 +41,7 @@ export function queueOutcome(
   contents: Fields,
   hasExchange: (name: string) => boolean,
 ): ObjectOutcome {
+  if (queue.type === 'stream') return streamOutcome(queue, policy, contents);
   const before = effectiveSettings(queue, policy.before);
   const after = effectiveSettings(queue, policy.after);
   const values = byPolicyKey(queue, policy.after, after);
@@ -56,6 +68,35 @@ export function queueOutcome(
   return { changes, effects, ...counts };
 }
 
+/** Retention deletes whole segments, so the number of messages that a stream loses is an estimate. */
+function streamOutcome(
+  queue: QueueDefinition,
+  policy: Record<'before' | 'after', Settings>,
+  contents: Fields,
+): ObjectOutcome {
+  const [before, after] = [streamSettings(queue, policy.before), streamSettings(queue, policy.after)];
+  const [ageMs, maxBytes] = [lowered(before.maxAgeMs, after.maxAgeMs), lowered(before.maxBytes, after.maxBytes)];
+  const [kept, bytes] = [Number(contents['messages']), Number(contents['disk_bytes'])];
+  const dropped = maxBytes !== null && bytes > maxBytes ? Math.ceil(kept * (1 - maxBytes / bytes)) : 0;
+  const expiring = ageMs === null ? 0 : kept - dropped;
+  const effects: Effect[] = [];
+  if (contents['state'] === 'down' && (ageMs ?? maxBytes) !== null) effects.push(UNKNOWN);
+  if (dropped > 0) {
+    effects.push(effect('problem', 'drops-estimated', `Drops about ${dropped} of ${count(kept, 'message')}.`));
+  }
+  if (ageMs !== null) {
+    const stored = expiring === 0 ? '' : `, including ${count(expiring, 'stored message')}`;
+    effects.push(
+      effect(expiring === 0 ? 'note' : 'problem', 'ttl', `Messages expire after ${duration(ageMs)}${stored}.`),
+    );
+  }
+  const declared = Object.entries(plainTable(queue.arguments)).map(([name, value]) => [name.slice(2), value] as const);
+  const valuesOf = (settings: Settings): Settings =>
+    Object.fromEntries([...declared, ...Object.entries(settings)].filter(([key]) => isKeyForType(key, 'stream')));
+  const changes = differences(valuesOf(policy.before), valuesOf(policy.after));
+  return { changes, effects, dropped_messages: dropped, expiring_messages: expiring };
+}
+
 /** Returns which messages the stricter settings remove. Each message is counted once. */
 function lossOf(
   { hasNewLimit, expiresMs, ttlMs }: Stricter,
@@ -65,8 +106,7 @@ function lossOf(
 ): { effects: Effect[]; dropped_messages: number; expiring_messages: number } {
   const effects: Effect[] = [];
   if (contents['state'] === 'down') {
-    if (hasNewLimit || expiresMs !== null || ttlMs !== null)
-      effects.push(effect('problem', 'unknown', 'The queue is down. It may lose messages when it returns.'));
+    if (hasNewLimit || expiresMs !== null || ttlMs !== null) effects.push(UNKNOWN);
     return { effects, dropped_messages: 0, expiring_messages: 0 };
   }
   const ready = Number(contents['messages_ready']);
@@ -100,7 +140,10 @@ function lossOf(
 /** Returns the values that apply to the queue. */
 function byPolicyKey({ type }: QueueDefinition, policy: Settings, settings: QueueSettings): Settings {
   const applies = (key: string): boolean =>
-    key !== 'alternate-exchange' && !isPluginPolicyKey(key) && (type === 'classic' || !key.startsWith('ha-'));
+    key !== 'alternate-exchange' &&
+    !isPluginPolicyKey(key) &&
+    isKeyForType(key, type) &&
+    (type === 'classic' || !key.startsWith('ha-'));
   return {
     ...Object.fromEntries(Object.entries(policy).filter(([key]) => applies(key))),
     'max-length': settings.maxLength,

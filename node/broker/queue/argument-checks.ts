@@ -5,6 +5,7 @@
  */
 import { formatString } from '../../../proto/amqp091/erlang-term.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
+import { ageMsOf } from '../../../proto/stream/age.ts';
 import { valueText } from '../field-values.ts';
 
 /** Returns RabbitMQ's error term for an invalid value, or null for a valid one. */
@@ -93,13 +94,7 @@ export function queueType(value: FieldValue): string | null {
   return ['classic', 'quorum', 'stream'].includes(value.v) ? null : unsupported('type', value);
 }
 
-const UNIT_SECONDS: Readonly<Record<string, number>> = { Y: 31_536_000, M: 2_592_000, D: 86_400, h: 3600, m: 60, s: 1 };
-
-/** Returns the milliseconds of a text such as `7D`, or null if it is not a number with one of the units. */
-export function ageMsOf(text: string): number | null {
-  const match = /^(\d{1,12})([YMDhms])$/.exec(text);
-  return match === null ? null : Number(match[1]) * UNIT_SECONDS[match[2]!]! * 1000;
-}
+export { ageMsOf };
 
 export function maxAge(value: FieldValue): string | null {
   if (value.t !== 'S') return longString(value);
