@@ -5,7 +5,7 @@ import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { returnExchangeOf } from './bridge.ts';
 import { keyOf, type Plan, type QueueName } from './plan.ts';
-import { copyOf, type Definitions, type Finding, findingOf, findingsOf, QUEUES_MAX } from './review.ts';
+import { copyOf, type Definitions, type Finding, findingOf, findingsOf, isMoved, QUEUES_MAX } from './review.ts';
 import { countReady, inVhosts, lacksPermissions, MigrationFault, type Source, type SourceQueue } from './source.ts';
 
 interface Overview {
@@ -36,17 +36,16 @@ export async function check(node: ServedNode, source: Source, givenAmqpUrl: stri
   const { tags } = await source.get<{ tags?: string | string[] }>('whoami');
   const hasUser = (name: string): boolean => node.metadata.view.get('users', name) !== null;
   const copy = copyOf(all, hasUser);
-  if (copy.queues.length > QUEUES_MAX) {
+  const moved = copy.queues.filter(isMoved);
+  if (moved.length > QUEUES_MAX) {
     const remedy = 'delete unused ones, or use import_definitions and shovels';
-    throw new MigrationFault(
-      `The old broker has ${copy.queues.length} queues, expected at most ${QUEUES_MAX}: ${remedy}.`,
-    );
+    throw new MigrationFault(`The old broker has ${moved.length} queues, expected at most ${QUEUES_MAX}: ${remedy}.`);
   }
   const amqpUrl = amqpUrlOf(source, overview, givenAmqpUrl);
   await checkIdentity(node, amqpUrl, overview, copy.queues.slice(0, 1));
-  checkPermissions(parseUri(amqpUrl).user, all, copy.queues);
-  const ready = await countReady(amqpUrl, copy.queues);
-  const queues = copy.queues.map(({ vhost, name }) => ({
+  checkPermissions(parseUri(amqpUrl).user, all, moved);
+  const ready = await countReady(amqpUrl, moved);
+  const queues = moved.map(({ vhost, name }) => ({
     vhost,
     name,
     backlog: ready.get(keyOf({ vhost, name })) ?? 0,

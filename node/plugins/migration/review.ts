@@ -55,7 +55,12 @@ function isOfFederation(queue: SourceQueue): boolean {
 }
 
 function isCopied(queue: SourceQueue): boolean {
-  return ![isStream, isTemporary, isSession, isOfFederation].some((test) => test(queue));
+  return ![isTemporary, isSession, isOfFederation].some((test) => test(queue));
+}
+
+/** The messages of a stream do not move, because a consumer cannot remove them from the old broker. */
+export function isMoved(queue: SourceQueue): boolean {
+  return isCopied(queue) && !isStream(queue);
 }
 
 /** @param hasUser true for a user of Warren, which keeps its password and tags */
@@ -87,7 +92,7 @@ function copiedPolicy(policy: Policy): Policy[] {
   const definition = Object.fromEntries(entries);
   const nodes = definition['ha-params'];
   if (Array.isArray(nodes)) Object.assign(definition, { 'ha-mode': 'exactly', 'ha-params': nodes.length });
-  return entries.length === 0 || policy['apply-to'] === 'streams' ? [] : [{ ...policy, definition }];
+  return entries.length === 0 ? [] : [{ ...policy, definition }];
 }
 
 /** @param live the queues with their statistics */
@@ -98,7 +103,7 @@ export function findingsOf(
 ): readonly Finding[] {
   const named = <Item extends QueueName>(items: readonly Item[] | undefined, test: (item: Item) => unknown) =>
     (items ?? []).filter(test).map(textOf);
-  const moving = live.filter(isCopied);
+  const moving = live.filter(isMoved);
   const has = (queue: SourceQueue, key: string) =>
     queue.arguments?.[`x-${key}`] ?? queue.effective_policy_definition?.[key];
   const ofType = (...types: string[]) => named(all.exchanges, ({ type }) => types.includes(type));
@@ -154,8 +159,8 @@ export function findingsOf(
     findingOf(
       'stays',
       named(live, isStream),
-      'Warren has no streams.',
-      'Keep the old broker for these applications, and end with migrate finish --force.',
+      'Streams are declared in Warren, but their messages and stored offsets are not copied.',
+      'Switch their publishers and consumers together, copy old messages with a shovel, and end with migrate finish --force.',
     ),
     findingOf(
       'stays',
