@@ -35,10 +35,19 @@ const RABBITMQ_FLAGS: readonly (readonly [name: string, description: string, nee
   ['quorum_queue', 'Quorum queues'],
   ['quorum_queue_non_voters', 'A new replica does not delay confirms while it catches up'],
   ['rabbit_mqtt_qos0_queue', INTERNAL],
+  ['restart_streams', 'The command restart_stream', 'stream_queue'],
+  ['stream_sac_coordinator_unblock_group', INTERNAL],
+  ['stream_update_config_command', INTERNAL],
   ['tracking_records_in_ets', INTERNAL],
   ['user_limits', 'Limits for the connections and channels of a user'],
   ['virtual_host_metadata', 'Descriptions and tags of virtual hosts'],
 ];
+
+/** Returns why the cluster cannot have queues of this type yet, or null. */
+export function missingQueueFeature(view: MetadataView, type: string | null): string | null {
+  if (type !== 'stream' || hasFeature(view, 'stream_queue')) return null;
+  return "queue type 'stream' needs feature 'stream_queue', which not every node of the cluster supports yet";
+}
 
 /** Lists the features of the cluster and RabbitMQ's flags, sorted by name. */
 export function featureFlags(view: MetadataView): readonly FeatureStatus[] {

@@ -30,12 +30,16 @@ const usageHead = 'warrenctl [--node <node>] [--address <host:port>] [--timeout 
 /** Words that `runCli` handles itself. */
 const OWN_WORDS: readonly string[] = ['help', 'version', 'start'];
 
+/** The first word that bin/rabbitmq-streams passes. */
+const STREAMS_SCRIPT = '--script-name=rabbitmq-streams';
+
 /** Returns whether warrenctl knows the name without asking a node. */
 export function isKnownName(name: string, commands: readonly CliCommand[]): boolean {
   return OWN_WORDS.includes(name) || commandOf(commands, name) !== null || whyUnavailable(name) !== null;
 }
 
-export async function runCli(words: readonly string[], world: CliWorld, commands = allCommands([])): Promise<ExitCode> {
+export async function runCli(given: readonly string[], world: CliWorld, commands = allCommands([])): Promise<ExitCode> {
+  const words = given[0] === STREAMS_SCRIPT ? forStreams(given.slice(1)) : given;
   const first = commandNameOf(words);
   const name = first === 'help' ? commandNameOf(words.slice(words.indexOf(first) + 1)) : first;
   if (name === '' || isKnownName(name, commands)) return runLine(words, world, commands);
@@ -52,6 +56,12 @@ export async function runCli(words: readonly string[], world: CliWorld, commands
   const code = unknownCommand(world, [...commands, ...added], name);
   if (fault !== null) world.writeErr(`The node could not be asked for the commands of its plugins: ${fault.message}\n`);
   return code;
+}
+
+/** In rabbitmq-streams, `grow` and `shrink` apply to streams. */
+function forStreams(words: readonly string[]): readonly string[] {
+  const name = commandNameOf(words.filter((word) => word !== 'help'));
+  return name === 'grow' || name === 'shrink' ? words.with(words.indexOf(name), `${name}_streams`) : words;
 }
 
 async function runLine(words: readonly string[], world: CliWorld, commands: readonly CliCommand[]): Promise<ExitCode> {

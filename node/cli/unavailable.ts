@@ -24,25 +24,8 @@ export const unavailableCommands: readonly (readonly [names: readonly string[], 
     ['consistent_hash_exchange_ring_state'],
     'the ring follows from the bindings; use export_definitions, which lists them in its order',
   ],
-  [
-    [
-      'add_replica',
-      'add_super_stream',
-      'coordinator_status',
-      'delete_replica',
-      'delete_super_stream',
-      'list_stream_connections',
-      'list_stream_consumer_groups',
-      'list_stream_consumers',
-      'list_stream_group_consumers',
-      'list_stream_publishers',
-      'list_stream_tracking',
-      'restart_stream',
-      'set_stream_retention_policy',
-      'stream_status',
-    ],
-    "Warren has no streams; use quorum queues, with 'quorum_status', 'add_member' and 'delete_member'",
-  ],
+  [['coordinator_status'], "the metadata log coordinates the streams; use 'metadata_store_status' and 'stream_status'"],
+  [['set_stream_retention_policy'], "policies set the retention; use 'set_policy' with max-age or max-length-bytes"],
 ];
 
 /** Returns the line to print, or null if `name` is not one of these commands. */

@@ -12,6 +12,7 @@ const ALL = [
   'rabbitmq-plugins',
   'rabbitmq-queues',
   'rabbitmq-server',
+  'rabbitmq-streams',
   'rabbitmq-upgrade',
   'rabbitmqadmin',
   'rabbitmqctl',

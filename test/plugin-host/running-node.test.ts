@@ -50,6 +50,7 @@ test('rabbitmq-plugins opens and closes ports, fails for a port in use, and its 
     'rabbitmq-plugins',
     'rabbitmq-diagnostics',
     'rabbitmq-queues',
+    'rabbitmq-streams',
     'rabbitmq-upgrade',
   ]) {
     assert.equal(spawnSync(join(repositoryRoot, 'bin', name), ['--version'], { encoding: 'utf8' }).stdout, '3.13.7\n');

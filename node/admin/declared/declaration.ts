@@ -43,6 +43,11 @@ export function change<const Fields extends OperationFields>(own: Change<Fields,
   return { tag: 'administrator', isChange: true, ...own } as CoreOperation; // the transports check the input
 }
 
+/** Declares an operation that changes nothing. By default, it needs the tag monitoring. */
+export function question<const Fields extends OperationFields>(own: Change<Fields, BrokerOperations>): CoreOperation {
+  return { ...change({ tag: 'monitoring', ...own }), isChange: false };
+}
+
 /** Like `change`, for an operation that can also run on a copy of the metadata. */
 export function previewable<const Fields extends OperationFields>(
   own: Change<Fields, PreviewableOperations>,

@@ -25,6 +25,7 @@ import { missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { checkUserName, invalidPatternText } from '../access/user-operations.ts';
+import { missingQueueFeature } from '../feature-operations.ts';
 import { clusterNameOf } from '../parameters/parameter-operations.ts';
 
 /** AMQP 0-9-1 cannot transmit longer names and routing keys. */
@@ -45,11 +46,11 @@ export function exchangeProblems(exchange: ExchangeDefinition, type: ExchangeTyp
   ];
 }
 
-export function queueProblems(queue: QueueDefinition): Problems {
+export function queueProblems(queue: QueueDefinition, view: MetadataView): Problems {
   const { name } = queue;
   // Accept names that the server has generated, because exports contain such durable queues.
   const reserved = name.startsWith('amq.gen-') ? null : refusalOf(() => checkNotReserved('queue', name));
-  return [lengthProblem('name', name), reserved, ...argumentProblems(queue)];
+  return [lengthProblem('name', name), reserved, missingQueueFeature(view, queue.type), ...argumentProblems(queue)];
 }
 
 /**
@@ -87,7 +88,9 @@ export function bindingProblems(
 export function settingProblems(command: Command, view: MetadataView, pluginKeys: PolicyKeys): Problems {
   switch (command.type) {
     case 'put-vhost':
-      return command.vhost.name === '' ? ['virtual host name cannot be empty'] : [];
+      return command.vhost.name === ''
+        ? ['virtual host name cannot be empty']
+        : [missingQueueFeature(view, command.vhost.defaultQueueType)];
     case 'set-cluster-name':
       return [refusalOf(() => clusterNameOf(command.name))];
     case 'put-policy': {

@@ -120,12 +120,12 @@ class Planner {
     const difference = found === null ? null : queueDifference(found, queue);
     if (found !== null && difference === null) return;
     if (found === null) this.queues.set(key, queue);
-    this.accept({ ...item, command: { ...command, queue } }, [difference, ...queueProblems(queue)]);
+    this.accept({ ...item, command: { ...command, queue } }, [difference, ...queueProblems(queue, this.view)]);
   }
 
   private withDefaultType(queue: QueueDefinition): QueueDefinition {
     const type = (this.vhosts.get(queue.vhost) ?? this.view.get('vhosts', queue.vhost))?.defaultQueueType;
-    if (type !== 'quorum' || !queue.isDurable || queue.isAutoDelete) return queue;
+    if ((type !== 'quorum' && type !== 'stream') || !queue.isDurable || queue.isAutoDelete) return queue;
     return { ...queue, type, arguments: [...queue.arguments, ['x-queue-type', { t: 'S', v: type }]] };
   }
 

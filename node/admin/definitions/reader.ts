@@ -350,9 +350,9 @@ class DefinitionsReader implements ReadDefinitions {
   }
 
   private queueType(type: unknown, what: string): QueueDefinition['type'] | null {
-    if (type === 'classic' || type === 'quorum') return type;
+    if (type === 'classic' || type === 'quorum' || type === 'stream') return type;
     const isName = typeof type === 'string';
-    const text = `unsupported ${what} ${isName ? `'${shortened(type)}'` : found(type)}: expected classic or quorum`;
+    const text = `unsupported ${what} ${isName ? `'${shortened(type)}'` : found(type)}: expected classic, quorum or stream`;
     (isName ? this.unsupported : this.mistakes).push(mistakeAt(this.current, text));
     return null;
   }

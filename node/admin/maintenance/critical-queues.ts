@@ -10,7 +10,7 @@ interface Rule {
 }
 
 const RULES = {
-  /** Quorum queues that have no majority without the node. */
+  /** Quorum queues and streams that have no majority without the node. */
   quorum: {
     columns: ['members', 'online'],
     isCritical: ({ members, online }, node) =>

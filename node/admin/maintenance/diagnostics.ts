@@ -64,7 +64,7 @@ export class Diagnostics {
     if (metadata.view.size('nodes') === 1) return [];
     if (check !== 'sync') return criticalQueues(this.objects, name, check);
     return (await this.objects.sortedQueues()).filter(({ type, replication }) => {
-      if (type !== 'quorum' || replication === null || replication.inSync.includes(nodeId)) return false;
+      if (type === 'classic' || replication === null || replication.inSync.includes(nodeId)) return false;
       return replication.replicas.some((replica) => replica.nodeId === nodeId);
     });
   }

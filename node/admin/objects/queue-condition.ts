@@ -13,6 +13,8 @@ import { replicaState } from './replica-rows.ts';
 export const SLOW_MS = 60_000;
 /** A queue is nearly full when it has reached this fraction of a limit. */
 export const NEARLY_FULL = 0.9;
+/** A consumer of a stream is far behind from this number of messages on. */
+export const FAR_BEHIND = 100_000;
 
 /** Returns the word for the most serious problem, or null if the queue has no problem. */
 export function conditionOf(row: QueueRow): string | null {
@@ -20,7 +22,10 @@ export function conditionOf(row: QueueRow): string | null {
   if (queueProblem(definition) !== null) return 'invalid';
   if (status === null || status.state === 'down') return 'down';
   if (replicas !== null && replicaState(replicas, definition, 0) === 'minority') return 'minority';
-  if (status.ready > 0) {
+  if (definition.type === 'stream') {
+    if (queue?.consumers().some(({ isActive, stream }) => isActive && (stream?.lag ?? 0) >= FAR_BEHIND))
+      return 'lagging';
+  } else if (status.ready > 0) {
     const used = usedShare(row, status);
     if (used >= 1) return 'full';
     if (status.consumers > 0 && queue?.consumers().every(isStalled)) return 'stuck';

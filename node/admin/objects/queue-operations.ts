@@ -1,11 +1,12 @@
 /**
- * Purges and deletes queues for operators. Makes the same calls on the queue as a channel does, wrapped in promises.
+ * Purges and deletes queues for operators, and asks streams. Makes the same calls as a channel, wrapped in promises.
  */
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
-import type { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { MOVED_RETRIES_MAX, MOVED_RETRY_MS, replyTo } from '../../network/consuming/ask-queue.ts';
 
 /** Where live queues are found. */
@@ -38,6 +39,19 @@ export class QueueOperations {
     const reply = await this.ask(vhost, name, 'Queue not found', (queue, sink) => queue.remove(conditions, sink, 0));
     if (reply.type !== 'removed') return 0;
     return reply.isCountUnknown === true ? null : reply.count;
+  }
+
+  /** Returns the result of a call of a stream. @throws AdminRefusal no-queue, invalid, unavailable */
+  async askStream<T>(vhost: string, name: string, call: (stream: Stream) => Promise<T>): Promise<T> {
+    const queue = this.queues.find(vhost, name);
+    if (queue === null) throw new AdminRefusal('no-queue', `no stream '${name}' in vhost '${vhost}'`);
+    if (!isStream(queue))
+      throw new AdminRefusal('invalid', `'${name}' is a ${queue.definition.type} queue: expected a stream`);
+    try {
+      return await call(queue);
+    } catch (error) {
+      throw error instanceof Refusal ? refusalOf(error) : error;
+    }
   }
 
   /** Calls the queue, and repeats the call if the leader has moved. */

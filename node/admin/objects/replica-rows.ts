@@ -87,7 +87,7 @@ export function replicaState(
   const members = rows.filter(({ isInSync }) => isInSync);
   const present = members.filter(({ isRunning }) => isRunning);
   if (present.length < members.length && present.length < minInSync) return 'minority';
-  // A quorum queue synchronises automatically. Its column `online` shows missing members.
+  // A quorum queue or stream synchronises automatically. Its column `online` shows missing members.
   if (type !== 'classic' || members.length === rows.length) return null;
   const shares = rows.flatMap(({ isInSync, synced }) => (isInSync || synced === null || synced === 0 ? [] : [synced]));
   if (shares.length === 0 || isSyncStopped) return 'unsynchronised';

@@ -1,6 +1,6 @@
 /**
- * Adds and removes members of one quorum queue, or of all matching queues. Any node may be asked. If the member to
- * remove leads its queue, the leadership moves first.
+ * Adds and removes members of one quorum queue or stream, or of all matching ones. Any node may be asked. If the member
+ * to remove leads its queue, the leadership moves first.
  *
  * Texts are those of rabbitmq-queues 3.10.8.
  */
@@ -15,6 +15,9 @@ import { propose } from '../metadata-proposer.ts';
 import { type ClusterPeers, isRunning } from '../peers/cluster-operations.ts';
 import type { Report } from '../peers/peer-questions.ts';
 import { patternOf } from './replica-operations.ts';
+
+/** The types of queues whose replicas an operator adds and removes. */
+export type MemberType = 'quorum' | 'stream';
 
 export type MemberPlacement = Pick<QueuePlacement, 'memberStep'>;
 
@@ -66,8 +69,8 @@ export interface MemberOutcome {
 }
 
 /**
- * Operations on the members of quorum queues, as in rabbitmq-queues. Methods that take a queue name throw the
- * AdminRefusal no-queue or unavailable.
+ * Operations on the members of quorum queues and streams, as in rabbitmq-queues and rabbitmq-streams. Methods that take
+ * a queue name throw the AdminRefusal no-queue or unavailable.
  */
 export class MemberOperations {
   private readonly metadata: MetadataClient;
@@ -86,7 +89,7 @@ export class MemberOperations {
   }
 
   async quorumStatus(vhost: string, name: string): Promise<readonly QuorumMember[]> {
-    const queue = this.quorum(vhost, name, 'Cannot get quorum status of a classic queue');
+    const queue = this.find(vhost, name, 'quorum', 'Cannot get quorum status of');
     const told = await this.positionsOf(queue);
     return membersOf(queue).map((nodeId): QuorumMember => {
       const node = this.metadata.view.get('nodes', nodeId);
@@ -114,16 +117,16 @@ export class MemberOperations {
   }
 
   /** Adds a member, which then fetches the messages in the background. */
-  async add(vhost: string, name: string, nodeName: string): Promise<void> {
-    const queue = this.quorum(vhost, name);
+  async add(vhost: string, name: string, nodeName: string, type: MemberType = 'quorum'): Promise<void> {
+    const queue = this.find(vhost, name, type);
     const node = this.nodeOf(nodeName);
     if (node === null || !this.isRunning(node)) throw new AdminRefusal('unavailable', 'node_not_running');
-    if (node.kind === 'ram') throw new AdminRefusal('unavailable', 'a ram node can not be a member of a quorum queue');
+    if (node.kind === 'ram') throw new AdminRefusal('unavailable', `a ram node can not be a member of a ${type} queue`);
     await this.changeOne(queue, { nodeId: node.nodeId, isMember: true });
   }
 
-  async delete(vhost: string, name: string, nodeName: string): Promise<void> {
-    const queue = this.quorum(vhost, name);
+  async delete(vhost: string, name: string, nodeName: string, type: MemberType = 'quorum'): Promise<void> {
+    const queue = this.find(vhost, name, type);
     const nodeId = this.nodeOf(nodeName)?.nodeId;
     if (nodeId === undefined) return; // the node is not a member
     if (isOnly(queue, nodeId)) throw new AdminRefusal('unavailable', 'last_node');
@@ -131,11 +134,15 @@ export class MemberOperations {
   }
 
   /** @throws AdminRefusal invalid */
-  async grow({ nodeName, strategy, vhostPattern, queuePattern }: GrowRequest): Promise<readonly MemberOutcome[]> {
+  async grow(
+    { nodeName, strategy, vhostPattern, queuePattern }: GrowRequest,
+    type: MemberType = 'quorum',
+  ): Promise<readonly MemberOutcome[]> {
     const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
     const node = this.nodeOf(nodeName);
     if (node === null || !this.isRunning(node) || node.kind === 'ram') return [];
     const isMeant = (queue: QueueDefinition): boolean =>
+      queue.type === type &&
       !membersOf(queue).includes(node.nodeId) &&
       (strategy === 'all' || membersOf(queue).length % 2 === 0) &&
       vhosts.test(queue.vhost) === 'match' &&
@@ -143,10 +150,40 @@ export class MemberOperations {
     return this.changeAll(isMeant, { nodeId: node.nodeId, isMember: true });
   }
 
-  async shrink(nodeName: string): Promise<readonly MemberOutcome[]> {
+  async shrink(nodeName: string, type: MemberType = 'quorum'): Promise<readonly MemberOutcome[]> {
     const nodeId = this.nodeOf(nodeName)?.nodeId;
     if (nodeId === undefined) return [];
-    return this.changeAll((queue) => membersOf(queue).includes(nodeId), { nodeId, isMember: false });
+    return this.changeAll((queue) => queue.type === type && membersOf(queue).includes(nodeId), {
+      nodeId,
+      isMember: false,
+    });
+  }
+
+  /**
+   * Hands a stream to another replica that is in sync, if it has one.
+   * @param nodeName the new leader, or null for any
+   * @returns the name of the leader
+   */
+  async handOver(vhost: string, name: string, nodeName: string | null): Promise<string> {
+    const queue = this.find(vhost, name, 'stream', 'Cannot restart');
+    const able = (queue.replication?.inSync ?? [queue.leader])
+      .flatMap((nodeId) => this.metadata.view.get('nodes', nodeId) ?? [])
+      .filter((node) => this.isRunning(node) && node.drain === undefined && (nodeName ?? node.name) === node.name);
+    const to = able.find(({ nodeId }) => nodeId !== queue.leader) ?? able[0];
+    if (to === undefined) {
+      const where = nodeName === null ? '' : ` on ${nodeName}`;
+      throw new AdminRefusal(
+        'unavailable',
+        `the stream has no replica${where} that runs, is in sync and is not drained`,
+      );
+    }
+    for (let pauses = 0; pauses < PAUSES_MAX; pauses++) {
+      const { leader } = this.find(vhost, name, 'stream');
+      if (leader === to.nodeId) return to.name;
+      this.peers?.replicas.moveLeaders([{ queueId: queue.id, from: leader, to: to.nodeId }]);
+      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    }
+    throw new AdminRefusal('unavailable', `${to.name} did not take over within ${PAUSES_MAX * PAUSE_MS} ms`);
   }
 
   private nodeOf(name: string): NodeDefinition | null {
@@ -158,15 +195,14 @@ export class MemberOperations {
     return isRunning(node, this.nodeId, this.peers?.questions ?? null);
   }
 
-  /** @throws AdminRefusal no-queue, unavailable for a classic queue */
-  private quorum(
-    vhost: string,
-    name: string,
-    notForClassic = 'Cannot add members to a classic queue',
-  ): QueueDefinition {
+  /** @throws AdminRefusal no-queue, unavailable for a queue of another type */
+  private find(vhost: string, name: string, type: MemberType, refusal = 'Cannot add members to'): QueueDefinition {
     const queue = this.metadata.view.get('queues', rowKey(vhost, name));
     if (queue === null) throw new AdminRefusal('no-queue', 'not_found');
-    if (queue.type !== 'quorum') throw new AdminRefusal('unavailable', notForClassic);
+    if (queue.type !== type) {
+      const hint = [queue.type, type].includes('stream') ? `: expected a ${type} queue` : '';
+      throw new AdminRefusal('unavailable', `${refusal} a ${queue.type} queue${hint}`);
+    }
     return queue;
   }
 
@@ -179,7 +215,7 @@ export class MemberOperations {
     isMeant: (queue: QueueDefinition) => boolean,
     change: MemberChange,
   ): Promise<readonly MemberOutcome[]> {
-    const all = [...this.metadata.view.rows('queues')].filter((queue) => queue.type === 'quorum' && isMeant(queue));
+    const all = [...this.metadata.view.rows('queues')].filter(isMeant);
     const outcomes: MemberOutcome[] = [];
     for (let at = 0; at < all.length; at += AT_ONCE) {
       const some = all.slice(at, at + AT_ONCE);

@@ -34,10 +34,10 @@ export interface DisputeControl {
 /** Publishes messages to their queue again. Resolves with their number. @throws Refusal */
 export type Republish = (queueId: number, source: MessageSource) => Promise<number>;
 
-export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum'];
+export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum', 'stream'];
 
 export interface RebalanceRequest {
-  /** all, classic or quorum. */
+  /** all, classic, quorum or stream. */
   readonly type: string;
   /** Regular expressions, matched anywhere; empty for all. */
   readonly vhostPattern: string;
@@ -49,6 +49,7 @@ export interface LeaderCount {
   readonly nodeName: string;
   readonly quorum: number;
   readonly classic: number;
+  readonly stream: number;
 }
 
 /**
@@ -104,11 +105,11 @@ export class ReplicaOperations {
     return replicas.rows.some(({ isInSync, isRunning }) => isRunning && !isInSync);
   }
 
-  /** @throws AdminRefusal no-queue, unavailable for a quorum queue */
+  /** @throws AdminRefusal no-queue, unavailable for a quorum queue or a stream */
   private classic(vhost: string, name: string): QueueDefinition {
     const queue = this.view.get('queues', rowKey(vhost, name));
     if (queue === null) throw new AdminRefusal('no-queue', 'not_found');
-    if (queue.type === 'quorum') throw new AdminRefusal('unavailable', 'quorum_queue_not_supported');
+    if (queue.type !== 'classic') throw new AdminRefusal('unavailable', `${queue.type}_queue_not_supported`);
     return queue;
   }
 
@@ -143,7 +144,7 @@ export class ReplicaOperations {
   /** Spreads the leaders over the nodes and returns the new distribution. @throws AdminRefusal invalid */
   async rebalance({ type, vhostPattern, queuePattern }: RebalanceRequest): Promise<readonly LeaderCount[]> {
     if (!REBALANCE_TYPES.includes(type)) {
-      throw new AdminRefusal('invalid', `type ${type} is not supported. Try one of all, classic, quorum.`);
+      throw new AdminRefusal('invalid', `type ${type} is not supported. Try one of all, classic, quorum, stream.`);
     }
     const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
     const meant = new Set<number>();
@@ -158,12 +159,12 @@ export class ReplicaOperations {
   }
 
   private leaderCounts(isMeant: (queue: QueueDefinition) => boolean): readonly LeaderCount[] {
-    const counts = new Map<string, { nodeName: string; quorum: number; classic: number }>();
+    const counts = new Map<string, { nodeName: string; quorum: number; classic: number; stream: number }>();
     for (const queue of this.view.rows('queues')) {
       const nodeName = this.view.get('nodes', queue.leader)?.name;
       if (nodeName === undefined || !isMeant(queue)) continue;
-      const count = counts.get(nodeName) ?? { nodeName, quorum: 0, classic: 0 };
-      count[queue.type === 'quorum' ? 'quorum' : 'classic']++;
+      const count = counts.get(nodeName) ?? { nodeName, quorum: 0, classic: 0, stream: 0 };
+      count[queue.type]++;
       counts.set(nodeName, count);
     }
     return [...counts.values()].sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1));

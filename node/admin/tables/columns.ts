@@ -21,6 +21,7 @@ import { exchangeProblem, queueProblem } from '../../broker/definition-problems.
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
 import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
+import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
 import { sourcedSettings } from '../objects/queue-settings.ts';
@@ -58,6 +59,9 @@ export interface ExchangeRow {
 const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
   row.status === null ? null : read(row.status);
 
+const ofStream = (read: (stream: StreamStatus) => number | null) => (row: QueueRow) =>
+  row.status?.stream === undefined ? null : read(row.status.stream);
+
 /** Returns a column for a counter. Counting starts when the current leader takes over. */
 const total = (read: (counters: QueueCounters) => number) => (row: QueueRow) =>
   row.queue === null ? null : read(row.queue.counters);
@@ -73,11 +77,11 @@ const mirrorPids =
 const slavePids = mirrorPids(() => true);
 const synchronisedSlavePids = mirrorPids(({ isInSync }) => isInSync);
 
-/** Lists members of a quorum queue. Without a record of replicas, the leader is the only member. */
+/** Lists members of a quorum queue or stream. Without a record of replicas, the leader is the only member. */
 const members =
   (isMeant: (member: ReplicaRow) => boolean) =>
   ({ definition, replicas, nodeName, status }: QueueRow): Cell => {
-    if (definition.type !== 'quorum') return null;
+    if (definition.type === 'classic') return null;
     const alone = { nodeName, isLeader: true, isInSync: true, isRunning: status !== null, synced: 1, lag: 0 };
     return (replicas?.rows ?? [alone]).filter(isMeant).map((member) => member.nodeName);
   };
@@ -146,9 +150,14 @@ export const queueColumns: ColumnSet<QueueRow> = {
     state: stateOf,
     idle_since: ({ status }) => idleSince(status?.idleSinceMs ?? 0),
     type: (row) => row.definition.type,
-    leader: (row) => (row.definition.type === 'quorum' ? row.nodeName : null),
+    leader: (row) => (row.definition.type === 'classic' ? null : row.nodeName),
     members: members(() => true),
     online: members(({ isRunning }) => isRunning),
+    first_offset: ofStream(({ firstOffset }) => firstOffset),
+    committed_offset: ofStream(({ nextOffset }) => nextOffset - 1),
+    first_timestamp: ofStream(({ firstTimeMs }) => firstTimeMs),
+    segments: ofStream(({ segments }) => segments),
+    disk_bytes: ofStream(({ diskBytes }) => diskBytes),
     problem: ({ definition }) => queueProblem(definition),
     condition: conditionOf,
     oldest_ready_ms: (row) => row.status?.oldestReadyMs ?? null,
@@ -307,6 +316,8 @@ export const consumerColumns: ColumnSet<ConsumerRow> = {
     accepts_messages: (row) => row.consumer.isOpen,
     credit: (row) => row.consumer.credit,
     no_credit_ms: (row) => row.consumer.noCreditMs,
+    offset: (row) => row.consumer.stream?.offset ?? null,
+    offset_lag: (row) => row.consumer.stream?.lag ?? null,
     arguments: (row) => ({ ...row.consumer.description.arguments }),
   },
 };

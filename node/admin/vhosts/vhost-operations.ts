@@ -7,6 +7,7 @@ import type { VhostDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
+import { missingQueueFeature } from '../feature-operations.ts';
 import { propose } from '../metadata-proposer.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { checkVhostMax } from './vhost-max.ts';
@@ -40,7 +41,7 @@ export class VhostOperations {
 
   async add(vhost: NewVhost & VhostChanges): Promise<void> {
     if (vhost.name === '') throw new AdminRefusal('invalid', 'virtual host name cannot be empty');
-    checkQueueType(vhost);
+    checkQueueType(this.metadata, vhost);
     checkVhostMax(this.metadata.view, [vhost.name], this.vhostsMax);
     await this.create({
       type: 'put-vhost',
@@ -51,7 +52,7 @@ export class VhostOperations {
 
   /** Changes the given fields. @throws AdminRefusal no-vhost, invalid */
   async update(name: string, changes: VhostChanges): Promise<void> {
-    checkQueueType(changes);
+    checkQueueType(this.metadata, changes);
     const reply = await propose(this.metadata, { type: 'change-vhost', name, changes });
     if (reply.type === 'not-found') throw noVhost(name);
   }
@@ -95,7 +96,9 @@ export class VhostOperations {
   }
 }
 
-function checkQueueType({ defaultQueueType: type = null }: VhostChanges): void {
-  if (type === null || type === 'classic' || type === 'quorum') return;
-  throw new AdminRefusal('invalid', `Unsupported default queue type: ${type}, expected classic or quorum`);
+function checkQueueType({ view }: MetadataClient, { defaultQueueType: type = null }: VhostChanges): void {
+  const missing = missingQueueFeature(view, type);
+  if (missing !== null) throw new AdminRefusal('invalid', missing);
+  if (type === null || type === 'classic' || type === 'quorum' || type === 'stream') return;
+  throw new AdminRefusal('invalid', `Unsupported default queue type: ${type}, expected classic, quorum or stream`);
 }

@@ -26,7 +26,8 @@ export const administrationCommands: readonly CliCommand[] = [
   command({
     name: 'update_vhost_metadata',
     group: 'Virtual hosts',
-    usage: '<vhost> [--description <description>] [--tags "<tag1>,<tag2>"] [--default-queue-type <quorum|classic>]',
+    usage:
+      '<vhost> [--description <description>] [--tags "<tag1>,<tag2>"] [--default-queue-type <quorum|classic|stream>]',
     summary: 'Changes the description, tags or default queue type of a virtual host',
     args: 1,
     check: (_args, { own }) => {

@@ -46,7 +46,8 @@ export const changeCommands: readonly CliCommand[] = [
   command({
     name: 'add_vhost',
     group: 'Virtual hosts',
-    usage: '<vhost> [--description <description> --tags "<tag1>,<tag2>,<...>" --default-queue-type <quorum|classic>]',
+    usage:
+      '<vhost> [--description <description> --tags "<tag1>,<tag2>,<...>" --default-queue-type <quorum|classic|stream>]',
     summary: 'Creates a virtual host',
     args: 1,
     banner: ([name]) => `Adding vhost "${name}" ...`,

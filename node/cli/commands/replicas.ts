@@ -10,7 +10,7 @@ import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { printBordered } from './command-parts.ts';
 
 const POLL_MS = 200;
-const TYPES: readonly string[] = ['all', 'classic', 'quorum'];
+const TYPES: readonly string[] = ['all', 'classic', 'quorum', 'stream'];
 
 const command = commandWith({ group: 'Replication' });
 
@@ -48,13 +48,13 @@ export const replicaCommands: readonly CliCommand[] = [
   ),
   command({
     name: 'rebalance',
-    usage: '< all | classic | quorum > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
+    usage: '< all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
     summary: 'Re-balances leaders of replicated queues across up-and-running cluster nodes',
     args: 1,
     banner: ([type]) => `Re-balancing leaders of ${type} queues...`,
     check: ([type]) => {
       if (TYPES.includes(type!)) return;
-      const text = `type ${type} is not supported. Try one of all, classic, quorum.`;
+      const text = `type ${type} is not supported. Try one of all, classic, quorum, stream.`;
       throw new CommandFailure(ExitCode.unavailable, text);
     },
     run: rebalance,
@@ -77,11 +77,17 @@ async function syncQueue({ link, args, options }: CommandContext): Promise<void>
 async function rebalance(context: CommandContext): Promise<void> {
   const reply = await context.link.call('Rebalance', { type: context.args[0], ...context.options.own });
   const columns = ['Node name', 'Number of quorum queues', 'Number of replicated classic queues'];
-  printBordered(context, columns, messagesOf(reply, 'nodes').map(cellsOf));
+  const nodes = messagesOf(reply, 'nodes');
+  if (nodes.some((node) => numberOf(node, 'stream') > 0)) columns.push('Number of streams');
+  printBordered(
+    context,
+    columns,
+    nodes.map((node) => cellsOf(node).slice(0, columns.length)),
+  );
 }
 
 function cellsOf(node: Fields): readonly (string | number)[] {
-  return [textOf(node, 'nodeName'), numberOf(node, 'quorum'), numberOf(node, 'classic')];
+  return [textOf(node, 'nodeName'), ...['quorum', 'classic', 'stream'].map((type) => numberOf(node, type))];
 }
 
 function disputeCommand(name: string, method: string, summary: string, verb: string): CliCommand {

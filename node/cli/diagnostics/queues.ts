@@ -52,7 +52,7 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
     args: 1,
     banner: (args) => `Will flush Raft WAL of quorum queue ${args[0]} ...`,
     run: async (context) => {
-      await requireQuorumQueue(context, 'Cannot reclaim memory of a classic queue');
+      await requireQuorumQueue(context, 'Cannot reclaim memory of');
       await context.link.call('CollectGarbage', {});
     },
   }),
@@ -64,11 +64,11 @@ async function requireQuorumQueue(context: CommandContext, refusal: string): Pro
   const queue = queues.find(({ name }) => name === context.args[0]);
   if (queue === undefined)
     throw new CommandFailure(ExitCode.unavailable, `no queue '${context.args[0]}' in vhost '${vhost}'`);
-  if (queue['type'] !== 'quorum') throw new CommandFailure(ExitCode.unavailable, refusal);
+  if (queue['type'] !== 'quorum') throw new CommandFailure(ExitCode.unavailable, `${refusal} a ${queue['type']} queue`);
 }
 
 async function peek(context: CommandContext): Promise<void> {
-  await requireQuorumQueue(context, 'Cannot peek into a classic queue');
+  await requireQuorumQueue(context, 'Cannot peek into');
   const [queue, position] = context.args;
   const request = {
     vhost: context.options.vhost,

@@ -48,7 +48,7 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_if_node_is_quorum_critical',
-    summary: 'Health check that fails if a quorum queue has no majority without the node',
+    summary: 'Health check that fails if a quorum queue or stream has no majority without the node',
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for quorum of any queues/streams ...`,
     run: (context) => checkQueues(context, 'quorum'),
@@ -62,14 +62,14 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_if_new_quorum_queue_replicas_have_finished_initial_sync',
-    summary: 'Health check that fails if a replica of a quorum queue on the node is not in sync',
+    summary: 'Health check that fails if a replica of a quorum queue or stream on the node is not in sync',
     banner: (_args, _options, nodeName) => `Checking if node ${nodeName} runs promotable replicas of any queues ...`,
     run: (context) => checkQueues(context, 'sync'),
   }),
   command({
     name: 'await_online_quorum_plus_one',
     usage: '[--timeout <timeout>]',
-    summary: 'Waits until all quorum queues have a majority without the node',
+    summary: 'Waits until all quorum queues and streams have a majority without the node',
     banner: (_args, options) =>
       `Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for ${options.timeoutSeconds} seconds...`,
     run: (context) =>

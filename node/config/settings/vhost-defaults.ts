@@ -3,8 +3,8 @@ import { scalar } from '../setting.ts';
 import { textMap } from '../setting-collections.ts';
 import { oneOf } from '../values.ts';
 
-type QueueType = 'classic' | 'quorum';
-const queueType = oneOf('classic', 'quorum');
+type QueueType = 'classic' | 'quorum' | 'stream';
+const queueType = oneOf('classic', 'quorum', 'stream');
 
 export const vhostDefaultSettings = {
   defaultQueueType: scalar<QueueType, QueueType>({

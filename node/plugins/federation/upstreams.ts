@@ -72,7 +72,10 @@ export type BrokenLink = Pick<Link, 'object' | 'upstreamName' | 'remoteName'> & 
 type Entry = Partial<Upstream> & { readonly upstream: string };
 
 export function linksOf(definitions: api.Definitions): readonly (Link | BrokenLink)[] {
-  const objects = definitions.withPolicy(POLICY_KEYS).filter((object) => !object.arguments['x-internal-purpose']);
+  // A queue link takes messages away from its upstream, which is not possible with a stream.
+  const objects = definitions
+    .withPolicy(POLICY_KEYS)
+    .filter((it) => it.type !== 'stream' && !it.arguments['x-internal-purpose']);
   const [upstreams, sets] = [definitions.parameters(UPSTREAM), definitions.parameters(SET)];
   const problems = new Map(upstreams.map((it) => [it, it.isPaused ? PAUSED : definitions.problemOf(it)]));
   const { clusterName } = definitions;

@@ -12,7 +12,8 @@ export const localRandomType: ExchangeType = {
   checkBinding({ routingKey, destinationType }) {
     if (routingKey !== '') return `Non empty binding '${routingKey}' key not permitted`;
     if (destinationType === 'exchange') return 'Destination not found';
-    return destinationType === 'quorum' ? 'Queue type rabbit_quorum_queue not valid for this exchange type' : null;
+    if (destinationType === 'classic') return null;
+    return `Queue type rabbit_${destinationType}_queue not valid for this exchange type`;
   },
 
   createTable() {

@@ -15,7 +15,7 @@ import { ChannelCounters, type ConnectionCounters } from '../../broker/front-end
 import { addCounters, type CounterSums, sumsOf } from '../../broker/meters/counter-sums.ts';
 import type { QueueCounters } from '../../broker/queue/queue.ts';
 import { channelMetrics } from './families/clients.ts';
-import { queueCoarseMetrics, queueMetrics, replicaMetrics } from './families/queues.ts';
+import { queueCoarseMetrics, queueMetrics, replicaMetrics, streamConsumerMetrics } from './families/queues.ts';
 import type { ObjectMetric } from './object-metric.ts';
 import { channelRows, clusterQueues, connectionRows, EVERYTHING, QueueRow } from './rows.ts';
 import type { MetricSources } from './sources.ts';
@@ -50,7 +50,7 @@ export interface Totals {
   readonly links: { incoming: number; outgoing: number };
 }
 
-const allQueueMetrics = [...queueCoarseMetrics, ...queueMetrics, ...replicaMetrics];
+const allQueueMetrics = [...queueCoarseMetrics, ...queueMetrics, ...replicaMetrics, ...streamConsumerMetrics];
 
 export class TotalsReader {
   private readonly sources: MetricSources;

@@ -22,7 +22,13 @@ import { type FindingGroup, FindingGroups } from './finding-groups.ts';
 /** Maximum number of exchanges that a node reports. It chooses those with the most unroutable messages. */
 const EXCHANGES_MAX = 50;
 /** Warnings that describe a configuration, or repeat that a node is down. Only `explain queue` shows them. */
-const OMITTED: ReadonlySet<string> = new Set(['replicas-missing', 'dead-letter-cycle', 'expires', 'message-ttl']);
+const OMITTED: ReadonlySet<string> = new Set([
+  'replicas-missing',
+  'dead-letter-cycle',
+  'expires',
+  'message-ttl',
+  'no-retention',
+]);
 /** Codes of queues whose messages wait on purpose. */
 const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed', 'session-offline']);
 
@@ -109,7 +115,7 @@ function examine(
   const [numbers = null] = parts.rows.ofQueue('queues', queue, numberColumns);
   const consumers = [...parts.rows.ofQueue('consumers', queue, consumerStateColumns)];
   const { findings } = explainQueue(queueStateOf(parts, vhost, queue, { numbers, consumers }, stores));
-  const waitMs = queue.status().oldestReadyMs ?? 0;
+  const waitMs = queue.definition.type === 'stream' ? 0 : (queue.status().oldestReadyMs ?? 0);
   const reported = findings.filter((finding) => isReported(finding, waitMs));
   const object = { kind: 'queue', vhost: vhost.name, name: queue.definition.name } as const;
   for (const finding of reported) {

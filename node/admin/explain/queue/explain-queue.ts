@@ -11,19 +11,22 @@ import { explainConsumers } from './explain-consumers.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
 import { sessionDown } from './explain-session.ts';
+import { explainStream } from './explain-stream.ts';
 import type { QueueState, ReplicaState } from './queue-state.ts';
 
 export function explainQueue(queue: QueueState): Explanation {
+  const { retention } = queue;
   const findings = [
     definition(queue),
     queue.numbers === null ? availability(queue) : null,
     ...replicas(queue),
-    ...explainConsumers(queue),
-    ...explainLimits(queue),
+    ...(retention === undefined
+      ? [...explainConsumers(queue), ...explainLimits(queue)]
+      : explainStream(queue, retention)),
     paused(queue),
     explainAlarms(queue.alarms),
     explainPermission(queue),
-    totals(queue),
+    retention === undefined ? totals(queue) : null,
     explainPolicies(queue.policies),
   ];
   return explanationOf(`queue '${queue.name}' in vhost '${queue.vhost}'`, findings);
@@ -37,7 +40,12 @@ function definition({ definitionProblem }: QueueState): Finding | null {
 }
 
 /** Explains a queue whose leader is missing or does not answer. */
-export function availability({ name, leader, replicas }: Pick<QueueState, 'name' | 'leader' | 'replicas'>): Finding {
+export function availability({
+  name,
+  type,
+  leader,
+  replicas,
+}: Pick<QueueState, 'name' | 'leader' | 'replicas'> & Partial<Pick<QueueState, 'type'>>): Finding {
   const holders = replicas.length === 0 ? [] : [`replicas on ${names(replicas.map(({ nodeName }) => nodeName))}`];
   if (leader === null) {
     const synced = replicas.filter(({ isInSync }) => isInSync).map(({ nodeName }) => nodeName);
@@ -51,10 +59,11 @@ export function availability({ name, leader, replicas }: Pick<QueueState, 'name'
   const ofSession = replicas.length > 1 ? null : sessionDown(name, leader);
   if (ofSession !== null) return ofSession;
   const text = `The node that leads the queue, '${leader}', does not answer: the queue cannot take or deliver messages.`;
+  const remedy = type === 'stream' ? 'add_replica' : 'the policy key ha-mode or the type quorum';
   const advice =
     replicas.length > 1
       ? 'Another replica takes over within seconds if it has all messages. Otherwise, start the node.'
-      : 'Start the node. To survive the loss of a node, give the queue replicas with the policy key ha-mode or the type quorum.';
+      : `Start the node. To survive the loss of a node, give the queue replicas with ${remedy}.`;
   return problem('leader-down', text, holders, advice);
 }
 

@@ -6,7 +6,7 @@ import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadat
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
 import { queueProblem } from '../../../broker/definition-problems.ts';
-import { queueArguments } from '../../../broker/queue/arguments.ts';
+import { queueArguments, streamSettings } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
@@ -28,6 +28,8 @@ export const numberColumns = [
   'total_dropped',
   'total_dead_lettered',
   'total_dead_letters_lost',
+  'first_offset',
+  'disk_bytes',
 ] as const;
 
 export const consumerStateColumns = [
@@ -42,6 +44,8 @@ export const consumerStateColumns = [
   'oldest_unacknowledged_ms',
   'consumer_timeout',
   'accepts_messages',
+  'offset',
+  'offset_lag',
 ] as const;
 
 /** The answers of a queue's leader. `numbers` is null if there was none. */
@@ -70,6 +74,7 @@ export function queueStateOf(
     numbers: numbers === null ? null : numbersOf(numbers),
     consumers: consumers.map(consumerOf),
     settings: queue.settings,
+    ...(definition.type === 'stream' && { retention: streamSettings(definition, effective.definition) }),
     origins: originsOf(definition, effective),
     limitPolicies: ['max-length', 'max-length-bytes'].flatMap((key) => limitPolicyOf(definition, effective, key) ?? []),
     deadLetter: deadLetterTarget(vhost, queue),
@@ -106,6 +111,7 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 function numbersOf(cells: readonly Cell[]): QueueNumbers {
   const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
   const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
+  const [firstOffset, diskBytes] = cells.slice(numberColumns.indexOf('first_offset'));
   const totals = {
     published: numberOf(published),
     acknowledged: acknowledged ?? 0,
@@ -119,6 +125,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
     unsettled: numberOf(unsettled),
     readyBytes: numberOf(readyBytes),
     ...(typeof oldestReadyMs === 'number' && { oldestReadyMs }),
+    ...(typeof firstOffset === 'number' && { stream: { firstOffset, diskBytes: numberOf(diskBytes) } }),
     state: String(state),
     totals: typeof published === 'number' ? totals : null,
   };
@@ -128,6 +135,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
 function consumerOf([noCreditMs, ...cells]: readonly Cell[]): ConsumerState {
   const [consumerTag, connection, user, isAckRequired, isActive, prefetch, unsettled, oldestMs, timeoutMs, isOpen] =
     cells;
+  const [offset, lag] = cells.slice(consumerStateColumns.indexOf('offset') - 1);
   return {
     consumerTag: String(consumerTag),
     connection: typeof connection === 'string' ? connection : 'unknown',
@@ -140,6 +148,7 @@ function consumerOf([noCreditMs, ...cells]: readonly Cell[]): ConsumerState {
     timeoutMs: numberOf(timeoutMs),
     isOpen: isOpen !== false,
     noCreditMs: typeof noCreditMs === 'number' ? noCreditMs : null,
+    ...(typeof offset === 'number' && { stream: { offset, lag: numberOf(lag) } }),
   };
 }
 
@@ -156,7 +165,8 @@ export function originsOf(queue: QueueDefinition, policies: EffectivePolicy): Re
     const own = argument !== null && 'v' in argument ? argument.v : undefined;
     if (own === undefined && fromPolicy === undefined) continue;
     const isOwn =
-      fromPolicy === undefined || (own !== undefined && (kind !== 'number' || Number(own) <= Number(fromPolicy)));
+      fromPolicy === undefined ||
+      (own !== undefined && queue.type !== 'stream' && (kind !== 'number' || Number(own) <= Number(fromPolicy)));
     origins[name] = isOwn ? `argument ${name}` : policyText(policies, policyKey ?? '', fromPolicy);
   }
   return origins;

@@ -3,7 +3,7 @@
  * queue's leader and from the nodes of the cluster.
  */
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
-import type { QueueSettings } from '../../../broker/queue/arguments.ts';
+import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
 
 export interface ConsumerState {
   readonly consumerTag: string;
@@ -23,6 +23,8 @@ export interface ConsumerState {
   readonly isOpen: boolean;
   /** Time since the credit of an AMQP 1.0 receiver ran out. Null if it has credit, and for other protocols. */
   readonly noCreditMs: number | null;
+  /** Only for a stream: the next offset to read, and the number of messages from there on. */
+  readonly stream?: { readonly offset: number; readonly lag: number };
 }
 
 /** Numbers that only the queue's leader knows. */
@@ -32,6 +34,7 @@ export interface QueueNumbers {
   readonly readyBytes: number;
   /** Age of the oldest ready message; absent if it is unknown. */
   readonly oldestReadyMs?: number;
+  readonly stream?: { readonly firstOffset: number; readonly diskBytes: number };
   /** running, flow, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;
   /** Totals since the current leader took over. Null if the leader runs an older release. */
@@ -100,6 +103,8 @@ export interface QueueState {
   readonly numbers: QueueNumbers | null;
   readonly consumers: readonly ConsumerState[];
   readonly settings: QueueSettings;
+  /** Only for a stream. It replaces `settings`. */
+  readonly retention?: StreamSettings;
   /** Where each setting comes from, by the name of its queue argument: `argument x-max-length`, `policy 'p'`. */
   readonly origins: Readonly<Record<string, string>>;
   readonly limitPolicies: readonly LimitPolicy[];

@@ -59,6 +59,7 @@ const GENERAL_KEYS: readonly QueueKey[] = [
   converted('slave_nodes', 'slave_pids', nodesOfPids),
   converted('synchronised_slave_nodes', 'synchronised_slave_pids', nodesOfPids),
   ...['leader', 'members', 'online', 'problem'].map(reported),
+  ...['first_offset', 'committed_offset', 'first_timestamp', 'segments', 'disk_bytes'].map(reported),
   ...['policy', 'operator_policy'].map(nullable),
 ];
 

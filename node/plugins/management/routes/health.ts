@@ -75,7 +75,7 @@ export const healthRoutes: readonly Route[] = [
   },
   criticalCheck(
     '/api/health/checks/node-is-quorum-critical',
-    'Checks that quorum queues keep a majority if this node stops.',
+    'Checks that quorum queues and streams keep a majority if this node stops.',
     'quorum',
     'There are quorum queues that would lose their quorum if the target node is shut down',
   ),

@@ -13,6 +13,7 @@ import {
   queueMetrics,
   queuePublished,
   replicaMetrics,
+  streamConsumerMetrics,
 } from './queues.ts';
 import { exchangeBindings, exchangeName, exchangePublished, vhostStatus } from './topology.ts';
 
@@ -32,6 +33,7 @@ export const objectFamilies: ReadonlyMap<string, readonly ListedMetric[]> = new 
   ['queue_consumer_count', listed(queueRows, [queueConsumers])],
   ['queue_metrics', listed(queueRows, queueMetrics)],
   ['queue_replica_metrics', listed(queueRows, replicaMetrics)],
+  ['stream_consumer_metrics', listed(queueRows, streamConsumerMetrics)],
   ['connection_coarse_metrics', listed(connectionRows, connectionCoarseMetrics)],
   ['connection_metrics', listed(connectionRows, connectionMetrics)],
   ['channel_metrics', listed(channelRows, channelMetrics)],

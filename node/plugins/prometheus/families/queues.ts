@@ -70,9 +70,25 @@ export const queueMetrics: readonly QueueMetric[] = [
   ofStatus('messages_persistent', 'Messages that survive a restart', ({ persistent }) => persistent),
   ofStatus('messages_persistent_bytes', 'Body size of persistent messages', ({ persistentBytes }) => persistentBytes),
   ofStatus('head_message_timestamp', 'Timestamp property of the first ready message', headSeconds, 'none'),
+  objectGauge('rabbitmq_stream_segments', 'Segment files of streams', ({ status }) => status.stream?.segments ?? null),
   ofCounter('rabbitmq_queue_disk_reads_total', 'Messages that the queue read from disk', 'diskReads'),
   ofCounter('rabbitmq_queue_disk_writes_total', 'Messages that the queue passed to the store', 'diskWrites'),
   ofCounter('warren_queue_dead_letters_lost_total', 'Dead letters that reached no queue', 'deadLettersLost'),
+];
+
+/** Members of a group that wait for their turn are not behind. */
+function consumerLag({ queue }: QueueRow): number | null {
+  if (queue.definition.type !== 'stream') return null;
+  return queue.consumers().reduce((most, { isActive, stream }) => Math.max(most, isActive ? (stream?.lag ?? 0) : 0), 0);
+}
+
+export const streamConsumerMetrics: readonly QueueMetric[] = [
+  objectGauge(
+    'rabbitmq_stream_consumer_max_offset_lag',
+    'Messages that the slowest consumer of a stream has not read',
+    consumerLag,
+    'max',
+  ),
 ];
 
 /** RabbitMQ counts these for each pair of channel and queue. Warren counts them for each queue. */

@@ -54,7 +54,7 @@ export const vhostRoutes: readonly Route[] = [
     body: {
       description: { type: 'string', text: 'Any text.' },
       tags: { type: 'string', text: 'Separated by commas, or a list.' },
-      default_queue_type: { type: 'string', text: 'classic or quorum.' },
+      default_queue_type: { type: 'string', text: 'classic, quorum or stream.' },
       tracing: { type: 'boolean', text: 'Copies every message to the exchange amq.rabbitmq.trace.' },
     },
     handle: putVhost,

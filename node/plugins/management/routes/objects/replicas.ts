@@ -109,7 +109,7 @@ function runAction(request: ApiRequest, operations: BrokerOperations): Answer {
   const { vhost, name, type } = queueOf(request, operations);
   const action = textField(request.body, 'action');
   if (action !== 'sync' && action !== 'cancel_sync') throw badRequest('action: expected sync or cancel_sync');
-  if (type === 'quorum') throw badRequest('expected a classic queue: quorum queues synchronise automatically');
+  if (type !== 'classic') throw badRequest(`expected a classic queue: ${type} queues synchronise automatically`);
   try {
     if (action === 'sync') operations.replicas.synchronise(vhost, name);
     else operations.replicas.cancelSynchronisation(vhost, name);
@@ -136,7 +136,7 @@ async function changeMember(
 
 function quorumQueueOf(request: ApiRequest, operations: BrokerOperations): QueueDefinition {
   const queue = queueOf(request, operations);
-  if (queue.type !== 'quorum') throw unavailable('classic_queue_not_supported');
+  if (queue.type !== 'quorum') throw unavailable(`${queue.type}_queue_not_supported`);
   return queue;
 }
 
