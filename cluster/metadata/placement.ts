@@ -27,7 +27,7 @@ export interface ReplicationWish {
   /** Null means the default: a majority if there are three disc replicas or more, otherwise 1. */
   readonly minInSync: number | null;
   readonly promoteOnFailure: 'when-synced' | 'always';
-  /** Quorum queues never confirm with less than a majority. */
+  /** Quorum queues and streams never confirm with less than a majority. */
   readonly isQuorum: boolean;
 }
 
@@ -53,6 +53,7 @@ export function replicationWish(
 ): ReplicationWish | null {
   if (queue.isExclusive || queue.owner !== null) return null;
   if (queue.type === 'quorum') return quorumWish(queue, policy);
+  if (queue.type === 'stream') return streamWish(queue, policy);
   const mode = policy?.['ha-mode'];
   const params = policy?.['ha-params'];
   const floor = policy?.['ha-min-in-sync'];
@@ -94,6 +95,17 @@ function quorumWish(
   };
 }
 
+/** A stream has a replica on every disc node, unless a size is given. */
+function streamWish(
+  queue: Pick<QueueDefinition, 'arguments' | 'replication'>,
+  policy: Readonly<Record<string, unknown>> | null,
+): ReplicationWish {
+  const argument = findField(queue.arguments, 'x-initial-cluster-size');
+  const asked = policy?.['initial-cluster-size'] ?? (argument !== null && 'v' in argument ? argument.v : null);
+  const count = queue.replication?.size ?? (typeof asked === 'number' && asked >= 1 ? asked : Infinity);
+  return { ...quorumWish(queue, null), count };
+}
+
 /**
  * Returns where the leader of a new queue goes. The policy decides first, then the arguments, then the configuration. A
  * policy's keys for classic and quorum queues both apply to every queue, but the key for the queue's own type comes
@@ -106,7 +118,7 @@ export function leaderLocatorOf(
   usual: string,
 ): LeaderLocator {
   const keys = ['queue-leader-locator', 'queue-master-locator'] as const;
-  const [own, other] = queue.type === 'quorum' ? keys : ([keys[1], keys[0]] as const);
+  const [own, other] = queue.type !== 'classic' ? keys : ([keys[1], keys[0]] as const);
   const argument = findField(queue.arguments, `x-${own}`) ?? findField(queue.arguments, `x-${other}`);
   const asked = policy?.[own] ?? policy?.[other] ?? (argument !== null && argument.t === 'S' ? argument.v : usual);
   const isBalanced = ['balanced', 'random', 'least-leaders', 'min-masters'].some((name) => name === asked);

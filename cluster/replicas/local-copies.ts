@@ -72,7 +72,8 @@ export class LocalCopies {
     const copy = this.copies.get(queueId);
     if (copy === undefined) {
       // Also delete the data of a replica that has not been opened since the start.
-      if (this.unopened.some(({ id }) => id === queueId)) new Replica(queueId, this.options.store, 0).log.remove();
+      const queue = this.unopened.find(({ id }) => id === queueId);
+      if (queue !== undefined) this.open(queue, 0).log.remove();
       return;
     }
     this.copies.delete(queueId);
@@ -86,7 +87,8 @@ export class LocalCopies {
   }
 
   /** Turns the ordinary log of a queue into the log of a replica. The broker closes it first. No data is copied. */
-  private adopt({ id, vhost, name }: QueueDefinition): void {
+  private adopt(adopted: QueueDefinition): void {
+    const { id, vhost, name, type } = adopted;
     const { store, metadata } = this.options;
     this.adopting.add(id);
     const open = (): void => {
@@ -94,10 +96,14 @@ export class LocalCopies {
       if (this.isStopped) return;
       const queue = metadata.view.get('queues', rowKey(vhost, name));
       if (queue?.id === id && this.isHere(queue)) this.unopened.push(queue);
-      else new Replica(id, store, 0).log.remove();
+      else this.open(adopted, 0).log.remove();
       this.events.onOpenDue();
     };
-    this.host.listener.release(id, () => store.adopt(id, open));
+    this.host.listener.release(id, type === 'stream' ? open : () => store.adopt(id, open));
+  }
+
+  private open({ id, type }: QueueDefinition, tailBytesMax: number): Replica {
+    return new Replica(id, type === 'stream' ? this.options.streams : this.options.store, tailBytesMax);
   }
 
   private isHere(queue: QueueDefinition): queue is ReplicatedDefinition {
@@ -115,7 +121,7 @@ export class LocalCopies {
     if (copy === undefined) {
       copy = new QueueCopy(
         this.host,
-        new Replica(queue.id, this.options.store, tailShareOf(this.copies.size, this.options.tailBytesMax)),
+        this.open(queue, tailShareOf(this.copies.size, this.options.tailBytesMax)),
         queue,
         assignment,
         index,

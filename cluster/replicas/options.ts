@@ -50,6 +50,7 @@ export interface ReplicationOptions {
   readonly metadata: ReplicationMetadata;
   readonly network: PeerNetwork;
   readonly store: ReplicaStore;
+  readonly streams: Pick<ReplicaStore, 'open'>;
   readonly turn: TurnQueue;
   readonly clock: Clock;
   /** Calls `run` once after the given time. */

@@ -173,8 +173,8 @@ export class QueueCopy implements LeaderOutput {
     if (leader === null) return;
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);
-    // Consumers of a quorum queue get only committed messages, so only its settles are delayed.
-    if (this.gathering.delays(this.replica.last, this.queue.type === 'quorum' ? leader.lastPublish : -1)) return;
+    // Consumers of other types get only committed messages, so only their settles are delayed.
+    if (this.gathering.delays(this.replica.last, this.queue.type === 'classic' ? -1 : leader.lastPublish)) return;
     this.feed(leader);
     if (this.tellWhenCommitted(leader)) this.feed(leader); // the flush has committed the remaining operations
   }

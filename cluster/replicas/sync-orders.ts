@@ -26,7 +26,7 @@ export function fetchModeOf(
   view: Pick<MetadataView, 'get'>,
 ): FetchMode {
   const batchSize = policy?.['ha-sync-batch-size'];
-  const isWished = queue.type === 'quorum' || policy?.['ha-sync-mode'] === 'automatic';
+  const isWished = queue.type !== 'classic' || policy?.['ha-sync-mode'] === 'automatic';
   return {
     isAutomatic: isWished || isSinceDeclared(queue, nodeId) || isBeingLeft(queue, view),
     positionsMax: typeof batchSize === 'number' && batchSize > 0 ? batchSize : SYNC_BATCH_SIZE,

@@ -9,12 +9,14 @@
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
+import { membersOf } from '../../cluster/metadata/members.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
+import type { StreamStore } from '../../storage/segments/stream-store.ts';
 import { BrokerAlarmBoard } from './alarm-board.ts';
 import { Announcer } from './announcer.ts';
 import { BestEffortWriter } from './best-effort.ts';
@@ -41,7 +43,7 @@ import { FirstReads } from './queue/first-reads.ts';
 import type { EffectivePolicy, LiveQueue } from './queue/live-queue.ts';
 import { LocalQueue } from './queue/local-queue.ts';
 import type { HolderId } from './queue/queue.ts';
-import { queueTypes } from './queue/registry.ts';
+import { QUEUE_TYPES } from './queue/registry.ts';
 import { MetadataQueueOwner } from './queue-owner.ts';
 import { Refusal } from './refusal.ts';
 import { QueueClient } from './remote/queue-client.ts';
@@ -51,6 +53,9 @@ import { type MessageSource, Republishing } from './republishing.ts';
 import type { Identity, Session } from './session.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './session-context.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
+import { SoloLog } from './stream/solo-log.ts';
+import { StreamClient } from './stream/stream-client.ts';
+import { StreamLeader } from './stream/stream-leader.ts';
 import { Topology } from './topology.ts';
 import { UnusableQueue } from './unusable-queue.ts';
 
@@ -59,6 +64,7 @@ export interface BrokerParts {
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: MessageStore;
+  readonly streams: StreamStore;
   readonly metadata: MetadataClient;
   readonly policies: PolicySource;
   readonly exchangeTypes: ExchangeTypes;
@@ -138,6 +144,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       messageTime: parts.messageTime,
       turn,
       store: parts.store,
+      streams: parts.streams,
       positions: null,
       deadLetters: new DeadLetterPublisher(feeding, topology, router, parts.onNote),
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
@@ -180,7 +187,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       queues,
       find: (queueId) => {
-        const queue = this.topology.queuesById.get(queueId)?.queue;
+        const queue = this.leaderSideOf(queueId);
         return queue instanceof QueueClient && queue.definition.replication !== null ? queue : null;
       },
       policyOf: (definition) => policies.ofQueue(definition),
@@ -207,7 +214,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id)?.joinedAt ?? 0, life),
       deadlines: this.deadlines,
       monotonicMs: () => clock.monotonicMs(),
-      findQueue: (queueId) => this.topology.queuesById.get(queueId)?.queue ?? null,
+      findQueue: (queueId) => this.leaderSideOf(queueId),
       nextHolderId: () => this.nextHolderId(),
       onReply: (message) => this.session.replies.deliver(message),
       nameOf: (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId,
@@ -216,13 +223,31 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
   }
 
+  /** Returns the queue with this id; for a stream, its way to the leader. */
+  private leaderSideOf(queueId: number): LiveQueue | null {
+    const queue = this.topology.queuesById.get(queueId)?.queue ?? null;
+    return queue instanceof StreamClient ? queue.upstream : queue;
+  }
+
   /** Creates a local queue, or a proxy for a queue that is replicated or on another node. */
   private makeQueue(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LiveQueue {
     const { remote } = this.parts;
-    if (!Object.hasOwn(queueTypes, definition.type)) {
+    if (!QUEUE_TYPES.includes(definition.type)) {
       return new UnusableQueue(definition, `queue type '${definition.type}' is not supported`, context.owner);
     }
-    if (remote === null || (definition.replication === null && definition.leader === this.parts.nodeId)) {
+    const isLocal = remote === null || (definition.replication === null && definition.leader === this.parts.nodeId);
+    if (definition.type === 'stream') {
+      const upstream = isLocal
+        ? new StreamLeader(
+            definition,
+            policy,
+            context,
+            new SoloLog(this.parts.streams, definition.id, definition.epoch),
+          )
+        : new QueueClient(definition, policy, remote.leader, context.owner);
+      return new StreamClient(upstream, policy, context);
+    }
+    if (isLocal) {
       const queue = this.parts.createQueue(definition, policy, context);
       if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
       return queue;
@@ -237,9 +262,14 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     { owner }: QueueContext,
   ): LiveQueue | null {
     const { remote } = this.parts;
-    if (definition.replication === null || remote === null || !(queue instanceof LocalQueue)) return null;
-    this.led?.retire(queue);
-    return new QueueClient(definition, policy, remote.leader, owner);
+    const local = queue instanceof StreamClient ? queue.upstream : queue;
+    if (definition.replication === null || remote === null) return null;
+    if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
+    this.led?.retire(local);
+    const client = new QueueClient(definition, policy, remote.leader, owner);
+    if (!(queue instanceof StreamClient)) return client;
+    queue.upstream = client;
+    return queue;
   }
 
   /**
@@ -249,6 +279,9 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   *load(): Generator<number> {
     yield* this.topology.load(ROWS_PER_SLICE);
     this.parts.store.removeUnknown(new Set(this.topology.queuesById.keys()));
+    const { metadata, nodeId, remote, streams } = this.parts;
+    const isKept = (queue: QueueDefinition): boolean => remote === null || membersOf(queue).includes(nodeId);
+    streams.keepOnly(new Set([...metadata.view.rows('queues')].filter(isKept).map(({ id }) => id)));
     if (this.parts.remote !== null && this.led !== null) this.bindRemote(this.parts.remote, this.led);
   }
 

@@ -18,7 +18,7 @@ import { compilePattern } from '../../proto/base/pattern.ts';
 import { hashMistake } from '../access/password-hash.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
 import { checkQueueArguments } from './queue/arguments.ts';
-import { queueTypes } from './queue/registry.ts';
+import { QUEUE_TYPES } from './queue/registry.ts';
 import { Refusal } from './refusal.ts';
 
 /** Tables whose rows can have a problem, with the check of a row. */
@@ -53,7 +53,7 @@ export function exchangeProblem({ type, arguments: table }: ExchangeDefinition, 
 
 export function queueProblem(queue: QueueDefinition): string | null {
   const { name, vhost, type, arguments: table } = queue;
-  if (!Object.hasOwn(queueTypes, type)) return `queue type '${type}' is not supported`;
+  if (!QUEUE_TYPES.includes(type)) return `queue type '${type}' is not supported`;
   if (table.length === 0 && type === 'classic') return null;
   try {
     checkQueueArguments(name, vhost, type, queue, table);

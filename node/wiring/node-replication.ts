@@ -57,6 +57,7 @@ export class NodeReplication {
       metadata,
       network,
       store: stores.replicas,
+      streams: stores.streams,
       turn,
       clock,
       after: (ms, run) => void setTimeout(run, ms),

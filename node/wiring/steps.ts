@@ -72,6 +72,7 @@ export async function loadBroker(
     messageTime: node.time,
     turn,
     store: node.stores.messages,
+    streams: node.stores.streams,
     metadata,
     policies,
     placement,

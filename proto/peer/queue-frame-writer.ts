@@ -218,6 +218,14 @@ export class QueueRequestWriter extends QueueFramePacker {
     out.u8(flags);
   }
 
+  ask(request: number, queueId: number, holder: number, question: string): void {
+    const out = this.record(RequestType.ask);
+    out.u64(request);
+    out.u64(queueId);
+    out.u64(holder);
+    longText(out, question);
+  }
+
   lead(request: number, queueId: number, epoch: number): void {
     const out = this.record(RequestType.lead);
     out.u64(request);

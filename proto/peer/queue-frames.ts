@@ -49,6 +49,7 @@ export const RequestType = {
   forget: 13,
   credit: 14,
   modify: 15,
+  ask: 16,
 } as const;
 
 export const AnswerType = {
@@ -153,6 +154,8 @@ export interface QueueRequestHandler {
   ): void;
   onRelease(queueId: number, holder: number): void;
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void;
+  /** Asks the leader of a stream. `question` is JSON. Needs the feature `stream_queue`. */
+  onAsk(request: number, queueId: number, holder: number, question: string): void;
   /**
    * Asks whether this node leads the queue. For a queue with replicas, the answer is `leading` as soon as
    * this node leads it in that epoch and accepts the publishes and settles that the asking node repeats. It is `moved`

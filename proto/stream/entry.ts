@@ -5,7 +5,7 @@
  *
  *   part, hasMore   a payload above PART_BYTES is split over consecutive entries. Parts without a last one are ignored
  *   endOffset       the offset of the first message after this entry
- *   endBytes        the size of all entries up to this one, since the stream was declared
+ *   endBytes        the size of the payloads of all chunks up to this entry, since the stream was declared
  *   snapshotAt      the position of the latest snapshot, or 0
  *
  * The payload of a chunk is described in chunk.ts, and the others in tracking.ts. Part 0 of a snapshot begins a new

@@ -7,7 +7,7 @@ import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import { queueTypes } from '../../broker/queue/registry.ts';
+import { QUEUE_TYPES } from '../../broker/queue/registry.ts';
 import type { Steps } from './steps.ts';
 
 export const HASH_PARAMETER = 'imported_definition_hash';
@@ -21,7 +21,7 @@ export function* contentHash(
 ): Steps<string> {
   const hash = createHash(algorithm);
   // Include the supported types in the hash, so that a node with more types imports the skipped items.
-  if (supported !== null) hash.update([...supported.names(), ...Object.keys(queueTypes)].join());
+  if (supported !== null) hash.update([...supported.names(), ...QUEUE_TYPES].join());
   for (const text of texts) {
     for (let at = 0; at < text.length; at += CHARS_PER_STEP) {
       hash.update(text.slice(at, at + CHARS_PER_STEP), 'utf16le'); // a slice may end within a surrogate pair

@@ -20,8 +20,10 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../proto/base/random-pool.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumer-arguments.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal, resourceText } from '../../broker/refusal.ts';
 import { REPLY_NAME } from '../../broker/reply-to.ts';
+import { streamConsumingOf } from '../../broker/stream/consuming.ts';
+import { isStream, type StreamConsuming } from '../../broker/stream/stream.ts';
 import type { Channel } from '../channel/channel.ts';
 import type { LeaderQuestion } from '../channel/leader-question.ts';
 import { Consumer, ReplySubscription } from '../delivery/consumer.ts';
@@ -150,7 +152,8 @@ export function consume(channel: Channel, method: BasicConsume): void {
   const queue = channel.queueForReading(name, MethodId.basicConsume);
   if (channel.consuming.consumerCount > 0) channel.host.session.checkRoom('second consumer of a channel');
   const asked = consumerArgumentsOf(queue, method);
-  const request = subscribeRequest(channel, method, asked, consumerTag);
+  const plain = subscribeRequest(channel, method, asked, consumerTag);
+  const request = isStream(queue) ? { ...plain, stream: streamArgumentsOf(channel, queue, method) } : plain;
   const consumer = new Consumer(channel.consuming, queue, request);
   channel.ask({
     methodId: MethodId.basicConsume,
@@ -197,6 +200,19 @@ function consumerArgumentsOf(queue: Queue, method: BasicConsume): ConsumerArgume
   } catch (error) {
     throw error instanceof Refusal ? preconditionFailed(error.message, MethodId.basicConsume) : error;
   }
+}
+
+/** Checks a consumer of a stream. Its prefetch is the only limit of a replay. @throws AmqpError, Refusal */
+function streamArgumentsOf({ consuming }: Channel, { definition }: Queue, method: BasicConsume): StreamConsuming {
+  const where = resourceText('queue', definition.name, definition.vhost);
+  if (method.noAck) {
+    const text = `automatic acknowledgement not supported by stream ${where}`;
+    throw connectionError(ReplyCode.notImplemented, text, MethodId.basicConsume);
+  }
+  if (consuming.prefetch === 0 && consuming.globalPrefetch === 0) {
+    throw preconditionFailed(`consumer prefetch count is not set for stream ${where}`, MethodId.basicConsume);
+  }
+  return streamConsumingOf(definition, method.arguments, method.consumerTag);
 }
 
 /** Starts a direct reply-to consumer (behaviours 124 to 126). */

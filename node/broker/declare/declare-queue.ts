@@ -5,6 +5,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import {
@@ -184,11 +185,11 @@ function argumentsOf(context: SessionContext, vhost: Vhost, request: DeclareQueu
   return [...request.arguments, ['x-queue-type', { t: 'S', v: type }]];
 }
 
-/** Refuses a quorum queue with a server-generated name. @throws Refusal precondition-failed */
+/** Refuses a quorum queue or a stream with a server-generated name. @throws Refusal precondition-failed */
 function checkServerNamed(context: SessionContext, vhost: Vhost, request: DeclareQueue): void {
   const asked = findField(argumentsOf(context, vhost, request), 'x-queue-type');
-  if (asked === null || asked.t !== 'S' || asked.v !== 'quorum') return;
-  throw preconditionFailed(`Cannot declare a server-named queue for type ${RABBIT_TYPE_NAMES.quorum}`);
+  if (asked === null || asked.t !== 'S' || (asked.v !== 'quorum' && asked.v !== 'stream')) return;
+  throw preconditionFailed(`Cannot declare a server-named queue for type ${RABBIT_TYPE_NAMES[asked.v]}`);
 }
 
 function newDefinition(
@@ -243,6 +244,9 @@ function checkNew(
     checkPermission(identity, 'write', 'exchange', deadLetterExchange.v);
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
+  if (type === 'stream' && !hasFeature(context.metadata.view, 'stream_queue')) {
+    throw preconditionFailed(`cannot declare stream '${name}': the feature flag stream_queue needs 0.8.0 on all nodes`);
+  }
 }
 
 function generatedName(context: SessionContext): string {

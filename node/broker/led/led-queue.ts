@@ -16,6 +16,7 @@ import { PositionSet } from '../../../proto/base/position-set.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import type { HolderId } from '../queue/queue.ts';
 
@@ -23,6 +24,8 @@ import type { HolderId } from '../queue/queue.ts';
 const GATHER_MS = 1000;
 /** Maximum number of claimed messages per queue. Further ones are delivered again. */
 const CLAIMS_MAX = 200_000;
+
+type OpeningQueue = LiveQueue & Pick<LocalQueue, 'stopLeading'> & Partial<Pick<LocalQueue, 'claim' | 'startServing'>>;
 
 interface Claim {
   readonly epoch: number;
@@ -32,7 +35,7 @@ interface Claim {
 export class LedQueue implements DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
-  readonly queue: LocalQueue;
+  readonly queue: OpeningQueue;
   readonly epoch: number;
   /**
    * The nodes that were told that this node leads in this epoch. Requests of other nodes were meant for a former epoch,
@@ -40,7 +43,8 @@ export class LedQueue implements DeadlineItem {
    */
   readonly clientNodes = new WeakSet<object>();
   private readonly leader: LeaderLog;
-  private readonly log: ReplicatedQueueLog;
+  /** Null for a stream, whose consumers hold no messages at the leader. */
+  private readonly log: ReplicatedQueueLog | null;
   private readonly deadlines: Deadlines;
   private state: 'gathering' | 'claiming' | 'open' = 'gathering';
   /** Nodes that have not reported yet. */
@@ -53,9 +57,9 @@ export class LedQueue implements DeadlineItem {
 
   /** @param nodes the nodes that may have clients of the queue, including this one */
   constructor(
-    queue: LocalQueue,
+    queue: OpeningQueue,
     leader: LeaderLog,
-    log: ReplicatedQueueLog,
+    log: ReplicatedQueueLog | null,
     deadlines: Deadlines,
     nodes: Iterable<string>,
   ) {
@@ -69,7 +73,7 @@ export class LedQueue implements DeadlineItem {
 
   /** Starts the opening. Call it after the queue was registered in LedQueues. */
   begin(nowMs: number): void {
-    if (this.log.recovered.lanes.length === 0) this.open([], new Map());
+    if (this.log === null || this.log.recovered.lanes.length === 0) this.open([], new Map());
     else this.deadlines.set(this, nowMs + GATHER_MS);
   }
 
@@ -79,7 +83,7 @@ export class LedQueue implements DeadlineItem {
 
   /** Commits without delay, because a publisher may be waiting. */
   hurry(): void {
-    this.log.hurry();
+    (this.log ?? this.leader).hurry();
   }
 
   /**
@@ -151,7 +155,7 @@ export class LedQueue implements DeadlineItem {
     const positions = new PositionSet();
     for (const position of [...claims.keys()].sort((a, b) => a - b)) positions.add(position, position);
     if (positions.isEmpty) this.open([], claims);
-    else this.log.claim(positions, (items) => this.open(items, claims));
+    else this.log?.claim(positions, (items) => this.open(items, claims));
   }
 
   private open(items: readonly QueuedMessage[], claims: ReadonlyMap<number, Claim>): void {
@@ -159,10 +163,10 @@ export class LedQueue implements DeadlineItem {
     this.state = 'open';
     for (const item of items) {
       const claim = claims.get(item.position);
-      if (claim !== undefined && claim.epoch === item.epoch) this.queue.claim(claim.holder, item);
+      if (claim !== undefined && claim.epoch === item.epoch) this.queue.claim?.(claim.holder, item);
     }
     this.claims.clear();
-    this.queue.startServing();
+    this.queue.startServing?.();
     const runs = this.deferred;
     this.deferred = [];
     for (const run of runs) run();
@@ -173,7 +177,7 @@ export class LedQueue implements DeadlineItem {
     this.isEnded = true;
     this.deadlines.set(this, Number.POSITIVE_INFINITY);
     this.deferred = [];
-    this.log.end();
+    this.log?.end();
     this.queue.stopLeading();
   }
 }

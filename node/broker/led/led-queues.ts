@@ -14,6 +14,7 @@ import type { LocalQueue } from '../queue/local-queue.ts';
 import type { QueueReply } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
 import type { QueueClient } from '../remote/queue-client.ts';
+import { StreamLeader } from '../stream/stream-leader.ts';
 import { LedQueue } from './led-queue.ts';
 
 export interface LedQueuesContext {
@@ -48,7 +49,7 @@ export class LedQueues implements LeadershipListener {
   private readonly context: LedQueuesContext;
   private readonly queues = new Map<number, LedQueue>();
   /** Queues that are being converted to replicated queues. */
-  private readonly retiring = new Map<number, LocalQueue>();
+  private readonly retiring = new Map<number, LocalQueue | StreamLeader>();
   /** Waiting `lead` requests, by queue id. */
   private readonly asks = new Map<number, Ask[]>();
   private readonly addresses = new AddressCache();
@@ -62,7 +63,7 @@ export class LedQueues implements LeadershipListener {
   }
 
   /** Registers a local queue that is about to become replicated. `release` later closes it. */
-  retire(queue: LocalQueue): void {
+  retire(queue: LocalQueue | StreamLeader): void {
     this.retiring.set(queue.id, queue);
   }
 
@@ -79,6 +80,12 @@ export class LedQueues implements LeadershipListener {
     if (client === null) return NOBODY;
     const { queues } = context;
     const definition = { ...client.definition, epoch: leader.epoch };
+    const policy = context.policyOf(definition);
+    if (definition.type === 'stream') {
+      const stream = new StreamLeader(definition, policy, queues, leader);
+      this.begin(client, new LedQueue(stream, leader, null, queues.deadlines, []), null);
+      return stream;
+    }
     const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses);
     const store: QueueContext['store'] = {
       open: (_queueId, _epoch, listener) => log.open(listener),
@@ -86,17 +93,20 @@ export class LedQueues implements LeadershipListener {
         return Math.max(log.uncommittedBytes, queues.store.unwrittenBytes);
       },
     };
-    const policy = context.policyOf(definition);
     const queue = createQueue(definition, policy, { ...queues, store, positions: log });
     queue.isOpening = true;
-    const led = new LedQueue(queue, leader, log, queues.deadlines, context.liveNodes());
-    this.queues.set(queueId, led);
-    queue.start();
-    client.led = queue;
-    context.onLeading(queue);
-    led.begin(queues.clock.monotonicMs());
-    this.answer(queueId);
+    this.begin(client, new LedQueue(queue, leader, log, queues.deadlines, context.liveNodes()), queue);
     return log;
+  }
+
+  /** @param local null for a stream */
+  private begin(client: QueueClient, led: LedQueue, local: LocalQueue | null): void {
+    this.queues.set(client.id, led);
+    led.queue.start();
+    client.led = led.queue;
+    if (local !== null) this.context.onLeading(local);
+    led.begin(this.context.queues.clock.monotonicMs());
+    this.answer(client.id);
   }
 
   onDeposed(queueId: number): void {

@@ -20,9 +20,9 @@ interface ConsumerArgument {
 }
 
 const consumerArguments: readonly ConsumerArgument[] = [
-  { name: 'x-priority', types: ['classic', 'quorum'], check: integer },
+  { name: 'x-priority', types: ['classic', 'quorum', 'stream'], check: integer },
   { name: 'x-cancel-on-ha-failover', types: ['classic'], check: boolean },
-  { name: 'x-stream-offset', types: [], check: () => null },
+  { name: 'x-stream-offset', types: ['stream'], check: () => null },
 ];
 
 /**

@@ -5,6 +5,7 @@ import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { LogPositions, MessageStore } from '../../../storage/messages/message-store.ts';
+import type { StreamStore } from '../../../storage/segments/stream-store.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { FirstReads } from './first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
@@ -79,6 +80,7 @@ export interface QueueContext {
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes'>;
+  readonly streams: Pick<StreamStore, 'unwrittenBytes'>;
   /** Assigns positions in a replicated queue. If null, the queue does that itself. */
   readonly positions: LogPositions | null;
   readonly deadLetters: DeadLetters;

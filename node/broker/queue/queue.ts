@@ -4,6 +4,7 @@
  * Implementations:
  *   LocalQueue      contains the messages of a classic or quorum queue, on the leader's node
  *   QueueClient     sends each call to the leader; there, ServedPeer makes the same call on the LocalQueue
+ *   StreamClient    a stream, on every node. It reaches its StreamLeader directly or through a QueueClient
  *   UnusableQueue   refuses calls, because this release does not support the queue's type
  *
  * Rules:
@@ -146,6 +147,8 @@ export type QueueReply =
   /** If the queue was down, its messages could not be counted, and `count` is 0. */
   | { readonly type: 'removed'; readonly count: number; readonly isCountUnknown?: true }
   | { readonly type: 'stored' }
+  /** Only from the leader of a stream, see stream/questions.ts. */
+  | { readonly type: 'answer'; readonly answer: object; readonly message: Message | null }
   | { readonly type: 'refused'; readonly refusal: Refusal }
   /** Only between nodes: this node leads the replicated queue in the requested epoch. */
   | { readonly type: 'leading' }

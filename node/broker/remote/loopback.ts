@@ -91,6 +91,10 @@ class LoopbackRequests implements QueueRequests {
     this.queues.onQuestion(request, queueId, question, flags);
   }
 
+  ask(request: number, queueId: number, holder: number, question: string): void {
+    this.queues.onAsk(request, queueId, holder, question);
+  }
+
   lead(request: number, queueId: number, epoch: number): void {
     this.queues.onLead(request, queueId, epoch);
   }

@@ -8,9 +8,10 @@ export const REMOVE_IF_EMPTY = 2;
 /** The flag of `touch` for a declaration that is not passive. Former releases ignore it. */
 export const TOUCH_DECLARED = 1;
 
-/** Encodes a reply. The message of `got` is sent separately, as an entry. */
+/** Encodes a reply. The message of `got` or `answer` is sent separately, as an entry. */
 export function encodeReply(reply: QueueReply): string {
   if (reply.type === 'got') return JSON.stringify({ type: 'got', ready: reply.ready });
+  if (reply.type === 'answer') return JSON.stringify({ type: 'answer', answer: reply.answer });
   if (reply.type === 'refused') {
     return JSON.stringify({ type: 'refused', kind: reply.refusal.kind, reason: reply.refusal.message });
   }
@@ -40,6 +41,8 @@ export function decodeReply(text: string, got: QueuedMessage | null): QueueReply
         counts: { ready: numberOf(ready), unsettled: numberOf(unsettled), consumers: numberOf(consumers) },
       };
     }
+    case 'answer':
+      return { type: 'answer', answer: objectOf(value.answer), message: got?.message ?? null };
     case 'refused':
       return { type: 'refused', refusal: new Refusal(refusalKindOf(value.kind), String(value.reason)) };
     case 'got': {

@@ -34,6 +34,7 @@ import {
   type SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
+import type { StreamQuestion } from '../stream/questions.ts';
 import { ParkedQuestions } from './parked-questions.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
 import type { QueueLane, QueueSession } from './queue-session.ts';
@@ -195,8 +196,9 @@ export class QueueClient implements LiveQueue {
 
   /** Handles the leader's answer to `count` publishes. */
   onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
-    // A replicated queue keeps these publishes for the next leader.
-    if (outcome === PublishOutcome.moved && this.definition.replication !== null) return;
+    // A replicated queue keeps these publishes for the next leader. A stream moves only if it becomes replicated.
+    const { replication, type } = this.definition;
+    if (outcome === PublishOutcome.moved && (replication !== null || type === 'stream')) return;
     this.publishes.answer(outcome, firstSequence, count);
     this.letGo();
   }
@@ -293,6 +295,14 @@ export class QueueClient implements LiveQueue {
 
   barrier(sink: QueueReplySink, token: number): void {
     this.question(QueueQuestion.barrier, 0, sink, token);
+  }
+
+  ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
+    if (this.isGone(sink, token)) return;
+    const { session } = this;
+    if (!this.canAsk(sink, token, null, () => this.ask(holder, question, sink, token)) || session === null) return;
+    const request = this.leader.ask(this, this.asker(sink, token, null));
+    session.requests.ask(request, this.id, holder, JSON.stringify(question));
   }
 
   private question(question: QueueQuestion, flags: number, sink: QueueReplySink, token: number): void {

@@ -4,7 +4,18 @@ import type { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/
 /** The requests that the clients' node sends. */
 export type QueueRequests = Pick<
   QueueRequestWriter,
-  'publish' | 'subscribe' | 'attach' | 'cancel' | 'flow' | 'credit' | 'get' | 'settle' | 'release' | 'question' | 'lead'
+  | 'publish'
+  | 'subscribe'
+  | 'attach'
+  | 'cancel'
+  | 'flow'
+  | 'credit'
+  | 'get'
+  | 'settle'
+  | 'release'
+  | 'question'
+  | 'ask'
+  | 'lead'
 >;
 
 /** The answers that the leader's node sends. */

@@ -31,12 +31,13 @@ import {
   type QueueReply,
   type QueueReplySink,
 } from '../queue/queue.ts';
+import { isUpstream } from '../stream/questions.ts';
 import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
 import type { QueueSession } from './queue-session.ts';
 import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
 import { ServedHolders } from './served-holders.ts';
 import { ServedPublisher } from './served-publisher.ts';
-import { settleOutcomeOf, subscribeRequestOf } from './served-requests.ts';
+import { settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
 
 /** How long holders keep their messages without a link, unless their node is considered dead earlier. */
@@ -153,12 +154,15 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   }
 
   reply(queueId: number, request: number, reply: QueueReply): void {
-    if (reply.type !== 'got') {
+    const message = 'message' in reply ? reply.message : null;
+    if (message === null) {
       this.session?.laneOf(queueId).answers.reply(request, encodeReply(reply), null);
       return;
     }
-    const { epoch, position, message, isRedelivered, deliveryCount } = reply;
-    const item = placed(epoch, position, message, isRedelivered, deliveryCount);
+    const item =
+      reply.type === 'got'
+        ? placed(reply.epoch, reply.position, message, reply.isRedelivered, reply.deliveryCount)
+        : placed(0, 0, message, false, 0);
     this.session?.laneOf(queueId, message.bodyBytes).answers.reply(request, encodeReply(reply), { item, message });
   }
 
@@ -383,6 +387,16 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
         queue.barrier(this.asker, request);
         break;
     }
+  }
+
+  onAsk(request: number, queueId: number, holderId: number, text: string): void {
+    const question = streamQuestionOf(text);
+    const queue = this.find(queueId);
+    // A reader that is unknown here gets an id that no reader has.
+    const holder = holderId === 0 ? 0 : (this.holders.get(holderId)?.localId ?? -1);
+    if (typeof queue === 'string') this.reply(queueId, request, { type: queue });
+    else if (isUpstream(queue)) queue.ask(holder, question, this.asker, request);
+    else throw new RangeError(`a question to queue ${queueId}, which is no stream`);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Converts the fields of another node's requests to the arguments of a queue. Invalid fields throw a RangeError. */
 import type { SubscribeFields } from '../../../proto/peer/queue-frames.ts';
 import { type ConsumerDescription, type HolderId, SettleOutcome, type SubscribeRequest } from '../queue/queue.ts';
+import type { StreamQuestion } from '../stream/questions.ts';
 
 const SETTLE_OUTCOMES = [SettleOutcome.accept, SettleOutcome.requeue, SettleOutcome.reject, SettleOutcome.unsent];
 
@@ -25,7 +26,7 @@ export function subscribeRequestOf(fields: SubscribeFields, holder: HolderId): S
 }
 
 function descriptionOf(text: string): ConsumerDescription {
-  const value = parse(text);
+  const value = parse(text, 'a description of a consumer');
   const { connectionName, channelNumber, user } = value;
   if (typeof connectionName !== 'string' || typeof channelNumber !== 'number' || typeof user !== 'string') {
     throw new RangeError('a subscription without the description of its consumer');
@@ -35,11 +36,18 @@ function descriptionOf(text: string): ConsumerDescription {
   return { connectionName, channelNumber, user, arguments: table ?? {} };
 }
 
-function parse(text: string): Readonly<Record<string, unknown>> {
+export function streamQuestionOf(text: string): StreamQuestion {
+  const value = parse(text, 'a question to a stream');
+  if (typeof value?.['topic'] !== 'string') throw new RangeError('a question to a stream without a topic');
+  // The other fields come from a member of the cluster and are not checked.
+  return value as StreamQuestion;
+}
+
+function parse(text: string, what: string): Readonly<Record<string, unknown>> {
   try {
     return JSON.parse(text) as Readonly<Record<string, unknown>>;
   } catch (error) {
     // Not JSON: the frame is malformed.
-    throw new RangeError('a description of a consumer that is not JSON', { cause: error });
+    throw new RangeError(`${what} that is not JSON`, { cause: error });
   }
 }

@@ -14,7 +14,8 @@ import type { CancelReason, ConsumerDescription, HolderId, PublishSink, Queue } 
 export type StreamStart =
   | { readonly type: 'first' | 'last' | 'next' }
   | { readonly type: 'offset'; readonly offset: number }
-  | { readonly type: 'time'; readonly timeMs: number };
+  | { readonly type: 'time'; readonly timeMs: number }
+  | { readonly type: 'age'; readonly ageMs: number };
 
 /** Selects messages by the filter value of their publisher. */
 export interface ValueFilter {
@@ -25,7 +26,7 @@ export interface ValueFilter {
 
 /** What `SubscribeRequest.stream` says about a consumer of single messages. The position of a delivery is its offset. */
 export interface StreamConsuming {
-  /** Null: after the stored offset if there is one, otherwise `next`. */
+  /** Applies if no offset is stored. Null means `next`. */
   readonly start: StreamStart | null;
   readonly filter: ValueFilter | null;
   /** A further condition on a message in the encoding of AMQP 1.0, which may be invalid. It must not throw. */
@@ -62,7 +63,7 @@ export interface ReadRequest {
 }
 
 export interface ChunkSink {
-  /** Called when `next` has chunks again after it returned null. */
+  /** Called when `next` may have chunks again after it returned null. */
   onReadable(): void;
   /**
    * Called for members of a group, which begin inactive. True: call `seek`. False: `next` returns no more chunks; call

@@ -1,4 +1,5 @@
 /** A broker with the real metadata state machine and fake queues. The test sets the clock and ends the turns. */
+
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition, VhostDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -19,6 +20,7 @@ import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import type { MessageStore } from '../../../storage/messages/message-store.ts';
+import { memoryStreamStore } from '../../../storage/segments/memory-files.ts';
 import { FakeQueue } from './fake-queue.ts';
 
 export class FakeClock implements Clock {
@@ -166,6 +168,7 @@ export class World {
       messageTime: { nowMs: () => this.clock.wallMs() },
       turn,
       store: options.hasRealQueues === true ? new MemoryMessageStore(turn) : this.store(),
+      streams: memoryStreamStore(turn),
       metadata: this.metadata,
       policies: options.putRows === undefined ? this.policies : policies,
       exchangeTypes: this.exchangeTypes,

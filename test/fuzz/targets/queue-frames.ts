@@ -49,6 +49,7 @@ function check(input: Buffer): number {
     onSettle: onRequest,
     onRelease: onRequest,
     onQuestion: onRequest,
+    onAsk: onRequest,
     onLead: onRequest,
   });
   const isRefusal = (error: unknown): boolean =>

@@ -3,6 +3,7 @@
  * `node/wiring/node.ts` and `node/wiring/cluster-node.ts`. Only clock, disk, network and random numbers belong to the
  * simulated world.
  */
+
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { MetadataPolicySource } from '../../../cluster/policy-source.ts';
 import type { LeadershipListener } from '../../../cluster/replicas/leaderships.ts';
@@ -12,6 +13,7 @@ import { Broker } from '../../../node/broker/broker.ts';
 import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
 import { RemotePeers } from '../../../node/broker/remote/remote-peers.ts';
+import { memoryStreamStore } from '../../../storage/segments/memory-files.ts';
 import type { MetadataPart } from './metadata-part.ts';
 import { openSimStores, type SimStores } from './sim-broker-stores.ts';
 import type { NodePart, Process } from './sim-node.ts';
@@ -48,6 +50,7 @@ export class BrokerPart implements NodePart {
   /** Null before the node serves clients and after its process has ended. */
   broker: Broker | null = null;
   stores: SimStores | null = null;
+  private readonly streams: ReturnType<typeof memoryStreamStore>;
   private readonly remote: RemotePeers;
   private readonly policies: MetadataPolicySource;
   private readonly placement: QueuePlacement;
@@ -68,10 +71,12 @@ export class BrokerPart implements NodePart {
     member.metadata.subscribe(this.policies);
     this.placement = new QueuePlacement(member.metadata.view, this.policies);
     member.metadata.subscribe(this.placement);
+    this.streams = memoryStreamStore(process.turn);
     this.driver = new ReplicationDriver({
       node: { nodeId, name: machine.name, kind: machine.kind, incarnation, version: '1' },
       metadata: member.metadata,
       network,
+      streams: this.streams,
       store: {
         open: (queueId, listener) => this.stores!.replicas.open(queueId, listener),
         adopt: (queueId, done) => this.stores!.replicas.adopt(queueId, done),
@@ -124,6 +129,7 @@ export class BrokerPart implements NodePart {
       messageTime: time,
       turn,
       store: this.stores!.messages,
+      streams: this.streams,
       metadata: this.seenMetadata(metadata.member.metadata),
       policies: this.policies,
       placement: this.placement,

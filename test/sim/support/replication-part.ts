@@ -44,6 +44,7 @@ export class ReplicationPart implements NodePart, LeadershipListener {
       metadata: member.metadata,
       network,
       store: this.store,
+      streams: this.store,
       turn,
       clock,
       after: (ms, run) => machine.post(ms, run),

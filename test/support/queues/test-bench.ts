@@ -246,6 +246,7 @@ export class TestBench {
       messageTime: { nowMs: () => this.clock.wallMs() },
       turn: new TurnQueue((run) => this.endOfTurn.push(run)),
       store: this.store,
+      streams: { unwrittenBytes: 0 },
       positions: null,
       deadLetters: this.deadLetters,
       owner: this.owner,

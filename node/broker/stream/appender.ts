@@ -1,0 +1,211 @@
+/**
+ * Collects what this node's clients publish to one stream into batches, and sends them to the leader.
+ *
+ * Publishers without a name share a batch. A batch is sent at the end of the turn. While several are unanswered it keeps
+ * growing, so a busy stream gets large chunks. Publishers are paused when too many bytes are unanswered.
+ */
+import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { BatchBuilder } from '../../../proto/stream/batch.ts';
+import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
+import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
+import { codec } from './chunk-messages.ts';
+import { carrierOf, type Upstream } from './questions.ts';
+import { APPEND_ENTRIES_MAX, type Append } from './stream.ts';
+
+const BATCH_BYTES = 256 * 1024;
+/** With this many unanswered batches, only full ones are sent. */
+const EAGER_BATCHES = 4;
+export const UNANSWERED_BYTES_MAX = 8 * 1024 * 1024;
+
+export interface AppenderOwner extends Queue {
+  readonly upstream: Upstream;
+  readonly filterBytes: number;
+  /** True while the disk of this node is behind. */
+  readonly isDiskBusy: boolean;
+}
+
+interface Waiting {
+  readonly sinks: PublishSink[];
+  readonly tokens: number[];
+}
+
+interface OpenBatch extends Waiting {
+  readonly builder: BatchBuilder;
+}
+
+export class Appender implements PublishSink, Flushable {
+  readonly turnStage = TurnStage.queues;
+  isDirty = false;
+  private readonly owner: AppenderOwner;
+  private readonly turn: TurnQueue;
+  /** By the name of the publisher. */
+  private readonly open = new Map<string, OpenBatch>();
+  private readonly sent = new Map<number, Waiting & { readonly bytes: number }>();
+  private readonly offsets = new Map<string, bigint | null>();
+  private readonly paused = new Set<PublishSink>();
+  private lastToken = 0;
+  /** The token of the unanswered batch of offsets, or 0. */
+  private offsetsToken = 0;
+  private lastBatchBytes = 0;
+  private bytes = 0;
+  private isLeaderFull = false;
+  private isSending = false;
+  /** Answers that arrived inside a call of a publisher, which expects none there. */
+  private readonly early: (readonly [token: number, outcome: PublishOutcome])[] = [];
+
+  constructor(owner: AppenderOwner, turn: TurnQueue) {
+    this.owner = owner;
+    this.turn = turn;
+  }
+
+  /** Hot path. */
+  publish(message: Message, sink: PublishSink, token: number): void {
+    // The log recognises a repetition by the publisher and the sequence of its operation.
+    if (message.isIdempotent) this.close('');
+    const batch = this.batchFor('', 1);
+    const { data } = batch.builder;
+    const at = data.reserve(4);
+    codec.write(data, message);
+    data.bytes.writeUInt32BE(data.at - at - 4, at);
+    batch.builder.added(1, codec.filterValueOf(message));
+    this.added(batch, data.at - at, sink, token);
+    if (message.isIdempotent || batch.builder.bytes >= BATCH_BYTES) this.close('', message);
+  }
+
+  /** Hot path. */
+  append({ name, bytes, places, filterValues }: Append, sink: PublishSink, token: number): void {
+    const batch = this.batchFor(name, places.length / 3);
+    const { builder } = batch;
+    const before = builder.bytes;
+    for (let i = 0; i < places.length; i += 3) {
+      builder.copy(bytes, places[i]!, places[i + 1]!, places[i + 2]!, filterValues?.[i / 3] ?? null);
+    }
+    this.added(batch, builder.bytes - before, sink, token);
+    if (builder.bytes >= BATCH_BYTES) this.close(name);
+  }
+
+  storeOffset(name: string, offset: bigint | null): void {
+    // The leader would forget the oldest name too.
+    if (!this.offsets.delete(name) && this.offsets.size >= TRACKED_NAMES_MAX) {
+      this.offsets.delete(this.offsets.keys().next().value!);
+    }
+    this.offsets.set(name, offset);
+    this.turn.markDirty(this);
+  }
+
+  private batchFor(name: string, entries: number): OpenBatch {
+    if ((this.open.get(name)?.builder.entries ?? 0) + entries > APPEND_ENTRIES_MAX) this.close(name);
+    let batch = this.open.get(name);
+    if (batch === undefined) {
+      const expectedBytes = this.open.size === 0 ? Math.min(this.lastBatchBytes, BATCH_BYTES) * 1.5 : 0;
+      batch = {
+        builder: new BatchBuilder(name, this.owner.filterBytes, Math.ceil(expectedBytes)),
+        sinks: [],
+        tokens: [],
+      };
+      this.open.set(name, batch);
+      this.turn.markDirty(this);
+    }
+    return batch;
+  }
+
+  private added(batch: Waiting, bytes: number, sink: PublishSink, token: number): void {
+    batch.sinks.push(sink);
+    batch.tokens.push(token);
+    this.bytes += bytes;
+    if (!this.isFull(1) || this.paused.has(sink)) return;
+    this.paused.add(sink);
+    sink.onFlow(this.owner, false);
+  }
+
+  private isFull(share: number): boolean {
+    return (
+      this.bytes > UNANSWERED_BYTES_MAX * share || (this.bytes > 0 && (this.isLeaderFull || this.owner.isDiskBusy))
+    );
+  }
+
+  flush(): void {
+    if (this.sent.size < EAGER_BATCHES) for (const name of [...this.open.keys()]) this.close(name);
+    if (this.offsetsToken === 0) this.sendOffsets();
+    this.answerEarly();
+  }
+
+  /** Sends everything now, so that it precedes the next request. */
+  sendAll(): void {
+    for (const name of [...this.open.keys()]) this.close(name);
+    this.sendOffsets();
+  }
+
+  private sendOffsets(): void {
+    if (this.offsets.size === 0) return;
+    const carrier = carrierOf([offsetsBatch(this.offsets)]);
+    this.offsets.clear();
+    this.offsetsToken = this.lastToken + 1;
+    this.send(carrier, { sinks: [], tokens: [] }, 0);
+  }
+
+  private close(name: string, last: Message | null = null): void {
+    const batch = this.open.get(name);
+    if (batch === undefined) return;
+    this.open.delete(name);
+    const { builder, sinks, tokens } = batch;
+    const { bytes } = builder;
+    this.lastBatchBytes = bytes;
+    const carrier = carrierOf([builder.finish()]);
+    if (last?.isIdempotent === true) {
+      carrier.publisherId = last.publisherId;
+      carrier.sequence = last.sequence;
+    }
+    this.send(carrier, { sinks, tokens }, bytes);
+  }
+
+  private send(carrier: Message, { sinks, tokens }: Waiting, bytes: number): void {
+    const token = ++this.lastToken;
+    this.sent.set(token, { sinks, tokens, bytes });
+    this.isSending = true;
+    const outcome = this.owner.upstream.publish(carrier, this, token);
+    if (outcome !== PublishOutcome.pending) this.onPublished(this.owner, token, outcome);
+    this.isSending = false;
+  }
+
+  private answerEarly(): void {
+    for (const [token, outcome] of this.early.splice(0)) this.answer(token, outcome);
+  }
+
+  onPublished(_queue: Queue, token: number, outcome: PublishOutcome): void {
+    this.early.push([token, outcome]);
+    if (this.isSending) this.turn.markDirty(this);
+    else this.answerEarly();
+  }
+
+  private answer(token: number, outcome: PublishOutcome): void {
+    const batch = this.sent.get(token);
+    if (batch === undefined) return;
+    this.sent.delete(token);
+    this.bytes -= batch.bytes;
+    if (token === this.offsetsToken) this.offsetsToken = 0;
+    const { sinks, tokens } = batch;
+    for (let i = 0; i < sinks.length; i++) sinks[i]!.onPublished(this.owner, tokens[i]!, outcome);
+    if (this.open.size > 0 || this.offsets.size > 0) this.turn.markDirty(this);
+    this.resume();
+  }
+
+  onFlow(_queue: Queue, isOpen: boolean): void {
+    this.isLeaderFull = !isOpen;
+    this.resume();
+  }
+
+  private resume(): void {
+    if (this.paused.size === 0 || this.isFull(0.5)) return;
+    const sinks = [...this.paused];
+    this.paused.clear();
+    for (const sink of sinks) sink.onFlow(this.owner, true);
+  }
+
+  onDeleted(): void {
+    this.sendAll();
+    this.answerEarly();
+    for (const token of [...this.sent.keys()]) this.answer(token, PublishOutcome.gone);
+  }
+}

@@ -1,0 +1,69 @@
+/** Walks through the messages of a chunk, including those in sub-entries. */
+import { readU32BE } from '../../../proto/base/integers.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { CHUNK_HEADER_BYTES, type Chunk, chunkEntryEnd, chunkEntryRecords } from '../../../proto/stream/chunk.ts';
+import { StreamCodec } from '../../../proto/stream/conversion.ts';
+import { unpackSubEntry } from '../../../proto/stream/sub-entries.ts';
+
+export const codec = new StreamCodec();
+
+export class ChunkWalk {
+  /** The current message, in the encoding of AMQP 1.0. */
+  bytes: Buffer;
+  start = 0;
+  end = 0;
+  offset: number;
+  /** The number of messages in sub-entries that could not be unpacked. */
+  skipped = 0;
+  /** The size of the sub-entries that were unpacked. */
+  unpackedBytes = 0;
+  private readonly data: Buffer;
+  private readonly from: number;
+  private at = CHUNK_HEADER_BYTES;
+
+  /** @param from sub-entries that end below this offset are not unpacked */
+  constructor(chunk: Chunk, from: number) {
+    this.data = chunk.bytes;
+    this.bytes = chunk.bytes;
+    this.offset = chunk.firstOffset - 1;
+    this.from = from;
+  }
+
+  /** True if the chunk has more entries. */
+  get hasMore(): boolean {
+    return this.at < this.data.length || (this.bytes !== this.data && this.end < this.bytes.length);
+  }
+
+  /** Goes to the next message. Returns false after a sub-entry that is skipped. Call it only with `hasMore`. Hot path. */
+  step(): boolean {
+    const { data, at } = this;
+    if (this.bytes !== data && this.end < this.bytes.length) return this.goTo(this.bytes, this.end);
+    this.at = chunkEntryEnd(data, at);
+    if (data[at]! < 0x80) return this.goTo(data, at);
+    const records = chunkEntryRecords(data, at);
+    const isWanted = this.offset + records >= this.from;
+    const plain = isWanted ? unpackSubEntry(data, at) : null;
+    if (isWanted) this.unpackedBytes += plain?.length ?? readU32BE(data, at + 3);
+    if (plain !== null) return this.goTo(plain, 0);
+    if (isWanted) this.skipped += records;
+    this.offset += records;
+    this.bytes = data;
+    return false;
+  }
+
+  private goTo(bytes: Buffer, at: number): true {
+    this.bytes = bytes;
+    this.start = at + 4;
+    this.end = this.start + readU32BE(bytes, at);
+    this.offset++;
+    return true;
+  }
+}
+
+/** Returns the messages of a chunk. For operators. */
+export function* chunkMessages(chunk: Chunk, stream: string): Iterable<{ offset: number; message: Message }> {
+  for (const walk = new ChunkWalk(chunk, 0); walk.hasMore; ) {
+    if (walk.step())
+      yield { offset: walk.offset, message: codec.read(walk.bytes, walk.start, walk.end, walk.offset, stream) };
+  }
+}

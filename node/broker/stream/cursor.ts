@@ -1,0 +1,207 @@
+/**
+ * Reads the chunks of a stream for one consumer, on the consumer's node. It fetches from the leader, a little ahead of
+ * the consumer. It names its position in each question, so a change of leader neither repeats nor skips a chunk.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { type Chunk, readChunk } from '../../../proto/stream/chunk.ts';
+import { filterHash } from '../../../proto/stream/filter.ts';
+import type { DeadlineItem } from '../queue/context.ts';
+import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
+import { Refusal } from '../refusal.ts';
+import type { LeaderCalls } from './leader-calls.ts';
+import { partsOf, type Questions, type StreamEnd } from './questions.ts';
+import type { ChunkReader, ChunkSink, ReadRequest, StreamStart } from './stream.ts';
+
+/** Fetches begin small, and grow while the consumer takes their chunks quickly. */
+const FETCH_BYTES_MIN = 32 * 1024;
+const FETCH_BYTES_MAX = 1024 * 1024;
+const QUICK_MS = 200;
+/** The delay after which the leader learns of a consumer's progress. */
+const REPORT_MS = 500;
+
+export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
+  committedChunkId = -1;
+  offset = 0;
+  isClosed = false;
+  /** Called before each report. A consumer of single messages corrects it. */
+  progress: (report: Questions['report']) => Questions['report'] = (report) => report;
+  private readonly calls: LeaderCalls;
+  private readonly request: ReadRequest;
+  private readonly subscription: SubscribeRequest;
+  private readonly sink: ChunkSink;
+  private readonly filter: Questions['fetch']['filter'];
+  private readonly sinceMs: number;
+  private readonly chunks = new RingQueue<Chunk>();
+  private chunkBytes = 0;
+  /** The place after the fetched chunks. The position is -1 while the cursor does not read. */
+  private position = -1;
+  private fetchedOffset = 0;
+  private nextOffset = 0;
+  private fetchBytes = FETCH_BYTES_MIN;
+  private fetchedAtMs = 0;
+  private isFetching = false;
+  /** Increases with each `stop`, so that answers to earlier questions are ignored. */
+  private round = 0;
+  private isSteppingDown = false;
+  private delivered = 0;
+
+  constructor(calls: LeaderCalls, request: ReadRequest, prefetch: number, isAutoAck: boolean, sink: ChunkSink) {
+    const { holder, consumerTag, description, filter } = request;
+    this.calls = calls;
+    this.request = request;
+    this.sink = sink;
+    this.sinceMs = calls.context.clock.wallMs();
+    this.filter = filter && { hashes: filter.values.map(filterHash), matchesUnfiltered: filter.matchesUnfiltered };
+    this.subscription = {
+      ...{ holder, consumerTag, description, prefetch, isAutoAck },
+      ...{ isCancelledOnFailover: false, isExclusive: false, priority: 0, ackTimeoutMs: 0 },
+    };
+  }
+
+  get lag(): number {
+    return Math.max(0, this.nextOffset - this.offset);
+  }
+
+  /** Registers the reader with the leader. @throws Refusal */
+  async open(): Promise<void> {
+    const { calls } = this;
+    await calls.call((upstream, sink) => upstream.subscribe(this.subscription, this, sink, 0), this, true);
+  }
+
+  /** Asks for the turn of this member, if the reader belongs to a group. */
+  join(isActive: boolean): void {
+    const { group, holder } = this.request;
+    if (group === null) return;
+    const question = { group: group.name, partition: group.partition, sinceMs: this.sinceMs, isActive };
+    this.calls.ask('turn', question, holder, this).then(() => {
+      if (this.isClosed) return;
+      this.isSteppingDown = isActive;
+      if (isActive) this.stop();
+      else this.join(true);
+      this.sink.onActive(!isActive);
+    }, this.fail);
+  }
+
+  stepDown(): void {
+    if (!this.isSteppingDown) return;
+    this.isSteppingDown = false;
+    this.join(false);
+  }
+
+  async seek(start: StreamStart): Promise<void> {
+    this.stop();
+    const { round } = this;
+    const { answer } = await this.calls.ask('seek', { start }, this.request.holder, this);
+    if (round !== this.round || this.isSteppingDown) return;
+    this.position = answer.position;
+    this.offset = answer.offset;
+    this.fetchedOffset = answer.offset;
+    this.onEnd(answer);
+    this.fetch();
+  }
+
+  private stop(): void {
+    this.round++;
+    this.position = -1;
+    this.isFetching = false;
+    this.chunks.clear();
+    this.chunkBytes = 0;
+  }
+
+  next(): Chunk | null {
+    const chunk = this.chunks.shift();
+    if (chunk === null) return null;
+    this.chunkBytes -= chunk.bytes.length;
+    this.offset = this.chunks.length === 0 ? this.fetchedOffset : chunk.firstOffset + chunk.records;
+    this.delivered += chunk.records;
+    this.touch();
+    this.fetch();
+    return chunk;
+  }
+
+  private fetch(): void {
+    if (this.isFetching || this.position < 0 || this.chunkBytes > this.fetchBytes / 2) return;
+    this.isFetching = true;
+    const { round, position, filter, calls } = this;
+    const { clock } = calls.context;
+    if (clock.monotonicMs() - this.fetchedAtMs > QUICK_MS)
+      this.fetchBytes = Math.max(this.fetchBytes / 2, FETCH_BYTES_MIN);
+    else this.fetchBytes = Math.min(this.fetchBytes * 2, FETCH_BYTES_MAX);
+    const question = { position, bytesMax: this.fetchBytes, waits: true, filter };
+    calls.ask('fetch', question, this.request.holder, this).then(({ answer, message }) => {
+      if (round !== this.round) return;
+      this.isFetching = false;
+      this.fetchedAtMs = clock.monotonicMs();
+      this.position = answer.position;
+      this.fetchedOffset = Math.max(this.fetchedOffset, answer.offset);
+      const wasEmpty = this.chunks.length === 0;
+      for (const payload of partsOf(message!, answer.sizes)) {
+        const chunk = readChunk(payload);
+        this.chunks.push(chunk);
+        this.chunkBytes += chunk.bytes.length;
+      }
+      if (this.chunks.length === 0) this.offset = this.fetchedOffset;
+      this.onEnd(answer);
+      if (wasEmpty) this.sink.onReadable();
+      this.fetch();
+    }, this.fail);
+  }
+
+  private onEnd({ nextOffset, lastChunkId }: StreamEnd): void {
+    this.nextOffset = nextOffset;
+    this.committedChunkId = lastChunkId;
+    this.touch();
+  }
+
+  /** Plans a report to the leader. */
+  touch(): void {
+    if (this.deadlineIndex !== -1 || this.isClosed) return;
+    const { deadlines, clock } = this.calls.context;
+    deadlines.set(this, clock.monotonicMs() + REPORT_MS);
+  }
+
+  /** Reports the progress. A lost report only makes statistics inexact. */
+  advance(): void {
+    const report = this.progress({ offset: this.offset, delivered: this.delivered, settled: 0, unsettled: 0 });
+    this.delivered = 0;
+    this.calls.tell(this.request.holder, report);
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.advance();
+    this.isClosed = true;
+    this.stop();
+    this.calls.context.deadlines.set(this, Number.POSITIVE_INFINITY);
+    this.calls.release(this.request.holder);
+  }
+
+  private readonly fail = (error: unknown): void => {
+    if (!(error instanceof Refusal)) throw error;
+    this.end(this.calls.isDeleted ? 'queue-deleted' : 'unavailable');
+  };
+
+  private end(reason: CancelReason): void {
+    if (this.isClosed) return;
+    this.close();
+    this.sink.onEnded(reason);
+  }
+
+  // The subscription at the leader
+
+  onCancelled(_holder: number, reason: CancelReason): void {
+    if (reason === 'failover') this.open().then(() => this.touch(), this.fail);
+    else this.end(reason);
+  }
+
+  onResubscribed(): void {
+    this.touch();
+  }
+
+  /** Never called: the leader delivers nothing. */
+  onDelivery(): void {}
+
+  onAckTimeout(): void {}
+}

@@ -1,0 +1,114 @@
+/**
+ * Sends the requests of a StreamClient to the leader, and repeats them while the leadership moves. Each request follows
+ * everything that this node's clients have published or stored before.
+ */
+import type { Message } from '../../../proto/entry/message.ts';
+import { notFound } from '../declare/names.ts';
+import type { DeadlineItem, QueueContext } from '../queue/context.ts';
+import type { HolderId, QueueReply, QueueReplySink } from '../queue/queue.ts';
+import { Refusal } from '../refusal.ts';
+import type { Answers, Questions, StreamQuestion, Topic, Upstream } from './questions.ts';
+
+const RETRY_MS = 50;
+/** The time after which a request fails that a client waits for. Readers wait for a leader without a limit. */
+const MOVING_MS_MAX = 10_000;
+const NOBODY: QueueReplySink = { onQueueReply: () => {} };
+
+export interface CallsOwner {
+  readonly upstream: Upstream;
+  /** Sends the pending batches. */
+  sendAll(): void;
+}
+
+export class LeaderCalls implements DeadlineItem {
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
+  readonly context: QueueContext;
+  isDeleted = false;
+  private readonly owner: CallsOwner;
+  private readonly open = new Set<QueueReplySink>();
+  private retries: (() => void)[] = [];
+
+  constructor(owner: CallsOwner, context: QueueContext) {
+    this.owner = owner;
+    this.context = context;
+  }
+
+  /** @param reader the request is not repeated once this reader is closed. @throws Refusal */
+  async ask<T extends Topic>(
+    topic: T,
+    fields: Questions[T],
+    holder: HolderId = 0,
+    reader: { readonly isClosed: boolean } | null = null,
+  ): Promise<{ readonly answer: Answers[T]; readonly message: Message | null }> {
+    const question = { ...fields, topic } as StreamQuestion;
+    const isLimited = holder === 0 || topic === 'seek';
+    const reply = await this.call(
+      (upstream, sink) => upstream.ask(holder, question, sink, 0),
+      reader,
+      isLimited,
+      topic !== 'fetch',
+    );
+    return reply as { readonly answer: Answers[T]; readonly message: Message | null };
+  }
+
+  /** Resolves with any reply but `moved`, `gone` and `refused`. @throws Refusal */
+  call(
+    send: (upstream: Upstream, sink: QueueReplySink) => void,
+    reader: { readonly isClosed: boolean } | null,
+    isLimited: boolean,
+    isOrdered = true,
+  ): Promise<QueueReply> {
+    const { owner, context } = this;
+    const { name, vhost } = owner.upstream.definition;
+    const untilMs = isLimited ? context.clock.monotonicMs() + MOVING_MS_MAX : Infinity;
+    return new Promise((resolve, reject) => {
+      const attempt = (): void => {
+        if (!this.open.has(sink)) return;
+        if (reader?.isClosed === true) return sink.onQueueReply(owner.upstream, 0, { type: 'gone' });
+        if (isOrdered) owner.sendAll();
+        send(owner.upstream, sink);
+      };
+      const sink: QueueReplySink = {
+        onQueueReply: (_queue, _token, reply) => {
+          if (reply.type === 'moved' && context.clock.monotonicMs() < untilMs) return this.retry(attempt);
+          this.open.delete(sink);
+          if (reply.type === 'moved') reject(new Refusal('unavailable', `stream '${name}' has no leader`));
+          else if (reply.type === 'gone') reject(notFound('queue', name, vhost));
+          else if (reply.type === 'refused') reject(unavailable(reply.refusal));
+          else resolve(reply);
+        },
+      };
+      this.open.add(sink);
+      attempt();
+    });
+  }
+
+  /** Sends a report once, without waiting for the answer. */
+  tell(holder: HolderId, report: Questions['report']): void {
+    this.owner.upstream.ask(holder, { ...report, topic: 'report' }, NOBODY, 0);
+  }
+
+  release(holder: HolderId): void {
+    this.owner.sendAll(); // the next member of a group must find the offset that this one has stored
+    this.owner.upstream.release(holder);
+  }
+
+  private retry(attempt: () => void): void {
+    if (this.retries.push(attempt) === 1) this.context.deadlines.set(this, this.context.clock.monotonicMs() + RETRY_MS);
+  }
+
+  advance(): void {
+    for (const attempt of this.retries.splice(0)) attempt();
+  }
+
+  onDeleted(): void {
+    this.isDeleted = true;
+    for (const sink of [...this.open]) sink.onQueueReply(this.owner.upstream, 0, { type: 'gone' });
+  }
+}
+
+/** A queue whose node is down counts as not found. A client of a stream must not take that for a deletion. */
+function unavailable(refusal: Refusal): Refusal {
+  return refusal.kind === 'not-found' ? new Refusal('unavailable', refusal.message) : refusal;
+}

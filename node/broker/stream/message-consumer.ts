@@ -1,0 +1,234 @@
+/**
+ * A consumer that gets the messages of a stream one by one, as from a queue. It runs on the consumer's node. A settle
+ * of any outcome only frees prefetch, and advances the stored offset if the consumer has one.
+ */
+import { PositionSet } from '../../../proto/base/position-set.ts';
+import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
+import type { CancelReason, ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue/queue.ts';
+import { Refusal } from '../refusal.ts';
+import { ChunkWalk, codec } from './chunk-messages.ts';
+import { Cursor } from './cursor.ts';
+import type { LeaderCalls } from './leader-calls.ts';
+import type { Questions } from './questions.ts';
+import type { ChunkSink, Stream, StreamConsuming } from './stream.ts';
+
+/** Limits of the work in one turn, including messages that a filter drops. */
+const STEPS_PER_TURN = 2000;
+const BYTES_PER_TURN = 1024 * 1024;
+/** Every delivery has this epoch, because an offset never gets another message. */
+const EPOCH = 1;
+const FROM_NOW: StreamConsuming = { start: null, filter: null, matches: null, trackingName: null };
+
+export class MessageConsumer implements ChunkSink, Flushable {
+  readonly turnStage = TurnStage.queues;
+  isDirty = false;
+  private readonly stream: Stream;
+  private readonly calls: LeaderCalls;
+  private readonly request: SubscribeRequest;
+  private readonly consuming: StreamConsuming;
+  private readonly values: ReadonlySet<string> | null;
+  private readonly sink: ConsumerSink;
+  private readonly cursor: Cursor;
+  private walk: ChunkWalk | null = null;
+  /** The offset at which the consumer began. */
+  private from = 0;
+  /** The offset below which all messages were delivered or passed over. */
+  private reached = 0;
+  private readonly unsettled = new PositionSet();
+  private unsettledCount = 0;
+  private deliveredCount = 0;
+  private reported = { delivered: 0, settled: 0 };
+  /** The offset below which the stored offset says that everything is done. */
+  private storedEnd = 0;
+  private limit: number;
+  private isOpen = true;
+  private isStarted = false;
+  private hasSkipped = false;
+  /** A question about credit. A drain is answered when everything below `until` was delivered. */
+  private asked: { readonly question: CreditQuestion; until: number } | null = null;
+
+  constructor(stream: Stream, calls: LeaderCalls, request: SubscribeRequest, sink: ConsumerSink) {
+    this.stream = stream;
+    this.calls = calls;
+    this.request = request;
+    this.consuming = request.stream ?? FROM_NOW;
+    this.sink = sink;
+    const { filter } = this.consuming;
+    this.values = filter && new Set(filter.values);
+    this.limit = request.hasCredit === true ? 0 : Infinity;
+    this.cursor = new Cursor(calls, { ...request, filter, group: null }, request.prefetch, request.isAutoAck, this);
+    this.cursor.progress = () => this.progress();
+  }
+
+  get isClosed(): boolean {
+    return this.cursor.isClosed;
+  }
+
+  /** True if neither deliveries nor settles can follow. */
+  get isOver(): boolean {
+    return this.isClosed && this.unsettledCount === 0;
+  }
+
+  /** Subscribes. Nothing is delivered before `start`. @throws Refusal */
+  async open(): Promise<void> {
+    const { start, trackingName } = this.consuming;
+    await this.cursor.open();
+    const stored = trackingName === null ? null : await this.stream.queryOffset(trackingName);
+    await this.cursor.seek(
+      stored === null ? (start ?? { type: 'next' }) : { type: 'offset', offset: Number(stored) + 1 },
+    );
+    this.from = this.cursor.offset;
+    this.storedEnd = this.from;
+    this.reached = this.from;
+  }
+
+  start(): void {
+    this.isStarted = true;
+    this.wake();
+  }
+
+  close(): void {
+    this.cursor.close();
+    this.walk = null;
+  }
+
+  setFlow(isOpen: boolean): void {
+    this.isOpen = isOpen;
+    this.wake();
+  }
+
+  setCredit(limit: number, question: CreditQuestion | null): void {
+    this.limit = limit;
+    this.wake();
+    if (question?.token === this.asked?.question.token) return;
+    const asked = question && { question, until: question.isDrain ? Infinity : 0 };
+    this.asked = asked;
+    if (asked === null || !asked.question.isDrain) return;
+    const drainTo = (until: number): void => {
+      asked.until = until;
+      this.wake();
+    };
+    this.stream.streamStatus().then(
+      ({ nextOffset }) => drainTo(nextOffset),
+      (error) => {
+        if (!(error instanceof Refusal)) throw error;
+        drainTo(0);
+      },
+    );
+  }
+
+  /** Hot path. */
+  settle(offset: number): void {
+    if (!this.unsettled.has(offset)) return;
+    this.unsettled.remove(offset, offset);
+    this.unsettledCount--;
+    if (this.isClosed) this.storeOffset();
+    this.cursor.touch();
+    this.wake();
+  }
+
+  private wake(): void {
+    this.calls.context.turn.markDirty(this);
+  }
+
+  private get hasRoom(): boolean {
+    const { prefetch } = this.request;
+    const isLimited = this.deliveredCount >= this.limit || (prefetch > 0 && this.unsettledCount >= prefetch);
+    return this.isOpen && !isLimited && !this.isClosed;
+  }
+
+  flush(): void {
+    if (!this.isStarted) return;
+    let bytes = 0;
+    for (let steps = 0; this.hasRoom; steps++) {
+      const walk = this.currentWalk();
+      if (walk === null) break;
+      if (steps >= STEPS_PER_TURN || bytes >= BYTES_PER_TURN) {
+        this.wake();
+        break;
+      }
+      walk.unpackedBytes = 0;
+      if (walk.step()) this.offer(walk);
+      else if (walk.skipped > 0) this.noteSkipped(walk.offset);
+      this.reached = Math.max(this.reached, walk.offset + 1);
+      bytes += walk.end - walk.start + walk.unpackedBytes;
+    }
+    this.cursor.touch();
+    if (this.asked !== null) this.answer(this.asked);
+  }
+
+  private currentWalk(): ChunkWalk | null {
+    if (this.walk?.hasMore === true) return this.walk;
+    const chunk = this.cursor.next();
+    this.walk = chunk && new ChunkWalk(chunk, this.from);
+    if (chunk === null) this.reached = this.cursor.offset;
+    return this.walk;
+  }
+
+  /** Delivers the current message if the consumer wants it. Hot path. */
+  private offer({ bytes, start, end, offset }: ChunkWalk): void {
+    const { consuming, values, request } = this;
+    if (offset < this.from) return;
+    if (values !== null) {
+      const value = codec.storedFilterValue(bytes, start, end);
+      if (value === null ? !consuming.filter!.matchesUnfiltered : !values.has(value)) return;
+    }
+    if (consuming.matches?.(bytes, start, end) === false) return;
+    this.deliveredCount++;
+    if (!request.isAutoAck) {
+      this.unsettled.add(offset, offset);
+      this.unsettledCount++;
+    }
+    const message = codec.read(bytes, start, end, offset, this.stream.definition.name);
+    this.sink.onDelivery(request.holder, EPOCH, offset, message, false, 0);
+  }
+
+  private noteSkipped(offset: number): void {
+    if (this.hasSkipped) return;
+    this.hasSkipped = true;
+    const what = `consumer '${this.request.consumerTag}' skips sub-entries that can't be unpacked, first at offset ${offset}`;
+    this.calls.context.owner.note(this.stream, `${what}; publish them uncompressed or with gzip`);
+  }
+
+  private answer({ question, until }: NonNullable<MessageConsumer['asked']>): void {
+    if (this.isClosed || (this.deliveredCount < this.limit && this.reached < until)) return;
+    this.asked = null;
+    if (question.isDrain) this.limit = 0;
+    const available = this.cursor.offset + this.cursor.lag - this.reached;
+    this.sink.onCreditAnswer?.(this.request.holder, question.token, available);
+  }
+
+  private progress(): Questions['report'] {
+    this.storeOffset();
+    const { reported, unsettledCount: unsettled, deliveredCount: delivered } = this;
+    const settled = this.request.isAutoAck ? 0 : delivered - unsettled;
+    this.reported = { delivered, settled };
+    return {
+      offset: this.reached,
+      delivered: delivered - reported.delivered,
+      settled: settled - reported.settled,
+      unsettled,
+    };
+  }
+
+  /** Stores the offset up to which all deliveries are settled. */
+  private storeOffset(): void {
+    const { trackingName } = this.consuming;
+    const end = this.unsettled.isEmpty ? this.reached : this.unsettled.first(0);
+    if (trackingName === null || end <= this.storedEnd) return;
+    this.storedEnd = end;
+    this.stream.storeOffset(trackingName, BigInt(end - 1));
+  }
+
+  onReadable(): void {
+    this.wake();
+  }
+
+  /** Never called: the consumer belongs to no group. */
+  onActive(): void {}
+
+  onEnded(reason: CancelReason): void {
+    this.walk = null;
+    if (this.isStarted) this.sink.onCancelled(this.request.holder, reason);
+  }
+}

@@ -1,0 +1,238 @@
+/**
+ * The content of a stream on its leader: appends chunks and stored offsets to the log, knows what is committed, and
+ * applies the retention. It keeps no message in memory. A new leader restores the state from the last segment.
+ *
+ * Readers see only committed entries. So an offset never refers to two different messages.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { payloadOf, stampChunk, writerOf } from '../../../proto/stream/batch.ts';
+import { readChunk } from '../../../proto/stream/chunk.ts';
+import { ENTRY_HEAD_BYTES, EntryKey, EntryKind, PART_BYTES, writeEntryHead } from '../../../proto/stream/entry.ts';
+import { Tracking } from '../../../proto/stream/tracking.ts';
+import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamSettings } from '../queue/arguments.ts';
+import { EntryReader, type WholeEntry } from './entry-reader.ts';
+import type { Place, StreamEnd } from './questions.ts';
+import type { LogWriter } from './solo-log.ts';
+import type { StreamStart, StreamStatus } from './stream.ts';
+
+/** Limits of the size of a segment. A new leader reads the whole last one. */
+export const SEGMENT_BYTES_MAX = 32 * 1024 * 1024;
+const SEGMENT_BYTES_MIN = 4096;
+const SCAN_BYTES = 1024 * 1024;
+
+/** The end of the log after an entry. */
+interface End extends StreamEnd {
+  readonly position: number;
+  readonly bytes: number;
+}
+
+/** The oldest chunk. */
+interface Oldest {
+  readonly offset: number;
+  readonly timeMs: number;
+  readonly startBytes: number;
+  readonly endBytes: number;
+}
+
+export class StreamContent {
+  readonly tracking = new Tracking();
+  readonly reader: EntryReader;
+  committed: End = { position: -1, nextOffset: 0, lastChunkId: -1, bytes: 0 };
+  settings: StreamSettings;
+  private readonly writer: LogWriter;
+  private readonly log: StreamLog;
+  private appended = this.committed;
+  private readonly uncommitted = new RingQueue<End>();
+  private oldest: Oldest | null = null;
+  /** The positions below this one were removed, possibly by an operation that is not committed yet. */
+  private first = 0;
+  private timeMs = 0;
+  private snapshot = { position: 0, bytes: 0 };
+  private bytesSinceSnapshot = 0;
+
+  constructor(writer: LogWriter, name: string, settings: StreamSettings) {
+    this.writer = writer;
+    this.log = writer.replica.log as StreamLog;
+    this.reader = new EntryReader(this.log, name);
+    this.settings = settings;
+  }
+
+  /** Restores the state. The whole log must be committed, and nothing may be appended meanwhile. @throws Refusal */
+  async recover(): Promise<void> {
+    const last = this.writer.watermark;
+    const head = await this.reader.lastHead(last);
+    for (let position = head?.snapshotAt ?? last + 1; position <= last; ) {
+      const { entries, next } = await this.reader.read(position, last, SCAN_BYTES);
+      for (const { position: at, head, payload } of entries) this.note(head.kind, payload, at);
+      position = next;
+    }
+    const nextOffset = head?.endOffset ?? 0;
+    const lastChunk = nextOffset === 0 ? null : await this.chunkWith(nextOffset - 1, last);
+    const lastChunkId = lastChunk === null ? -1 : readChunk(lastChunk.payload).firstOffset;
+    this.oldest = await this.oldestFrom(this.log.first, last);
+    this.first = this.log.first;
+    this.timeMs = head?.timeMs ?? 0;
+    this.committed = { position: last, nextOffset, lastChunkId, bytes: head?.endBytes ?? 0 };
+    this.appended = this.committed;
+  }
+
+  /** Appends a batch of a client's node, without its duplicates. Returns the number of new messages. Hot path. */
+  append(batch: Buffer, publisherId: number, sequence: number, nowMs: number): number {
+    const kind = batch[0] as EntryKind;
+    const isNamed = kind === EntryKind.chunk && batch[1] !== 0;
+    const payload = isNamed
+      ? payloadOf(batch, this.tracking.writers.get(writerOf(batch.subarray(1))) ?? null)
+      : batch.subarray(1);
+    if (payload === null) return 0;
+    const segmentBytes = Math.min(this.settings.segmentBytes ?? SEGMENT_BYTES_MAX, SEGMENT_BYTES_MAX);
+    if (this.bytesSinceSnapshot >= Math.max(segmentBytes, SEGMENT_BYTES_MIN, this.snapshot.bytes)) this.beginSegment();
+    this.timeMs = Math.max(this.timeMs, Math.floor(nowMs));
+    const before = this.appended.nextOffset;
+    this.write(kind, payload, publisherId, sequence);
+    return this.appended.nextOffset - before;
+  }
+
+  private beginSegment(): void {
+    this.write(EntryKind.snapshot, this.tracking.snapshot(), 0, 0);
+  }
+
+  private write(kind: EntryKind, payload: Buffer, publisherId: number, sequence: number): void {
+    const { writer, timeMs } = this;
+    const before = this.appended;
+    const position = writer.nextPosition;
+    const parts = Math.max(1, Math.ceil(payload.length / PART_BYTES));
+    const isChunk = kind === EntryKind.chunk;
+    const after: End = {
+      position: position + parts - 1,
+      nextOffset: before.nextOffset + (isChunk ? readChunk(payload).records : 0),
+      lastChunkId: isChunk ? before.nextOffset : before.lastChunkId,
+      bytes: before.bytes + (isChunk ? payload.length : 0),
+    };
+    for (let part = 0; part < parts; part++) {
+      const hasMore = part + 1 < parts;
+      const piece = payload.subarray(part * PART_BYTES, (part + 1) * PART_BYTES);
+      const entry = writer.entryRoom(ENTRY_HEAD_BYTES + piece.length);
+      entry.set(piece, ENTRY_HEAD_BYTES);
+      if (isChunk && part === 0) stampChunk(entry.subarray(ENTRY_HEAD_BYTES), before.nextOffset, timeMs, writer.epoch);
+      // Only the last part changes the stream, because the leader may fail before it.
+      if (!hasMore) this.note(kind, payload, position);
+      const { nextOffset: endOffset, bytes: endBytes } = hasMore ? before : after;
+      writeEntryHead(entry, { kind, hasMore, part, endOffset, timeMs, endBytes, snapshotAt: this.snapshot.position });
+      writer.publish(true, hasMore ? 0 : publisherId, hasMore ? 0 : sequence, entry);
+    }
+    if (isChunk) this.oldest ??= { offset: before.nextOffset, timeMs, startBytes: before.bytes, endBytes: after.bytes };
+    this.appended = after;
+    this.uncommitted.push(after);
+  }
+
+  private note(kind: EntryKind, payload: Buffer, position: number): void {
+    this.tracking.apply(kind, payload);
+    this.bytesSinceSnapshot += ENTRY_HEAD_BYTES + payload.length;
+    if (kind !== EntryKind.snapshot) return;
+    this.snapshot = { position, bytes: payload.length };
+    this.bytesSinceSnapshot = 0;
+  }
+
+  onCommitted(watermark: number): void {
+    const { uncommitted } = this;
+    while ((uncommitted.peek()?.position ?? Infinity) <= watermark) this.committed = uncommitted.shift()!;
+  }
+
+  // Reading
+
+  /** Returns the place at which a reader begins. @throws Refusal */
+  async seek(start: StreamStart, nowMs: number): Promise<Place> {
+    const { position: last, nextOffset, lastChunkId } = this.committed;
+    const { firstOffset } = this.status();
+    if (start.type === 'next') return { position: last + 1, offset: nextOffset };
+    if (start.type === 'time' || start.type === 'age') {
+      const timeMs = start.type === 'time' ? start.timeMs : nowMs - start.ageMs;
+      const position = await this.reader.find(EntryKey.timeMs, timeMs, last);
+      return { position, offset: Math.max(firstOffset, (await this.oldestFrom(position, last))?.offset ?? nextOffset) };
+    }
+    const asked = start.type === 'offset' ? start.offset : start.type === 'last' ? lastChunkId : 0;
+    const offset = Math.min(Math.max(asked, firstOffset), nextOffset);
+    return { position: await this.reader.find(EntryKey.endOffset, offset + 1, last), offset };
+  }
+
+  /** Returns committed entries from `position` on, and the place after them. @throws Refusal */
+  async read(position: number, bytesMax: number): Promise<{ entries: readonly WholeEntry[]; place: Place }> {
+    const { position: last, nextOffset } = this.committed;
+    const { entries, next } = await this.reader.read(Math.max(position, this.first), last, bytesMax);
+    const offset = next > last ? nextOffset : (entries.at(-1)?.head.endOffset ?? 0);
+    return { entries, place: { position: Math.min(next, last + 1), offset } };
+  }
+
+  private async chunkWith(offset: number, last: number): Promise<WholeEntry | null> {
+    const entry = await this.reader.firstFrom(await this.reader.find(EntryKey.endOffset, offset + 1, last), last);
+    return entry?.head.kind === EntryKind.chunk ? entry : null;
+  }
+
+  /** Returns the first chunk from `position` to `last`, or null. */
+  private async oldestFrom(position: number, last: number): Promise<Oldest | null> {
+    let entry = await this.reader.firstFrom(position, last);
+    while (entry !== null && entry.head.kind !== EntryKind.chunk) {
+      const found = await this.reader.find(EntryKey.endOffset, entry.head.endOffset + 1, last);
+      entry = await this.reader.firstFrom(found, last);
+    }
+    if (entry === null) return null;
+    const { timeMs, endBytes } = entry.head;
+    return {
+      offset: readChunk(entry.payload).firstOffset,
+      timeMs,
+      startBytes: endBytes - entry.payload.length,
+      endBytes,
+    };
+  }
+
+  /** The size of the committed chunks that are retained. */
+  get bytes(): number {
+    return Math.max(0, this.committed.bytes - (this.oldest?.startBytes ?? Infinity));
+  }
+
+  status(): StreamStatus {
+    const { nextOffset, lastChunkId } = this.committed;
+    const oldest = this.oldest !== null && this.oldest.offset < nextOffset ? this.oldest : null;
+    return {
+      firstOffset: oldest?.offset ?? nextOffset,
+      nextOffset,
+      lastChunkId: oldest === null ? -1 : lastChunkId,
+      firstTimeMs: oldest?.timeMs ?? null,
+      diskBytes: this.log.diskBytes,
+      segments: this.log.segmentCount,
+    };
+  }
+
+  // Retention
+
+  /**
+   * Removes the chunks that are too old, and those that the newest `maxBytes` do not touch. The store deletes a segment
+   * when nothing of it is left. One call at a time.
+   * @throws Refusal
+   */
+  async retain(nowMs: number): Promise<void> {
+    const { maxAgeMs, maxBytes } = this.settings;
+    const { position: last, bytes } = this.committed;
+    const timeMs = nowMs - (maxAgeMs ?? Infinity);
+    const endBytes = bytes + 1 - Math.max(1, maxBytes ?? Infinity);
+    const { oldest } = this;
+    let { first } = this;
+    if (oldest === null) first = Math.min(this.snapshot.position, last + 1);
+    else {
+      if (oldest.timeMs < timeMs) first = await this.reader.find(EntryKey.timeMs, timeMs, last);
+      if (oldest.endBytes < endBytes)
+        first = Math.max(first, await this.reader.find(EntryKey.endBytes, endBytes, last));
+    }
+    if (first <= this.first) return;
+    const { position: searched, nextOffset } = this.committed;
+    const next = await this.oldestFrom(first, searched);
+    // If a chunk follows that the search did not include, the next call finds it.
+    if (this.reader.isEnded || (next === null && this.appended.nextOffset > nextOffset)) return;
+    // The latest snapshot must stay. A new one also lets the store delete the segment that the former one began.
+    if (first > this.snapshot.position) this.beginSegment();
+    this.writer.settle(true, [0, first - 1]);
+    this.first = first;
+    this.oldest = next;
+  }
+}

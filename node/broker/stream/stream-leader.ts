@@ -1,0 +1,418 @@
+/**
+ * A stream that this node leads. Only StreamClients call it, directly or through `remote/`: each published message
+ * carries one batch, a subscription only registers a reader, and chunks are read by questions.
+ *
+ * Until the content is recovered, all calls wait in their order. There is one object per epoch.
+ */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { readChunk } from '../../../proto/stream/chunk.ts';
+import { EntryKind } from '../../../proto/stream/entry.ts';
+import { mayMatch } from '../../../proto/stream/filter.ts';
+import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import { effectiveSettings, type QueueSettings, streamSettings } from '../queue/arguments.ts';
+import type { DeadlineItem, QueueContext } from '../queue/context.ts';
+import type { EffectivePolicy } from '../queue/live-queue.ts';
+import {
+  type CancelReason,
+  type ConsumerSink,
+  type ConsumerStatus,
+  type HolderId,
+  PublishOutcome,
+  type PublishSink,
+  QueueCounters,
+  type QueueReply,
+  type QueueReplySink,
+  type QueueStatus,
+  type RemoveConditions,
+  type SubscribeRequest,
+} from '../queue/queue.ts';
+import { QUESTION_MS_MAX } from '../queue/waiters.ts';
+import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
+import { unknownStatus } from '../remote/remote-status.ts';
+import {
+  type Answers,
+  carrierOf,
+  partsOf,
+  type Questions,
+  type StreamQuestion,
+  type Topic,
+  type Upstream,
+} from './questions.ts';
+import { Readers } from './readers.ts';
+import { type LogWriter, SoloLog } from './solo-log.ts';
+import { StreamContent } from './stream-content.ts';
+
+/** The interval of the retention. It is also the time for the members of groups to report to a new leader. */
+const TICK_MS = 1000;
+
+/** A request that has no answer yet. */
+interface Ask {
+  readonly sink: QueueReplySink;
+  readonly token: number;
+  readonly holder: HolderId;
+  /** After this time, the request is refused. */
+  readonly untilMs: number;
+}
+
+export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
+  readonly id: number;
+  readonly isLed = true;
+  definition: QueueDefinition;
+  readonly settings: QueueSettings;
+  readonly counters = new QueueCounters();
+  readonly unsettledCount = 0;
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
+  private readonly context: QueueContext;
+  private readonly writer: LogWriter;
+  private readonly content: StreamContent;
+  private readonly readers = new Readers();
+  private readonly asks = new Set<Ask>();
+  /** Fetches that wait for the next chunk. */
+  private readonly tailing = new Map<Ask, Questions['fetch']>();
+  private readonly committing = new RingQueue<{ readonly position: number; readonly run: () => void }>();
+  /** The calls that wait for the recovery. They get its failure, if no other replica can take over. */
+  private held: ((failure: Refusal | null) => void)[] = [];
+  private isOpen = false;
+  /** True during the recovery or the retention. */
+  private isBusy = true;
+  /** True while the log is being closed, because the stream becomes replicated. */
+  private isRetired = false;
+  private end: 'gone' | 'moved' | null = null;
+
+  constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, writer: LogWriter) {
+    this.id = definition.id;
+    this.definition = definition;
+    // The policies of queues do not apply.
+    this.settings = effectiveSettings(definition, null);
+    this.context = context;
+    this.writer = writer;
+    this.content = new StreamContent(writer, this.name, streamSettings(definition, policy));
+    if (writer instanceof SoloLog) writer.onCommitted = (watermark) => this.onCommitted(watermark);
+  }
+
+  private get name(): string {
+    return `stream ${resourceText('queue', this.definition.name, this.definition.vhost)}`;
+  }
+
+  get readyCount(): number {
+    const { firstOffset, nextOffset } = this.content.status();
+    return nextOffset - firstOffset;
+  }
+
+  get consumerCount(): number {
+    return this.readers.all.size;
+  }
+
+  // Life cycle
+
+  start(): void {
+    this.readers.isGathering = this.definition.replication !== null && this.definition.epoch > 1;
+    this.context.deadlines.set(this, this.context.clock.monotonicMs() + TICK_MS);
+    this.afterCommit(() => this.work(this.content.recover()));
+  }
+
+  advance(nowMs: number): void {
+    this.context.deadlines.set(this, nowMs + TICK_MS);
+    if (this.readers.isGathering) this.readers.endGathering();
+    for (const ask of this.asks) {
+      if (ask.sink.isAway === true) this.forget(ask);
+      else if (nowMs >= ask.untilMs) this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
+    }
+    if (!this.isBusy)
+      this.work(this.isOpen ? this.content.retain(this.context.clock.wallMs()) : this.content.recover());
+  }
+
+  /** Waits for the recovery or the retention. After a failure, which the store reports, the next tick tries again. */
+  private work(task: Promise<void>): void {
+    this.isBusy = true;
+    const done = (failure: Refusal | null): void => {
+      this.isBusy = false;
+      if (this.end !== null || (failure !== null && !this.writer.isAlone)) return;
+      this.isOpen ||= failure === null;
+      for (const run of this.held.splice(0)) run(failure);
+    };
+    void task.then(
+      () => done(null),
+      (error) => done(refusalOf(error)),
+    );
+  }
+
+  onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
+    this.definition = definition;
+    this.content.settings = streamSettings(definition, policy);
+  }
+
+  onDeleted(): void {
+    if (this.end !== null) return;
+    this.stop('gone', 'queue-deleted');
+    if (this.writer instanceof SoloLog) this.writer.replica.log.remove();
+  }
+
+  /** Ends this node's leadership. The clients' nodes repeat their publishes to the next leader. */
+  stopLeading(): void {
+    this.stop('moved', null);
+  }
+
+  /** Closes the log of a stream that becomes replicated, when all publishes are answered. */
+  closeForReplication(done: () => void): void {
+    const close = (): void => {
+      this.stop('moved', 'failover');
+      (this.writer.replica.log as StreamLog).close();
+      done();
+    };
+    this.whenOpen(() => this.afterCommit(close));
+    this.isRetired = true;
+  }
+
+  private stop(end: 'gone' | 'moved', reason: CancelReason | null): void {
+    if (this.end !== null) return;
+    this.end = end;
+    this.content.reader.isEnded = true;
+    this.context.deadlines.set(this, Number.POSITIVE_INFINITY);
+    this.context.meters.ofQueue(this.definition).onQueueEnd(this);
+    this.held = [];
+    this.committing.clear();
+    for (const ask of this.asks) this.reply(ask, { type: end });
+    const readers = [...this.readers.all.values()];
+    this.readers.all.clear();
+    if (reason !== null) for (const { request, sink } of readers) sink.onCancelled(request.holder, reason);
+  }
+
+  // Publishing
+
+  /** @param message its body is a batch */
+  publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
+    if (this.end === 'gone') return PublishOutcome.gone;
+    if (this.end !== null || this.isRetired) return PublishOutcome.moved;
+    const { publisherId, sequence, isIdempotent } = message;
+    const batch = partsOf(message, [message.bodyBytes])[0]!;
+    this.whenOpen((failure) => {
+      if (failure !== null) return sink.onPublished(this, token, PublishOutcome.rejected);
+      const isRepeated = isIdempotent && this.writer.admit(publisherId, sequence) >= 0;
+      const count = isRepeated ? 0 : this.content.append(batch, publisherId, sequence, this.context.clock.wallMs());
+      this.counters.publish += count;
+      this.afterCommit(() => {
+        this.counters.confirm += count;
+        sink.onPublished(this, token, PublishOutcome.accepted);
+      });
+    });
+    return PublishOutcome.pending;
+  }
+
+  private whenOpen(run: (failure: Refusal | null) => void): void {
+    if (this.isOpen) run(null);
+    else this.held.push(run);
+  }
+
+  /** Calls `run` when the present log is committed, and after those of earlier calls. */
+  private afterCommit(run: () => void): void {
+    const position = this.writer.nextPosition - 1;
+    if (position <= this.writer.watermark && this.committing.length === 0) run();
+    else this.committing.push({ position, run });
+  }
+
+  onCommitted(watermark: number): void {
+    const { content, committing } = this;
+    const before = content.committed.nextOffset;
+    content.onCommitted(watermark);
+    while ((committing.peek()?.position ?? Infinity) <= watermark) committing.shift()!.run();
+    if (content.committed.nextOffset === before) return;
+    const fetches = [...this.tailing];
+    this.tailing.clear();
+    for (const [ask, question] of fetches) this.fetch(ask, question);
+  }
+
+  // Requests
+
+  /** Registers a request, and calls `run` when the content is recovered. */
+  private begin(
+    sink: QueueReplySink,
+    token: number,
+    holder: HolderId,
+    isLimited: boolean,
+    run: (ask: Ask) => void,
+  ): void {
+    const ask = {
+      sink,
+      token,
+      holder,
+      untilMs: isLimited ? this.context.clock.monotonicMs() + QUESTION_MS_MAX : Infinity,
+    };
+    this.asks.add(ask);
+    if (this.end !== null) this.reply(ask, { type: this.end });
+    else if (this.isRetired) this.reply(ask, { type: 'moved' });
+    else this.whenOpen((failure) => (failure === null ? run(ask) : this.refuse(ask, failure)));
+  }
+
+  private forget(ask: Ask): boolean {
+    this.tailing.delete(ask);
+    return this.asks.delete(ask);
+  }
+
+  private reply(ask: Ask, reply: QueueReply): void {
+    if (this.forget(ask)) ask.sink.onQueueReply(this, ask.token, reply);
+  }
+
+  private refuse(ask: Ask, refusal: Refusal): void {
+    this.reply(ask, { type: 'refused', refusal });
+  }
+
+  private answer<T extends Topic>(ask: Ask, answer: Answers[T], message: Message | null = null): void {
+    this.reply(ask, { type: 'answer', answer, message });
+  }
+
+  /** Handles a failed read. Another replica takes over a stream with damaged files. */
+  private fail(ask: Ask, error: unknown): void {
+    const refusal = refusalOf(error);
+    this.reply(ask, this.writer.isAlone ? { type: 'refused', refusal } : { type: 'moved' });
+  }
+
+  ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
+    const isLimited = question.topic !== 'fetch' && question.topic !== 'turn';
+    this.begin(sink, token, holder, isLimited, (ask) => {
+      const reader = this.readers.all.get(holder);
+      if (holder !== 0 && reader === undefined) return this.reply(ask, { type: 'moved' });
+      switch (question.topic) {
+        case 'status':
+          return this.answer<'status'>(ask, this.content.status());
+        case 'seek':
+          return this.content.seek(question.start, this.context.clock.wallMs()).then(
+            (place) => this.answer<'seek'>(ask, { ...this.content.status(), ...place }),
+            (error) => this.fail(ask, error),
+          );
+        case 'fetch':
+          return this.fetch(ask, question);
+        case 'tracked':
+          return this.tracked(ask, question);
+        case 'turn':
+          return this.readers.onTurn(reader!, question, () => this.answer<'turn'>(ask, {}));
+        case 'report':
+          Object.assign(reader!, { offset: question.offset, unsettled: question.unsettled });
+          this.counters[reader!.request.isAutoAck ? 'deliverNoAck' : 'deliver'] += question.delivered;
+          this.counters.ack += question.settled;
+          return this.answer<'report'>(ask, {});
+        default:
+          return this.refuse(ask, new Refusal('not-implemented', `${this.name} got a question of a later release`));
+      }
+    });
+  }
+
+  private fetch(ask: Ask, question: Questions['fetch']): void {
+    const { position, bytesMax, waits, filter } = question;
+    if (waits && position > this.content.committed.position) {
+      if (this.asks.has(ask)) this.tailing.set(ask, question);
+      return;
+    }
+    this.content.read(position, bytesMax).then(
+      ({ entries, place }) => {
+        const payloads: Buffer[] = [];
+        for (const { head, payload } of entries) {
+          if (head.kind !== EntryKind.chunk) continue;
+          if (filter === null || mayMatch(readChunk(payload).filter, filter.hashes, filter.matchesUnfiltered)) {
+            payloads.push(payload);
+          }
+        }
+        const { nextOffset, lastChunkId } = this.content.committed;
+        const sizes = payloads.map(({ length }) => length);
+        this.answer<'fetch'>(ask, { ...place, nextOffset, lastChunkId, sizes }, carrierOf(payloads));
+      },
+      (error) => this.fail(ask, error),
+    );
+  }
+
+  private tracked(ask: Ask, { table, name }: Questions['tracked']): void {
+    const values = this.content.tracking[table];
+    const names = name === null ? [...values.keys()] : values.has(name) ? [name] : [];
+    const rows = names.map((key) => [key, String(values.get(key))] as const);
+    // A publisher that got too low an id from a deposed leader would have its new messages dropped as duplicates. The
+    // commit of an empty operation proves that this node still leads.
+    if (table === 'writers' && name !== null && !this.writer.isAlone) this.writer.settle(true, []);
+    this.writer.hurry();
+    this.afterCommit(() => this.answer<'tracked'>(ask, { rows }));
+  }
+
+  subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
+    if (this.end === null && !this.isRetired) this.readers.add(request, consumer);
+    sink.onQueueReply(this, token, { type: this.end ?? (this.isRetired ? 'moved' : 'subscribed') });
+  }
+
+  cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
+    this.release(holder);
+    sink.onQueueReply(this, token, { type: 'cancelled' });
+  }
+
+  release(holder: HolderId): void {
+    for (const ask of this.asks) if (ask.holder === holder) this.reply(ask, { type: 'moved' });
+    this.readers.remove(holder);
+  }
+
+  counts(sink: QueueReplySink, token: number): void {
+    this.begin(sink, token, 0, true, (ask) =>
+      this.afterCommit(() => {
+        this.reply(ask, {
+          type: 'counts',
+          counts: { ready: this.readyCount, unsettled: 0, consumers: this.consumerCount },
+        });
+      }),
+    );
+  }
+
+  barrier(sink: QueueReplySink, token: number): void {
+    this.begin(sink, token, 0, false, (ask) => this.afterCommit(() => this.reply(ask, { type: 'stored' })));
+  }
+
+  remove({ ifUnused, ifEmpty }: RemoveConditions, sink: QueueReplySink, token: number): void {
+    const reply = (told: QueueReply): void => sink.onQueueReply(this, token, told);
+    const remove = (): void => {
+      const count = this.readyCount;
+      const why = ifUnused && this.consumerCount > 0 ? 'in use' : ifEmpty && count > 0 ? 'not empty' : null;
+      const { name, vhost } = this.definition;
+      if (why !== null) {
+        reply({ type: 'refused', refusal: preconditionFailed(`${resourceText('queue', name, vhost)} ${why}`) });
+        return;
+      }
+      this.context.owner.requestDelete(this, ifUnused || ifEmpty ? 'unused' : 'removed', (failure) =>
+        reply(
+          failure === null
+            ? { type: 'removed', count }
+            : { type: 'refused', refusal: new Refusal('unavailable', failure) },
+        ),
+      );
+    };
+    // Without `ifEmpty`, a stream that can't count its messages is deleted all the same.
+    const onCounted = (told: QueueReply): void =>
+      told.type === 'counts' || (told.type === 'refused' && !ifEmpty) ? remove() : reply(told);
+    this.counts({ onQueueReply: (_queue, _token, told) => onCounted(told) }, 0);
+  }
+
+  // The StreamClient handles these calls itself.
+  touch(): void {}
+  setFlow(): void {}
+  setCredit(): void {}
+  settle(): void {}
+  get(): void {}
+  purge(): void {}
+
+  status(): QueueStatus {
+    const { readyCount: ready, consumerCount: consumers, content } = this;
+    const { bytes } = content;
+    return {
+      ...unknownStatus(!this.isOpen && !this.isBusy),
+      ...{ ready, readyBytes: bytes, persistent: ready, persistentBytes: bytes, consumers, stream: content.status() },
+    };
+  }
+
+  consumers(): readonly ConsumerStatus[] {
+    return this.readers.statuses(this.content.committed.nextOffset);
+  }
+}
+
+/** Returns the expected failure of a read. Anything else is a bug. */
+function refusalOf(error: unknown): Refusal {
+  if (error instanceof Refusal) return error;
+  throw error;
+}

@@ -1,0 +1,63 @@
+/**
+ * The stored offsets of a stream and the highest ids of its named publishers. Both follow from the entries of its log,
+ * beginning with the latest snapshot. The payload of a snapshot has all rows, and that of other entries the changes.
+ *
+ *   row   [type u8][nameBytes u8] name [value u64]       type 1: offset, 2: deleted offset, 3: publisher
+ */
+import { ByteReader } from '../base/byte-reader.ts';
+import { ByteWriter } from '../base/byte-writer.ts';
+import { lastIdOf, writerOf } from './batch.ts';
+import { EntryKind } from './entry.ts';
+
+/** Maximum number of names in each table. A further name replaces the one that has been unchanged longest. */
+export const TRACKED_NAMES_MAX = 10_000;
+
+const Row = { offset: 1, deleted: 2, writer: 3 } as const;
+
+export class Tracking {
+  readonly offsets = new Map<string, bigint>();
+  readonly writers = new Map<string, bigint>();
+
+  apply(kind: EntryKind, payload: Buffer): void {
+    if (kind === EntryKind.chunk) {
+      if (payload[0] !== 0) put(this.writers, writerOf(payload), lastIdOf(payload));
+      return;
+    }
+    const reader = new ByteReader(payload, 0, payload.length);
+    while (reader.remaining > 0) {
+      const type = reader.u8();
+      const name = reader.text(reader.u8());
+      const value = payload.readBigUInt64BE(reader.take(8));
+      if (type === Row.deleted) this.offsets.delete(name);
+      else put(type === Row.writer ? this.writers : this.offsets, name, value);
+    }
+  }
+
+  snapshot(): Buffer {
+    const writer = new ByteWriter();
+    for (const [name, offset] of this.offsets) writeRow(writer, Row.offset, name, offset);
+    for (const [name, id] of this.writers) writeRow(writer, Row.writer, name, id);
+    return writer.finish();
+  }
+}
+
+/** Returns a batch for the leader: the kind, and the payload. @param changes null deletes an offset */
+export function offsetsBatch(changes: ReadonlyMap<string, bigint | null>): Buffer {
+  const writer = new ByteWriter();
+  writer.u8(EntryKind.offsets);
+  for (const [name, offset] of changes)
+    writeRow(writer, offset === null ? Row.deleted : Row.offset, name, offset ?? 0n);
+  return writer.finish();
+}
+
+function writeRow(writer: ByteWriter, type: number, name: string, value: bigint): void {
+  writer.u8(type);
+  writer.shortString(name);
+  const at = writer.reserve(8);
+  writer.bytes.writeBigUInt64BE(BigInt.asUintN(64, value), at);
+}
+
+function put(table: Map<string, bigint>, name: string, value: bigint): void {
+  if (!table.delete(name) && table.size >= TRACKED_NAMES_MAX) table.delete(table.keys().next().value!);
+  table.set(name, value);
+}
