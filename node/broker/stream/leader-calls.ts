@@ -65,9 +65,9 @@ export class LeaderCalls implements DeadlineItem {
     return new Promise((resolve, reject) => {
       const attempt = (): void => {
         if (!this.open.has(sink)) return;
-        if (reader?.isClosed === true) return sink.onQueueReply(owner.upstream, 0, { type: 'gone' });
         if (isOrdered) owner.sendAll();
-        send(owner.upstream, sink);
+        if (reader?.isClosed === true) sink.onQueueReply(owner.upstream, 0, { type: 'gone' });
+        else send(owner.upstream, sink);
       };
       const sink: QueueReplySink = {
         onQueueReply: (_queue, _token, reply) => {
