@@ -1,5 +1,5 @@
 /**
- * Runs the scrub of this node's databases (storage/directory/scrub.ts): periodically or on request, at a limited rate.
+ * Runs the scrub of this node's databases and streams (storage/directory/scrub.ts): periodically or on request, at a limited rate.
  * A warning names the damage for as long as it exists.
  *
  * The file `last-scrub` has the time from which the interval counts, so that restarts do not postpone the scrub.
@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '../../proto/base/error-text.ts';
 import { readText, writeFileSynced } from '../../storage/database/synced-file.ts';
-import type { Finding, ScrubbedDatabase } from '../../storage/directory/scrub.ts';
+import type { Finding, ScrubbedDatabase, ScrubListener } from '../../storage/directory/scrub.ts';
+import type { SegmentStore } from '../../storage/segments/segment-store.ts';
 import type { Log } from '../plugin-api/log.ts';
 import type { Warnings } from './warnings.ts';
 
@@ -25,6 +26,8 @@ const RETRY_MS = 3_600_000;
 export interface ScrubberParts {
   readonly dataDir: string | null;
   readonly databases: readonly ScrubbedDatabase[];
+  /** Null if streams are not on disk. */
+  readonly streams: SegmentStore | null;
   /** 0: only on request. */
   readonly intervalMs: number;
   readonly bytesPerSecond: number;
@@ -138,7 +141,7 @@ export class Scrubber {
   }
 
   private async run(): Promise<void> {
-    const { databases, log, wallMs } = this.parts;
+    const { databases, streams, log, wallMs } = this.parts;
     this.findings = [];
     this.unlistedCount = 0;
     this.readBytes = 0;
@@ -146,9 +149,13 @@ export class Scrubber {
     log.info('scrub started');
     try {
       const { scrub } = await import('../../storage/directory/scrub.ts');
-      for (const database of databases) {
-        await scrub(database, { onRead: (bytes) => this.throttle(bytes), onFinding: (found) => this.add(found) });
-      }
+      const { scrubStreams } = await import('../../storage/segments/scrub-streams.ts');
+      const listener: ScrubListener = {
+        onRead: (bytes) => this.throttle(bytes),
+        onFinding: (found) => this.add(found),
+      };
+      for (const database of databases) await scrub(database, listener);
+      if (streams !== null) await scrubStreams(streams, listener);
     } catch (error) {
       if (this.stopping.signal.aborted) return;
       // A fault, for example a database that is being reopened after a full disk.

@@ -1,8 +1,8 @@
 /**
- * Opens the data directory of a node, with the stores for messages and for the metadata log.
+ * Opens the data directory of a node, with the stores for messages, streams and the metadata log.
  *
- * A fault of either store stops the node (`options.onFatal`). A full disk is reported once to the listener of
- * `tellSpace`, even if it affects both stores. `stores.ts` loads this module on demand, because it imports LevelDB.
+ * A fault of any store stops the node (`options.onFatal`). A full disk is reported once to the listener of
+ * `tellSpace`, even if it affects several stores. `stores.ts` loads this module on demand, because it imports LevelDB.
  */
 import type { MetadataTables, NodeDefinition, TableName } from '../../cluster/metadata/definitions.ts';
 import { fromJson } from '../../cluster/metadata/json-text.ts';
@@ -18,7 +18,7 @@ import type { MessageStoreEvents } from '../../storage/messages/message-store.ts
 import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
-import { memoryStreamStore } from '../../storage/segments/memory-files.ts';
+import { openDiskStreams } from './disk-streams.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
 import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } from './stores.ts';
 
@@ -93,6 +93,15 @@ async function openIn(
     dataDir.incarnation,
   );
   const replicas = await LevelReplicaStore.open(database, messages);
+  const streams = await openDiskStreams(dataDir.path, turn, {
+    acceptDamage,
+    onLoss,
+    onDamage: (text) =>
+      options.log.error(`${text}; these messages cannot be read until a start with --accept-damage skips them`),
+    onFatal: options.onFatal,
+    onNoSpace: (error) => space.begin('streams', error),
+    onSpaceBack: () => space.end('streams'),
+  });
   let raising = Promise.resolve();
   const timeNotes = await TimeFile.open(dataDir.path);
   const cluster = knownCluster(raft.loadedRows, dataDir.diskId, note);
@@ -115,10 +124,10 @@ async function openIn(
     writeBufferBytes,
     messages,
     replicas,
-    streams: memoryStreamStore(turn),
+    streams: streams.store,
     raft,
     databases: [dataDir.raft, dataDir.messages.level],
-    stalls: new StallWatch([messages.database, raft.database]),
+    stalls: new StallWatch([messages.database, raft.database, ...streams.store.slots]),
     messageCommits: messages.database,
     tellRaftFaults: (events) => {
       raftListener = events;
@@ -128,6 +137,7 @@ async function openIn(
       clearTimeout(reserve);
       await raising;
       await timeNotes.whenSaved();
+      await streams.close();
       await messages.close();
       await raft.close();
       await dataDir.messagesSpace.whenIdle();
@@ -161,7 +171,7 @@ function dropLeftBehind(raft: LevelRaftStore, onLoss: (text: string, queueId: nu
   for (const { table, key, why } of rows) onLoss(`metadata: the row ${key} of ${table} goes too: ${why}`, null);
 }
 
-/** Combines the reports of both stores: the disk is full from the first report until both can write again. */
+/** Combines the reports of the stores: the disk is full from the first report until all can write again. */
 class FullDisk {
   private readonly stores = new Set<string>();
   private listener: SpaceListener | null = null;

@@ -18,7 +18,7 @@ import type { RaftStore, RaftStoreEvents } from '../../storage/raft/raft-store-a
 import { MemoryReplicaStore } from '../../storage/replicas/memory-replica-store.ts';
 import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
 import { memoryStreamStore } from '../../storage/segments/memory-files.ts';
-import type { StreamStore } from '../../storage/segments/stream-store.ts';
+import type { SegmentStore } from '../../storage/segments/segment-store.ts';
 import { type NodeName, resolveNodeName } from '../base/node-name.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Basics } from '../config/basics.ts';
@@ -64,7 +64,7 @@ export interface NodeStores {
   readonly messages: MessageStore;
   /** The logs of queues that have a record of their replicas. They are written in the same commits as `messages`. */
   readonly replicas: ReplicaStore;
-  readonly streams: StreamStore;
+  readonly streams: SegmentStore;
   readonly raft: RaftStore;
   /** The databases on disk, for the scrub. */
   readonly databases: readonly ScrubbedDatabase[];

@@ -111,6 +111,7 @@ export async function startGuards(node: Loaded, backends: BackendRegistry, stops
   const scrubber = await Scrubber.open({
     dataDir: stores.dataDir,
     databases: stores.databases,
+    streams: stores.kind === 'disc' ? stores.streams : null,
     intervalMs: scrubIntervalHours * 3_600_000,
     bytesPerSecond: scrubBytesPerSecond,
     warnings,

@@ -19,7 +19,11 @@ export async function writeFileSynced(path: string, content: string | Buffer): P
     await file.close();
   }
   await rename(beside, path);
-  const directory = await open(dirname(path), 'r');
+  await syncDirectory(dirname(path));
+}
+
+export async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
   try {
     await directory.sync();
   } finally {

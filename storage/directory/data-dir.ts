@@ -14,7 +14,9 @@
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
  *   messages/      LevelDB and its journal: messages of durable queues
  *   raft/          LevelDB: the metadata log
+ *   streams/       the segment files of streams, see segments/files.ts. It exists before the version allows streams
  */
+import { existsSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findBackgroundThread } from '../database/background-thread.ts';
@@ -23,7 +25,7 @@ import { JournaledDatabase } from '../database/journaled-database.ts';
 import { DamageError, WriteBatch } from '../database/key-value.ts';
 import { LevelDatabase } from '../database/level-database.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
-import { readText, writeFileSynced } from '../database/synced-file.ts';
+import { readText, syncDirectory, writeFileSynced } from '../database/synced-file.ts';
 import { writeNow } from '../database/write-now.ts';
 import { checkLevelFiles, type DamagedTable } from '../level-files/check-files.ts';
 import { restoreCurrent } from '../level-files/current.ts';
@@ -31,7 +33,7 @@ import { removeOrphans } from '../level-files/orphans.ts';
 import { mendTable } from '../level-files/table-mend.ts';
 import { cutTornManifest } from '../level-files/torn-manifest.ts';
 import { unusedAfter } from '../reclaim/key-runs.ts';
-import { type DataLayout, readLayout } from './data-layout.ts';
+import { type DataLayout, readLayout, STREAMS_FOLDER } from './data-layout.ts';
 import { type Closable, closeDatabase, lockDataDir } from './data-lock.ts';
 import { DISK_ID_KEY, settleDiskId } from './disk-id.ts';
 import { finishReset } from './reset-data-dir.ts';
@@ -42,6 +44,7 @@ import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 export const DATA_VERSION = 8;
 /** The first format with a journal. Only on Linux does a write with O_DSYNC reach the disk for certain. */
 const JOURNAL_VERSION = process.platform === 'linux' ? 7 : Infinity;
+const STREAMS_VERSION = 8;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
@@ -128,6 +131,10 @@ async function openLocked(
   const missing = layout.type === 'damaged' ? layout.missing : [];
   if (layout.type === 'damaged') reportMissing(path, layout, policy);
   let version = isNew ? FIRST_DATA_VERSION : await readVersion(path, policy);
+  const streams = join(path, STREAMS_FOLDER);
+  if (version >= STREAMS_VERSION && !missing.includes('version') && !existsSync(streams)) {
+    reportDamage(policy, `${streams} is missing: the messages of all streams are gone`);
+  }
   const raft = await openDatabase(join(path, 'raft'), isNew, RAFT_WRITE_BUFFER_BYTES, true, policy);
   opened.push(raft);
   const hasNoMessages = isNew || missing.includes('messages');
@@ -141,6 +148,7 @@ async function openLocked(
   const incarnation = await raiseIncarnation(path, isNew, policy);
   const versionFile = join(path, 'version');
   if (isNew || missing.includes('version')) await writeFileSynced(versionFile, `${version}\n`);
+  if ((await mkdir(streams, { recursive: true, mode: 0o700 })) !== undefined) await syncDirectory(path);
   const messagesSpace = new DiskSpaceWatch(path, join(path, 'messages'), options.spaceBackBytes);
   const raftSpace = new DiskSpaceWatch(path, join(path, 'raft'), options.spaceBackBytes);
   if (options.hasReserve) await messagesSpace.prepare();

@@ -11,8 +11,9 @@ import { TIME_FILE } from './time-notes.ts';
 export const DATABASE_NAMES = ['raft', 'messages'] as const;
 /** The parts that a first start writes, in this order. */
 export const PARTS = [...DATABASE_NAMES, 'disk-id', 'incarnation', 'version'] as const;
+export const STREAMS_FOLDER = 'streams';
 /** Parts that are written after a complete first start. */
-export const LATER_PARTS = ['node-name', 'reserve', TIME_FILE];
+export const LATER_PARTS = ['node-name', 'reserve', TIME_FILE, STREAMS_FOLDER];
 
 export type Part = (typeof PARTS)[number];
 

@@ -17,6 +17,8 @@ export interface StreamLog extends ReplicaLog {
   readonly segmentCount: number;
   /** The size of all files. */
   readonly diskBytes: number;
+  /** The highest `endOffset` that is known of entries that `--accept-damage` gave up, or 0. Do not reuse lower offsets. */
+  readonly lostEndOffset: number;
   /**
    * Reads the live entries from `first` to `last` in order: about `bytesMax`, and at least one if there is any. `last`
    * must be stored. The entries must not be changed.

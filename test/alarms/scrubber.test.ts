@@ -43,6 +43,7 @@ async function setUp(context: TestContext) {
   const warnings = new Warnings(log);
   const open = async (changes: Partial<ScrubberParts> = {}): Promise<Scrubber> => {
     const scrubber = await Scrubber.open({
+      streams: null,
       dataDir,
       databases: [database],
       intervalMs: WEEK_MS,

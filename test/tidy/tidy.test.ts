@@ -57,7 +57,7 @@ test('proto <- storage <- cluster <- node: nothing is imported from a later fold
 });
 
 test('a folder of storage/ imports only from itself and the folders after it', () => {
-  const order = ['directory', 'loss', 'replicas', 'raft', 'messages', 'reclaim', 'level-files', 'database'];
+  const order = ['directory', 'loss', 'segments', 'replicas', 'raft', 'messages', 'reclaim', 'level-files', 'database'];
   const folderOf = (path: string) => order.indexOf(path.split('/')[1]!);
   check(
     production.filter(({ path }) => path.startsWith('storage/')),

@@ -1,0 +1,56 @@
+/**
+ * Runs the store of streams on the folder `streams` of the data directory: its timer, and its part of the disk alarm.
+ * The alarm begins with a write that finds the disk full. It ends when all writes have succeeded, and the reserve file
+ * exists again.
+ */
+import { join } from 'node:path';
+import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { DATA_DIR_DEFAULTS } from '../../storage/directory/data-dir.ts';
+import { STREAMS_FOLDER } from '../../storage/directory/data-layout.ts';
+import { DiskSpaceWatch } from '../../storage/directory/space-watch.ts';
+import { DiskFiles } from '../../storage/segments/disk-files.ts';
+import { type SegmentEvents, SegmentStore, STORE_TICK_MS } from '../../storage/segments/segment-store.ts';
+
+export interface DiskStreams {
+  readonly store: SegmentStore;
+  close(): Promise<void>;
+}
+
+/** @throws DamageError, or an I/O error */
+export async function openDiskStreams(
+  dataDir: string,
+  turn: TurnQueue,
+  events: SegmentEvents & { onSpaceBack(): void },
+): Promise<DiskStreams> {
+  const files = await DiskFiles.open(join(dataDir, STREAMS_FOLDER));
+  const watch = new DiskSpaceWatch(dataDir, files.path, DATA_DIR_DEFAULTS.spaceBackBytes);
+  let failures = 0;
+  let awaited = 0;
+  const onNoSpace = (error: Error): void => {
+    failures++;
+    watch.release();
+    events.onNoSpace(error);
+  };
+  let store: SegmentStore;
+  try {
+    store = new SegmentStore(files, turn, { ...events, onNoSpace });
+  } catch (error) {
+    await files.close(); // damage or a fault
+    throw error;
+  }
+  const timer = setInterval(() => {
+    store.tick();
+    if (awaited === failures || store.isWaitingForSpace) return;
+    awaited = failures;
+    const seen = failures;
+    watch.whenSpaceBack(() => seen === failures && watch.reserve(() => seen === failures && events.onSpaceBack()));
+  }, STORE_TICK_MS).unref();
+  const close = async (): Promise<void> => {
+    clearInterval(timer);
+    await store.close();
+    watch.stop();
+    await watch.whenIdle();
+    await files.close();
+  };
+  return { store, close };
+}

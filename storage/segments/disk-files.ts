@@ -1,0 +1,140 @@
+/**
+ * The files of streams in a folder of the data directory. The files that were used last stay open, up to a limit, so
+ * the number of streams does not depend on the limit of file descriptors.
+ */
+import { randomBytes } from 'node:crypto';
+import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Done, Files } from './files.ts';
+
+export const OPEN_FILES_MAX = 64;
+
+interface OpenFile {
+  readonly handle: Promise<FileHandle>;
+  users: number;
+}
+
+export class DiskFiles implements Files {
+  readonly path: string;
+  private readonly folder: FileHandle;
+  /** In the order of their last use. */
+  private readonly opened = new Map<string, OpenFile>();
+
+  private constructor(path: string, folder: FileHandle) {
+    this.path = path;
+    this.folder = folder;
+  }
+
+  /** Opens an existing folder, and syncs it: a killed process may have left names that are not durable. */
+  static async open(path: string): Promise<DiskFiles> {
+    const folder = await open(path, 'r');
+    await folder.sync();
+    return new DiskFiles(path, folder);
+  }
+
+  list(): ReadonlyMap<string, number> {
+    const files = readdirSync(this.path, { withFileTypes: true }).filter((entry) => !entry.isDirectory());
+    return new Map(files.map(({ name }) => [name, statSync(join(this.path, name)).size]));
+  }
+
+  readNow(name: string, at: number, bytes: number): Buffer | Error {
+    let descriptor = -1;
+    try {
+      descriptor = openSync(join(this.path, name), 'r');
+      const buffer = Buffer.allocUnsafe(bytes);
+      return buffer.subarray(0, readSync(descriptor, buffer, 0, bytes, at));
+    } catch (error) {
+      return asError(error); // a fault
+    } finally {
+      if (descriptor >= 0) closeSync(descriptor);
+    }
+  }
+
+  read(name: string, at: number, bytes: number, done: (result: Buffer | Error) => void): void {
+    const reading = this.use(name, 'r+', async (handle) => {
+      const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(bytes), 0, bytes, at);
+      return buffer.subarray(0, bytesRead);
+    });
+    reading.then(done, (error: unknown) => done(asError(error)));
+  }
+
+  write(name: string, at: number, buffers: readonly Buffer[], done: Done): void {
+    if (at === 0) this.forget(name);
+    finish(
+      this.use(name, at === 0 ? 'w+' : 'r+', (handle) => writeAll(handle, at, buffers)),
+      done,
+    );
+  }
+
+  sync(name: string | null, done: Done): void {
+    finish(name === null ? this.folder.sync() : this.use(name, 'r+', (handle) => handle.datasync()), done);
+  }
+
+  move(name: string, to: string | null, done: Done): void {
+    const path = join(this.path, name);
+    this.forget(name);
+    finish(to === null ? unlink(path) : rename(path, join(this.path, to)), (error) => {
+      this.forget(to ?? name); // a read may have opened the former file meanwhile
+      done(error !== null && 'code' in error && error.code === 'ENOENT' ? null : error);
+    });
+  }
+
+  newMarker(): number {
+    return randomBytes(6).readUIntBE(0, 6);
+  }
+
+  async close(): Promise<void> {
+    const files = [...this.opened.values()];
+    this.opened.clear();
+    await Promise.all([...files.map(closeFile), this.folder.close()]);
+  }
+
+  private async use<T>(name: string, flags: string, work: (handle: FileHandle) => Promise<T>): Promise<T> {
+    const file = this.opened.get(name) ?? { handle: open(join(this.path, name), flags, 0o600), users: 0 };
+    this.opened.delete(name);
+    this.opened.set(name, file);
+    file.users++;
+    if (this.opened.size > OPEN_FILES_MAX) this.forget(this.opened.keys().next().value!);
+    try {
+      return await work(await file.handle);
+    } catch (error) {
+      if (this.opened.get(name) === file) this.opened.delete(name); // a fault: the next call opens the file again
+      throw error;
+    } finally {
+      if (--file.users === 0 && this.opened.get(name) !== file) void closeFile(file);
+    }
+  }
+
+  /** Closes the file, at once or when its last user has finished. */
+  private forget(name: string): void {
+    const file = this.opened.get(name);
+    this.opened.delete(name);
+    if (file?.users === 0) void closeFile(file);
+  }
+}
+
+async function writeAll(handle: FileHandle, at: number, buffers: readonly Buffer[]): Promise<void> {
+  const total = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
+  for (let written = 0; written < total; ) {
+    // After a short write, the next one reports the reason.
+    const rest = written === 0 ? buffers : [Buffer.concat(buffers).subarray(written)];
+    written += (await handle.writev(rest, at + written)).bytesWritten;
+  }
+}
+
+/** Ignores faults: the user of the file has seen a failed open, and a sync reports failed writes. */
+function closeFile(file: OpenFile): Promise<void> {
+  return file.handle.then((handle) => handle.close()).catch(() => {});
+}
+
+function finish(work: Promise<void>, done: Done): void {
+  work.then(
+    () => done(null),
+    (error: unknown) => done(asError(error)),
+  );
+}
+
+function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(String(error));
+}

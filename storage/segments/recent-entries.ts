@@ -1,0 +1,36 @@
+/**
+ * The latest entries of all streams, so that consumers at the end of a log need no read. There is one limit for the
+ * whole store, and the oldest entry is evicted first.
+ */
+import { RingQueue } from '../../proto/base/ring-queue.ts';
+import { NO_PARTS } from '../../proto/entry/message.ts';
+import type { StoredEntry } from '../replicas/replica-store.ts';
+
+export const RECENT_BYTES_MAX = 16 * 1024 * 1024;
+/** The memory that the objects of one entry take, roughly. */
+export const ENTRY_OVERHEAD_BYTES = 256;
+
+export function storedEntry(position: number, entry: Buffer): StoredEntry {
+  return { position, isPersistent: true, deliveryCount: 0, entry, tail: NO_PARTS };
+}
+
+export class RecentEntries {
+  private readonly entries = new RingQueue<StoredEntry>();
+  /** The list that has each of the entries, unless its log has cleared it. */
+  private readonly lists = new RingQueue<RingQueue<StoredEntry>>();
+  private bytes = 0;
+
+  /** Adds an entry to the list of its log, and removes the oldest entries from theirs. */
+  add(list: RingQueue<StoredEntry>, entry: StoredEntry): void {
+    list.push(entry);
+    this.entries.push(entry);
+    this.lists.push(list);
+    this.bytes += entry.entry.length + ENTRY_OVERHEAD_BYTES;
+    while (this.bytes > RECENT_BYTES_MAX) {
+      const oldest = this.entries.shift()!;
+      const owner = this.lists.shift()!;
+      if (owner.peek() === oldest) owner.shift();
+      this.bytes -= oldest.entry.length + ENTRY_OVERHEAD_BYTES;
+    }
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * The scrub of streams: reads every state file and every live record while the store is in use. A damaged state file is
+ * written again, because memory has its contents. Damaged records are only reported.
+ */
+import { stateName } from './files.ts';
+import { writtenPart } from './log-reader.ts';
+import { LogState, missingIn } from './log-state.ts';
+import type { LogWriter } from './log-writer.ts';
+import { type Reading, WINDOW_BYTES_MAX } from './record.ts';
+import { damageText } from './recovery.ts';
+import { survey } from './search.ts';
+import type { SegmentStore } from './segment-store.ts';
+
+/** The part of `ScrubListener` (directory/scrub.ts) that is used here. */
+interface Listener {
+  onRead(bytes: number): Promise<void>;
+  onFinding(finding: { text: string; queueId: number | null; isPresent(): Promise<boolean> }): void;
+}
+
+/** @throws the error of `onRead` */
+export async function scrubStreams(store: SegmentStore, listener: Listener): Promise<void> {
+  for (const writer of [...store.writers.values()]) {
+    const { state } = writer;
+    await scrubState(store, writer, listener);
+    for (const extent of state.extents.all.map(writtenPart)) {
+      const { file, start, end } = extent;
+      if (writer.state !== state || !state.files.has(file)) continue;
+      const [parts, error] = await run(store, survey(extent));
+      const lost = missingIn(extent, parts);
+      const isPresent = async (): Promise<boolean> =>
+        writer.state === state &&
+        state.extents.all.some((one) => one.file === file && !lost.within(one.first, one.last).isEmpty);
+      if (!lost.isEmpty && (await isPresent())) {
+        const text = damageText(
+          store.files,
+          state.queueId,
+          file.name,
+          `is damaged at position ${lost.first(0)}`,
+          error,
+        );
+        listener.onFinding({ text, queueId: state.queueId, isPresent });
+      }
+      await listener.onRead(Math.max(0, end - start));
+    }
+  }
+}
+
+async function scrubState(store: SegmentStore, writer: LogWriter, listener: Listener): Promise<void> {
+  const { state, saveCount } = writer;
+  if (!writer.hasFiles || writer.step !== null) return;
+  const name = stateName(state.queueId);
+  const [bytes, error] = await run(store, readFile(name));
+  const isPresent = async (): Promise<boolean> => writer.state === state && writer.saveCount === saveCount;
+  if (LogState.decode(state.queueId, bytes, new Map()) === null && writer.step === null && (await isPresent())) {
+    const text = damageText(store.files, state.queueId, name, 'is damaged, and is written again', error);
+    listener.onFinding({ text, queueId: null, isPresent });
+    writer.saveSoon();
+  }
+  await listener.onRead(bytes.length);
+}
+
+function* readFile(name: string): Reading<Buffer> {
+  for (let bytes = WINDOW_BYTES_MAX / 16; ; bytes *= 4) {
+    const found = yield { name, at: 0, bytes };
+    if (found.length < bytes) return found;
+  }
+}
+
+function run<Result>(store: SegmentStore, reading: Reading<Result>): Promise<[Result, Error | null]> {
+  return new Promise((resolve) => store.reads.run(reading, (result, error) => resolve([result, error])));
+}
