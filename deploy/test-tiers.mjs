@@ -89,6 +89,7 @@ export const longTests = [
   'clustered/scale-down',
   'clustered/starved',
   'clustered/stateful-exchanges',
+  'clustered/streams',
   'clustered/task-views',
   'clustered/web-sessions',
   'discovery/stateful-set',

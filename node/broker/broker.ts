@@ -16,7 +16,7 @@ import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
-import type { StreamStore } from '../../storage/segments/stream-store.ts';
+import type { StreamLog, StreamStore } from '../../storage/segments/stream-store.ts';
 import { BrokerAlarmBoard } from './alarm-board.ts';
 import { Announcer } from './announcer.ts';
 import { BestEffortWriter } from './best-effort.ts';
@@ -53,6 +53,7 @@ import { type MessageSource, Republishing } from './republishing.ts';
 import type { Identity, Session } from './session.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './session-context.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
+import { recoverChunks } from './stream/recovering.ts';
 import { SoloLog } from './stream/solo-log.ts';
 import { StreamClient } from './stream/stream-client.ts';
 import { StreamLeader } from './stream/stream-leader.ts';
@@ -348,6 +349,9 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   republish(queueId: number, source: MessageSource): Promise<number> {
     const destination = this.topology.queuesById.get(queueId);
     if (destination === undefined) return Promise.reject(new Refusal('not-found', 'the queue is deleted'));
+    if (destination.queue instanceof StreamClient) {
+      return recoverChunks(destination.queue.upstream, source.replica.log as StreamLog, source.disputedMessages.copy());
+    }
     return new Promise((resolve, reject) =>
       new Republishing(this.session, destination, source, resolve, reject).start(),
     );

@@ -129,6 +129,13 @@ function areRising(bytes: Buffer, idsAt: number, highest: bigint | null): boolea
   return true;
 }
 
+/** Returns a batch with the messages of a stored chunk, but without its publisher. */
+export function unnamedBatch(payload: Buffer): Buffer {
+  const head = Buffer.alloc(10);
+  head[0] = EntryKind.chunk;
+  return Buffer.concat([head, payload.subarray(9 + payload[0]!)]);
+}
+
 /** Gives a chunk its place in the stream. */
 export function stampChunk(payload: Buffer, firstOffset: number, timeMs: number, epoch: number): void {
   const { bytes } = readChunk(payload);

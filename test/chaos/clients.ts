@@ -165,6 +165,37 @@ export class Publisher extends Client {
   }
 }
 
+/** The number of messages that a consumer of a stream reads again after it connects. */
+const REPLAYED = 20;
+
+/** Checks that the offsets of a stream have no gaps, and that an offset keeps its message. */
+export class StreamConsumer extends Client {
+  /** The number of the message at each offset. */
+  private readonly numbers: number[] = [];
+
+  protected async use(channel: ConfirmChannel, isOpen: () => boolean): Promise<void> {
+    const { book, numbers, plan } = this;
+    let next = Math.max(0, numbers.length - REPLAYED);
+    let isCancelled = false;
+    const take = (message: ConsumeMessage): void => {
+      const offset: number = message.properties.headers?.['x-stream-offset'];
+      // The retention may have removed messages that were read before.
+      if (offset < next || offset > numbers.length)
+        book.onWrongAnswer(`${plan.name}: offset ${offset}, expected ${next}`);
+      next = offset + 1;
+      const known = numbers[offset];
+      if (known === undefined) numbers[offset] = recordDelivery(book, plan.name, message.content, false);
+      else if (!message.content.equals(bodyOf(known))) book.onWrongAnswer(`${plan.name}: offset ${offset} has changed`);
+      channel.ack(message);
+    };
+    await channel.prefetch(PREFETCH);
+    const onMessage = (message: ConsumeMessage | null) => (message === null ? (isCancelled = true) : take(message));
+    await channel.consume(plan.name, onMessage, { arguments: { 'x-stream-offset': next } });
+    while (isOpen() && !isCancelled && !this.isStopping) await delay(LOOK_MS);
+    if (isCancelled) throw new Error('the consumer was cancelled');
+  }
+}
+
 export class Consumer extends Client {
   protected async use(channel: ConfirmChannel, isOpen: () => boolean): Promise<void> {
     await channel.prefetch(PREFETCH);

@@ -3,11 +3,13 @@
  * whether all queues work, and at the end whether all confirmed messages are delivered.
  */
 import { Book } from './book.ts';
-import { Consumer, Publisher, type QueuePlan } from './clients.ts';
+import { Consumer, Publisher, type QueuePlan, StreamConsumer } from './clients.ts';
 import { untilDelivered, untilServing } from './progress.ts';
 
 /** Publishers of each queue, on different nodes. A queue counts as paused if none of them gets a confirm. */
 const PUBLISHERS = 2;
+
+const STREAM = 'stream.1';
 
 const QUEUES: readonly QueuePlan[] = [
   { name: 'all.1', arguments: {} },
@@ -20,6 +22,15 @@ const QUEUES: readonly QueuePlan[] = [
 const BEHIND_EXCHANGES: readonly QueuePlan[] = ['x-delayed-message', 'x-message-deduplication', 'x-lvc'].map(
   (exchangeType) => ({ name: `all.${exchangeType}`, arguments: {}, exchangeType }),
 );
+
+/** A stream that retains about 90 s of its messages. */
+function streamPlan(perSecond: number): QueuePlan {
+  const retention = {
+    'x-max-length-bytes': Math.ceil(perSecond * 600_000),
+    'x-stream-max-segment-size-bytes': 2_000_000,
+  };
+  return { name: STREAM, arguments: { 'x-queue-type': 'stream', ...retention } };
+}
 
 /** Arguments of `set_policy` for the queues. */
 export const POLICIES = [
@@ -36,6 +47,8 @@ export interface LoadOptions {
   readonly consumesLast: boolean;
   /** Adds queues behind exchanges with state. */
   readonly hasExchanges?: boolean;
+  /** Adds a stream. Its consumer must run from the start. */
+  readonly hasStream?: boolean;
 }
 
 export class Load {
@@ -43,13 +56,17 @@ export class Load {
   private readonly options: LoadOptions;
   private readonly plans: readonly QueuePlan[];
   private readonly publishers: readonly Publisher[];
-  private consumers: readonly Consumer[] = [];
+  private consumers: readonly (Consumer | StreamConsumer)[] = [];
 
   /** Starts immediately. */
   constructor(options: LoadOptions) {
     this.options = options;
     const { urls, perSecond, consumesLast } = options;
-    this.plans = options.hasExchanges === true ? [...QUEUES, ...BEHIND_EXCHANGES] : QUEUES;
+    this.plans = [
+      ...QUEUES,
+      ...(options.hasExchanges === true ? BEHIND_EXCHANGES : []),
+      ...(options.hasStream === true ? [streamPlan(perSecond)] : []),
+    ];
     this.publishers = this.plans.flatMap((plan, i) => {
       const taken = new Set<string>();
       return Array.from({ length: PUBLISHERS }, (_, j) => {
@@ -85,6 +102,9 @@ export class Load {
 
   private startConsumers(): void {
     const { urls } = this.options;
-    this.consumers = this.plans.map((plan, i) => new Consumer(`consumer ${i + 1}`, plan, urls, i + 1, this.book));
+    this.consumers = this.plans.map(
+      (plan, i) =>
+        new (plan.name === STREAM ? StreamConsumer : Consumer)(`consumer ${i + 1}`, plan, urls, i + 1, this.book),
+    );
   }
 }

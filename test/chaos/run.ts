@@ -127,7 +127,11 @@ class Run {
     for (const node of nodes) node.start();
     await Promise.all(nodes.map((node) => node.ready(READY_MS)));
     for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
-    const load = new Load({ ...this.options, urls: nodes.map(({ url }) => url) });
+    const load = new Load({
+      ...this.options,
+      hasStream: !this.options.consumesLast,
+      urls: nodes.map(({ url }) => url),
+    });
     const unplannedFaults = (): readonly number[] => nodes.flatMap(({ log }) => faultTimesIn(log));
     for (const { book } of this.protocols === null ? [load] : [load, this.protocols]) {
       book.unplannedFaults = unplannedFaults;

@@ -10,8 +10,8 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 const last = 161;
-/** Behaviours that need no numbered test: a crash of RabbitMQ, streams and policies. */
-const exceptions = new Set([79, 92, 140, 141, 151]);
+/** Behaviours that need no numbered test: a crash of RabbitMQ, and policies. */
+const exceptions = new Set([79, 92, 151]);
 const titlesMin = 300;
 
 /** Matches a call of `test` or `it` and captures its title. */

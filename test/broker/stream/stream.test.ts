@@ -1,0 +1,335 @@
+/** A stream as the front ends use it: deduplication, stored offsets, retention, filters, groups and limits. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { crc32 } from 'node:zlib';
+import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
+import { UNANSWERED_BYTES_MAX } from '../../../node/broker/stream/appender.ts';
+import { recoverChunks } from '../../../node/broker/stream/recovering.ts';
+import { SoloLog } from '../../../node/broker/stream/solo-log.ts';
+import type { StreamClient } from '../../../node/broker/stream/stream-client.ts';
+import { StreamContent } from '../../../node/broker/stream/stream-content.ts';
+import { PositionSet } from '../../../proto/base/position-set.ts';
+import { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import { BatchBuilder } from '../../../proto/stream/batch.ts';
+import { readChunk } from '../../../proto/stream/chunk.ts';
+import { EntryKind, PART_BYTES } from '../../../proto/stream/entry.ts';
+import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
+import { memoryStreamStore } from '../../../storage/segments/memory-files.ts';
+import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import { Random } from '../../fuzz/core/random.ts';
+import { Client } from '../support/client.ts';
+import { Scene, textsOf } from './scene.ts';
+
+const FIRST = { type: 'first' } as const;
+
+describe('publishing', () => {
+  test('an id at or below the highest one of its name is confirmed, and not stored', async () => {
+    const scene = new Scene();
+    const remote = scene.on(scene.two.b);
+    const huge = 2n ** 63n;
+    await scene.append(remote, 'p', ['a', 0], ['b', 5]);
+    await scene.append(scene.on(), 'p', ['again', 5], ['c', 7], ['late', 6], ['d', huge]);
+    await scene.append(remote, 'p', ['again', huge], ['old', 1]);
+    await scene.append(remote, 'other', ['e', 1]);
+    await scene.append(remote, '', ['f', 1], ['g', 1]);
+    assert.deepEqual(scene.outcomes, Array(5).fill(PublishOutcome.accepted));
+    assert.deepEqual(await scene.all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f', '6:g']);
+    assert.deepEqual(await scene.result(Promise.all(['p', 'none'].map((name) => remote.querySequence(name)))), [
+      huge,
+      null,
+    ]);
+    for (const { bytes } of await scene.result(remote.browse(FIRST, 10_000))) {
+      assert.equal(bytes.readUInt32BE(32), crc32(bytes.subarray(48)));
+    }
+  });
+
+  test('a broken link neither loses nor repeats a message, for publishers and readers', async () => {
+    const scene = new Scene();
+    const { two } = scene;
+    const { reader } = await scene.reader(two.b, FIRST);
+    const random = new Random(7);
+    for (let i = 0; i < 40; i++) {
+      scene.send(scene.on(two.b), '', [[`m${i}`]]);
+      for (let steps = random.below(4); steps > 0; steps--) {
+        two.turns();
+        two.networkB.step();
+        if (random.below(2) === 0) two.networkA.step();
+        await Promise.resolve();
+      }
+      two.cut();
+      two.connect();
+      if (i % 4 === 0) await scene.pass(1);
+    }
+    await scene.pass(1);
+    assert.deepEqual(
+      await scene.take(reader),
+      Array.from({ length: 40 }, (_, i) => `${i}:m${i}`),
+    );
+    assert.equal(scene.outcomes.length, 40);
+  });
+
+  test('a publisher is paused while too much is unanswered, and continues afterwards', async () => {
+    const scene = new Scene();
+    await scene.settle();
+    const text = 'x'.repeat(UNANSWERED_BYTES_MAX / 2);
+    for (let i = 0; i < 3; i++) scene.send(scene.on(), '', [[text]]);
+    assert.deepEqual(scene.flow, [false]);
+    await scene.settle();
+    assert.deepEqual(scene.flow, [false, true]);
+    assert.deepEqual(await scene.all({ type: 'offset', offset: 2 }), [`2:${text}`]);
+  });
+
+  test('a deletion answers publishers, and ends readers, watchers and questions', async () => {
+    const scene = new Scene();
+    const { b } = scene.two;
+    const stream = scene.on(b);
+    const { events } = await scene.reader(b, FIRST);
+    stream.watch(() => events.push('watched'));
+    scene.send(stream, '', [['a']]);
+    const question = assert.rejects(stream.streamStatus(), { kind: 'not-found' });
+    scene.two.apply({ type: 'delete-queue', vhost: '/', name: 's', id: null });
+    await scene.result(question);
+    assert.deepEqual([events, scene.outcomes], [['queue-deleted', 'watched'], [PublishOutcome.gone]]);
+  });
+});
+
+describe('reading', () => {
+  test('a time selects the first chunk that was written at or after it', async () => {
+    const scene = new Scene();
+    const startMs = scene.two.a.clock.wallNowMs;
+    for (const text of 'abc') {
+      await scene.append(scene.on(), '', [text]);
+      await scene.pass(10);
+    }
+    assert.deepEqual(await scene.all({ type: 'time', timeMs: startMs + 1 }), ['1:b', '2:c']);
+    assert.deepEqual(await scene.all({ type: 'age', ageMs: 10_000 }), ['2:c']);
+    assert.deepEqual(await scene.all({ type: 'age', ageMs: 9_999 }), []);
+  });
+
+  test('a filter skips chunks without its values', async () => {
+    const scene = new Scene();
+    await scene.append(scene.on(), '', ['a', 0, 'red'], ['b', 0, 'blue']);
+    await scene.append(scene.on(), '', ['c', 0, 'green']);
+    await scene.append(scene.on(), '', ['d']);
+    await scene.append(scene.on(), '', ['e'], ['f', 0, 'green']);
+    for (const [matchesUnfiltered, expected] of [
+      [false, '0:a 1:b'],
+      [true, '0:a 1:b 3:d 4:e 5:f'],
+    ] as const) {
+      const { reader } = await scene.reader(scene.two.b, FIRST, { filter: { values: ['blue'], matchesUnfiltered } });
+      assert.equal((await scene.take(reader)).join(' '), expected);
+      assert.equal(reader.lag, 0);
+    }
+  });
+
+  test('the leader knows the lag of a consumer on another node, and the offset follows its acknowledgements', async () => {
+    const scene = new Scene();
+    const client = new Client(scene.two.b);
+    for (let i = 0; i < 10; i++) client.publish(i, 's');
+    const stream = { start: FIRST, filter: null, matches: null, trackingName: 'job' };
+    const holder = client.subscribe({ prefetch: 3, stream }, client.queue('s'));
+    await scene.settle();
+    for (const offset of [0, 2]) client.queue('s').settle(holder, 1, offset, 0);
+    await scene.settle();
+    await scene.pass(1);
+    assert.deepEqual(
+      scene
+        .on()
+        .consumers()
+        .map((it) => [it.unsettled, it.stream]),
+      [[3, { offset: 5, lag: 5, group: null }]],
+    );
+    client.queue('s').release(holder);
+    client.deliveries.length = 0;
+    client.subscribe({ prefetch: 1, stream }, client.queue('s'));
+    await scene.settle();
+    assert.deepEqual(
+      client.deliveries.map(({ body }) => body),
+      ['1'],
+    );
+  });
+
+  test('beyond the limit of names, the offset that has been unchanged longest is forgotten', async () => {
+    const scene = new Scene();
+    const stream = scene.on(scene.two.b);
+    for (let i = 0; i < TRACKED_NAMES_MAX; i++) stream.storeOffset(`n${i}`, BigInt(i));
+    await scene.settle();
+    stream.storeOffset('n0', 7n);
+    stream.storeOffset('new', 8n);
+    stream.storeOffset('n5', null);
+    const names = ['n0', 'n1', 'n2', 'n5', 'new'];
+    assert.deepEqual(await scene.result(Promise.all(names.map((name) => stream.queryOffset(name)))), [
+      7n,
+      null,
+      2n,
+      null,
+      8n,
+    ]);
+  });
+});
+
+describe('retention', () => {
+  test('old chunks go within a second, and so does their file; offsets and names stay', async () => {
+    const scene = new Scene([['x-max-age', { t: 'S', v: '5s' }]]);
+    const stream = scene.on();
+    await scene.append(stream, 'p', ['x'.repeat(100_000), 1]);
+    stream.storeOffset('reader', 0n);
+    await scene.pass(3);
+    await scene.append(stream, 'p', ['b', 2]);
+    await scene.pass(2);
+    assert.equal(stream.readyCount, 2);
+    await scene.pass(1);
+    assert.deepEqual(await scene.all(), ['1:b']);
+    await scene.pass(5);
+    const idle = stream.status().stream!;
+    assert.deepEqual([idle.firstOffset, idle.nextOffset, idle.lastChunkId, idle.diskBytes < 10_000], [2, 2, -1, true]);
+    await scene.pass(20);
+    assert.deepEqual(stream.status().stream, idle, 'an idle stream writes nothing');
+    await scene.append(stream, 'p', ['again', 2], ['c', 3]);
+    assert.deepEqual([await scene.all(), await scene.result(stream.queryOffset('reader'))], [['2:c'], 0n]);
+  });
+
+  test('the newest bytes stay, and a reader that was overtaken continues with the oldest message', async () => {
+    const scene = new Scene([['x-max-length-bytes', { t: 'I', v: 250_000 }]]);
+    const { reader } = await scene.reader(scene.two.b, FIRST);
+    for (let i = 0; i < 10; i++) await scene.append(scene.on(), '', ['x'.repeat(100_000)]);
+    await scene.pass(1);
+    assert.deepEqual(
+      (await scene.take(reader)).map((text) => Number.parseInt(text, 10)),
+      [0, 7, 8, 9],
+    );
+  });
+});
+
+describe('groups', () => {
+  test('the oldest member is active, and the next one follows when it leaves', async () => {
+    const scene = new Scene();
+    const group = { name: 'g', partition: -1 };
+    const first = await scene.reader(scene.two.b, null, { group });
+    await scene.pass(1);
+    const second = await scene.reader(scene.two.a, null, { group });
+    const other = await scene.reader(scene.two.a, null, { group: { name: 'other', partition: -1 } });
+    scene.two.cut();
+    scene.two.connect();
+    await scene.pass(2);
+    assert.deepEqual([first.events, second.events, other.events], [[true], [], [true]]);
+    first.reader.close();
+    await scene.settle();
+    assert.deepEqual(second.events, [true]);
+  });
+
+  test('a partition moves to a new member only when the former one has stepped down', async () => {
+    const scene = new Scene();
+    const group = { name: 'g', partition: 1 };
+    const first = await scene.reader(scene.two.b, FIRST, { group });
+    await scene.pass(1);
+    const second = await scene.reader(scene.two.a, null, { group });
+    await scene.append(scene.on(), '', ['a']);
+    assert.deepEqual([first.events, second.events, first.reader.next()], [[true, false], [], null]);
+    first.reader.stepDown();
+    await scene.settle();
+    assert.deepEqual([first.events, second.events], [[true, false], [true]]);
+  });
+});
+
+/** A log in memory on which leaders follow each other. */
+class Leaders {
+  private readonly turns: (() => void)[] = [];
+  readonly log = new SoloLog(memoryStreamStore(new TurnQueue((run) => this.turns.push(run))), 1, 1);
+  content!: StreamContent;
+
+  async run<T>(promise: Promise<T>): Promise<T> {
+    let isDone = false;
+    void promise.finally(() => (isDone = true));
+    while (!isDone || this.turns.length > 0) {
+      this.turns.shift()?.();
+      await Promise.resolve();
+    }
+    return promise;
+  }
+
+  async elect(maxBytes: number | null): Promise<void> {
+    await this.run(Promise.resolve());
+    this.content = new StreamContent(this.log, 's', { maxAgeMs: null, maxBytes, segmentBytes: 5000, filterBytes: 16 });
+    this.log.onCommitted = (watermark) => this.content.onCommitted(watermark);
+    await this.run(this.content.recover());
+  }
+}
+
+function batchOf(name: string, id: number, text: string): Buffer {
+  const entry = Buffer.concat([Buffer.alloc(12), Buffer.from(text)]);
+  entry.writeUInt32BE(id, 4);
+  entry.writeUInt32BE(text.length, 8);
+  const builder = new BatchBuilder(name, 16, 0);
+  builder.copy(entry, 0, 8, entry.length, null);
+  return builder.finish();
+}
+
+for (let seed = 1; seed <= 5; seed++) {
+  test(`a new leader finds the state of the former one, also if that failed within a large message (seed ${seed})`, async () => {
+    const random = new Random(seed);
+    const leaders = new Leaders();
+    const { log } = leaders;
+    const maxBytes = seed % 2 === 0 ? null : 20_000;
+    const texts: string[] = [];
+    const stateOf = ({ tracking, committed, bytes }: StreamContent) => {
+      const { firstOffset, lastChunkId } = leaders.content.status();
+      return [[...tracking.offsets], [...tracking.writers], committed.nextOffset, firstOffset, lastChunkId, bytes];
+    };
+    await leaders.elect(maxBytes);
+    for (let step = 1; step <= 120; step++) {
+      const { content } = leaders;
+      const choice = random.below(20);
+      if (choice < 12) {
+        const text = `${step}`.padEnd(choice === 0 ? 2 * PART_BYTES : random.below(3000), '.');
+        content.append(batchOf(`p${random.below(3)}`, step, text), 0, 0, step);
+        texts.push(`${texts.length}:${text}`);
+      } else if (choice < 15)
+        content.append(offsetsBatch(new Map([[`r${random.below(3)}`, BigInt(step)]])), 0, 0, step);
+      else if (choice < 17) await leaders.run(content.retain(step));
+      else {
+        await leaders.run(Promise.resolve());
+        const before = stateOf(content);
+        if (choice === 19) {
+          // Only the first part reaches the log.
+          const { publish } = log;
+          log.publish = (...operation) => {
+            log.publish = () => 0;
+            return publish.apply(log, operation);
+          };
+          content.settings = { ...content.settings, segmentBytes: null };
+          content.append(batchOf('p0', step, 'lost'.repeat(PART_BYTES)), 0, 0, step);
+          log.publish = publish;
+          log.onCommitted = () => {};
+        }
+        await leaders.elect(maxBytes);
+        assert.deepEqual(stateOf(leaders.content), before);
+      }
+    }
+    await leaders.run(Promise.resolve());
+    const { content } = leaders;
+    const found: string[] = [];
+    for (let { position } = await leaders.run(content.seek(FIRST, 0)); position <= content.committed.position; ) {
+      const { entries, place } = await leaders.run(content.read(position, 4000));
+      for (const { head, payload } of entries)
+        if (head.kind === EntryKind.chunk) found.push(...textsOf(readChunk(payload)));
+      position = place.position;
+    }
+    assert.deepEqual(found, texts.slice(content.status().firstOffset));
+    assert.equal(content.status().firstOffset > 0, maxBytes !== null);
+  });
+}
+
+test('the chunks that only one replica has are appended to the stream, although their ids are old', async () => {
+  const leaders = new Leaders();
+  await leaders.elect(null);
+  for (const [i, text] of ['common', 'a', 'b'].entries()) leaders.content.append(batchOf('p', i, text), 0, 0, 5);
+  await leaders.run(Promise.resolve());
+  const scene = new Scene();
+  await scene.append(scene.on(), 'p', ['newer', 9]);
+  const { upstream } = scene.on(scene.two.b) as StreamClient;
+  const recovering = recoverChunks(upstream, leaders.log.replica.log as StreamLog, PositionSet.of([1, 2]));
+  await leaders.run(Promise.resolve());
+  assert.equal(await scene.result(recovering), 2);
+  assert.deepEqual(await scene.all(), ['0:newer', '1:a', '2:b']);
+});
