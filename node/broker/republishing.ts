@@ -6,7 +6,9 @@
  * publishes in batches; each batch waits for the confirms of the one before it. After a failure, some messages may
  * already be published. This file never removes messages from the replica.
  */
+
 import { LaneReading, type ReadableLog } from '../../cluster/replicas/lane-reading.ts';
+import type { Replica } from '../../cluster/replication/replica.ts';
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import { AddressCache } from '../../proto/entry/address-cache.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
@@ -21,6 +23,7 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 /** A replica's log, and the positions of the messages to publish. */
 export interface MessageSource extends ReadableLog {
   readonly disputedMessages: PositionSet;
+  readonly replica: Pick<Replica, 'log'>;
 }
 
 export class Republishing implements PublisherSink {
