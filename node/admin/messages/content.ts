@@ -22,6 +22,18 @@ export function bodyRange(message: Message, start: number, end: number): Buffer 
   return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
 }
 
+/** Returns the fields of a `PeekedMessage` that do not depend on its queue. */
+export function peekedContent(message: Message, bodyBytesMax: number) {
+  return {
+    exchange: message.address.exchange,
+    routingKey: message.address.routingKey,
+    propertiesBase64: message.properties().toString('base64'),
+    ...(message.sectionsBytes > 0 && { sectionsBase64: message.sections().toString('base64') }),
+    bodyBytes: message.bodyBytes,
+    bodyBase64: bodyRange(message, 0, bodyBytesMax).toString('base64'),
+  };
+}
+
 /** Returns the name of a property in JSON, for example `content_type`. */
 export function jsonName(property: string): string {
   return property.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
@@ -65,6 +77,7 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
   const text = encoding === 'auto' ? textOf(body, isTruncated) : null;
   return {
     id: message.id,
+    ...(message.offset !== undefined && { offset: message.offset }),
     exchange: message.exchange,
     routing_key: message.routingKey,
     redelivered: message.isRedelivered,

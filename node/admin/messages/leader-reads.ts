@@ -12,7 +12,7 @@ import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/q
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import type { Topology } from '../../broker/topology.ts';
-import { bodyRange } from './content.ts';
+import { bodyRange, peekedContent } from './content.ts';
 import type { PeekedMessage, Selection } from './message-operations.ts';
 import { hasFilter, idOf, inDeliveryOrder, matchesFilter, placeOf } from './selection.ts';
 import { ANSWER_MS, RETRY_MS } from './waiting.ts';
@@ -157,15 +157,10 @@ function browse(
 function peeked({ item, message, isRedelivered }: BrowsedMessage, bodyBytesMax: number): PeekedMessage {
   return {
     id: idOf(item),
-    exchange: message.address.exchange,
-    routingKey: message.address.routingKey,
     isRedelivered,
     deliveryCount: item.deliveryCount,
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,
-    propertiesBase64: message.properties().toString('base64'),
-    ...(message.sectionsBytes > 0 && { sectionsBase64: message.sections().toString('base64') }),
-    bodyBytes: message.bodyBytes,
-    bodyBase64: bodyRange(message, 0, bodyBytesMax).toString('base64'),
+    ...peekedContent(message, bodyBytesMax),
   };
 }

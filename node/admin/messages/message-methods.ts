@@ -13,6 +13,7 @@ export const messageMethods: Readonly<Record<string, AdminMethod>> = {
     const page = await messages.peek(actor, {
       queue: textOf(request, 'queue'),
       selection: selectionOf(request),
+      from: optionalText(request, 'from'),
       offset: numberOf(request, 'offset'),
       cursor: optionalText(request, 'cursor'),
       count: numberOf(request, 'count'),

@@ -53,6 +53,8 @@ export function headerCondition(text: string): Selection['headers'][number] {
 export interface PeekRequest {
   readonly queue: string;
   readonly selection: Selection;
+  /** Only for a stream: first, last, an offset, an age or a time. Ignored with a cursor. */
+  readonly from: string | null;
   /** The number of selected messages to skip. Ignored with a cursor. */
   readonly offset: number;
   /** `next` of the previous page. */
@@ -70,6 +72,8 @@ export interface PeekPage {
 /** A ready message, in the form that its leader sends as JSON. */
 export interface PeekedMessage {
   readonly id: string;
+  /** Only in a stream. */
+  readonly offset?: number;
   readonly exchange: string;
   readonly routingKey: string;
   readonly isRedelivered: boolean;

@@ -12,6 +12,7 @@ import { within } from '../../base/within.ts';
 import type { Broker } from '../../broker/broker.ts';
 import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
+import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import type { ActingUser } from '../objects/user-declarations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
@@ -27,6 +28,7 @@ import type {
   TransferStatus,
 } from './message-operations.ts';
 import { bodyOf, peek } from './peek.ts';
+import { peekStream, streamBody } from './peek-stream.ts';
 import { publishOne } from './publish-one.ts';
 import { checkSelection, hasFilter } from './selection.ts';
 import { type AskLeader, SourceQueue } from './source-queue.ts';
@@ -94,6 +96,8 @@ export class MessageService {
   async get(actor: Actor, name: string, count: number): Promise<TakenMessages> {
     const session = await this.sessionOf(actor);
     const queue = await whenDecided(() => session.queueForReading(name));
+    if (isStream(queue))
+      throw preconditionFailed(`basic.get not supported by stream queues: browse the messages of '${name}' instead`);
     const getter = new Getter(session, queue, this.parts.broker.nextHolderId(), this.getBudget);
     await getter.take(count);
     return getter;
@@ -115,12 +119,18 @@ export class MessageService {
   }
 
   peek(actor: Actor, request: PeekRequest): Promise<PeekPage> {
-    return this.read(actor, request.queue, (source) => peek(source, request));
+    return this.read(actor, request.queue, (source) => {
+      if (!(source instanceof SourceQueue)) return peekStream(source, request);
+      if (request.from !== null) throw preconditionFailed(`from: expected a stream, but '${request.queue}' is a queue`);
+      return peek(source, request);
+    });
   }
 
   /** Returns the complete body of a ready message. */
   body(actor: Actor, queue: string, id: string): Promise<AsyncIterable<Buffer>> {
-    return this.read(actor, queue, (source) => bodyOf(source, id));
+    return this.read(actor, queue, (source) =>
+      source instanceof SourceQueue ? bodyOf(source, id) : streamBody(source, id),
+    );
   }
 
   /** Starts a transfer on this node, and waits up to a second for its end. */
@@ -180,12 +190,16 @@ export class MessageService {
     this.isStopped = true;
   }
 
-  private async read<T>(actor: Actor, queue: string, read: (source: SourceQueue) => Promise<T>): Promise<T> {
+  private async read<T>(actor: Actor, queue: string, read: (source: SourceQueue | Stream) => Promise<T>): Promise<T> {
     if (this.peekCount >= PEEKS_MAX) throw unavailable(`this node already runs ${PEEKS_MAX} peeks: try again later`);
     this.peekCount++;
     try {
       const session = await this.sessionOf(actor);
-      return await read(await whenDecided(() => new SourceQueue(session, queue, this.askLeader)));
+      const source = await whenDecided(() => {
+        const found = session.queueForReading(queue);
+        return isStream(found) ? found : new SourceQueue(session, queue, this.askLeader);
+      });
+      return await read(source);
     } finally {
       this.peekCount--;
     }

@@ -12,15 +12,12 @@ import { HEAD, type SourceQueue } from './source-queue.ts';
 
 const PAGE_COUNT_MAX = 1000;
 /** Limits of a page. The slice of the queue that reaches this size or this time is the last one in the page. */
-const PAGE_BYTES_MAX = 1024 * 1024;
-const PAGE_MS_MAX = 2000;
+export const PAGE_BYTES_MAX = 1024 * 1024;
+export const PAGE_MS_MAX = 2000;
 
-export async function peek(source: SourceQueue, request: Omit<PeekRequest, 'queue'>): Promise<PeekPage> {
+export async function peek(source: SourceQueue, request: Omit<PeekRequest, 'queue' | 'from'>): Promise<PeekPage> {
   const { selection, bodyBytesMax, cursor } = request;
-  checkSelection(selection);
-  if (request.count < 1) throw preconditionFailed('count: expected at least 1');
-  if (bodyBytesMax > CHUNK_BYTES) throw preconditionFailed(`truncate: expected at most ${CHUNK_BYTES}`);
-  const count = Math.min(request.count, PAGE_COUNT_MAX);
+  const count = checkedCount(request);
   const untilMs = performance.now() + PAGE_MS_MAX;
   const messages: PeekedMessage[] = [];
   let { from, skipCount } = cursor === null ? { from: HEAD, skipCount: request.offset } : parseCursor(cursor);
@@ -37,6 +34,14 @@ export async function peek(source: SourceQueue, request: Omit<PeekRequest, 'queu
     }
   } while (messages.length < count && bytes < PAGE_BYTES_MAX && performance.now() < untilMs);
   return { messages, next: `${from.lane}.${from.position}.${skipCount}` };
+}
+
+/** Checks a request, and returns the number of messages in a full page. @throws Refusal */
+export function checkedCount({ selection, count, bodyBytesMax }: Omit<PeekRequest, 'queue' | 'from'>): number {
+  checkSelection(selection);
+  if (count < 1) throw preconditionFailed('count: expected at least 1');
+  if (bodyBytesMax > CHUNK_BYTES) throw preconditionFailed(`truncate: expected at most ${CHUNK_BYTES}`);
+  return Math.min(count, PAGE_COUNT_MAX);
 }
 
 export async function bodyOf(source: SourceQueue, id: string): Promise<AsyncIterable<Buffer>> {

@@ -6,7 +6,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { whenDecided } from '../../access/access.ts';
 import { notFound } from '../../broker/declare/names.ts';
 import type { Place } from '../../broker/queue/browser.ts';
+import { preconditionFailed } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
+import { isStream } from '../../broker/stream/stream.ts';
 import { CHUNK_BYTES, type LeaderAnswers, type LeaderQuestion } from './leader-reads.ts';
 import type { PeekedMessage } from './message-operations.ts';
 import { ANSWER_MS, RETRY_MS, unavailable } from './waiting.ts';
@@ -26,7 +28,12 @@ export class SourceQueue {
   constructor(session: Session, name: string, askLeader: AskLeader) {
     this.session = session;
     this.name = name;
-    this.id = session.queueForReading(name).id;
+    const queue = session.queueForReading(name);
+    if (isStream(queue)) {
+      const remedy = 'Only retention removes its messages, and a shovel copies them';
+      throw preconditionFailed(`'${name}' is a stream: expected a classic or quorum queue. ${remedy}`);
+    }
+    this.id = queue.id;
     this.askLeader = askLeader;
   }
 

@@ -29,8 +29,11 @@ const TRANSFER_COLUMNS = ['id', 'node', 'user', 'queue', 'action', 'state', 'rea
 export const messageCommands: readonly CliCommand[] = [
   command({
     name: 'peek_messages',
-    usage: `[--vhost <vhost>] <queue> ${SELECTION_USAGE} [--offset <count>] [--truncate <bytes>]`,
-    summary: 'Shows ready messages of a queue without changing them',
+    usage: `[--vhost <vhost>] <queue> ${SELECTION_USAGE} [--offset <count>] [--truncate <bytes>] [--from <start>]`,
+    summary: 'Shows ready messages of a queue, or messages of a stream, without changing them',
+    details:
+      '\n--from <start>\n\tonly for a stream: first, last, an offset, an age such as 1h, or a time in ISO 8601 with a zone\n',
+    flags: ['--from <start>'],
     args: 1,
     check: (args, options) => void peekRequest(args, options),
     run: peek,
@@ -122,6 +125,7 @@ function peekRequest([queue]: readonly string[], options: CliOptions): Fields & 
     queue,
     selection: selectionOf(options),
     count: integerOf(options, 'count', 1) ?? 10,
+    from: options.own['from'],
     offset: integerOf(options, 'offset', 0) ?? 0,
     truncate: integerOf(options, 'truncate', 0) ?? 1000,
   };

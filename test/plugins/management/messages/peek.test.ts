@@ -111,7 +111,15 @@ test('the number of simultaneous peeks is limited', async (context) => {
   const { admin, channel } = await startWithChannel(context);
   await channel.assertQueue('q');
   const messages = await admin.messages();
-  const request = { queue: 'q', selection: ALL_MESSAGES, offset: 0, cursor: null, count: 1, bodyBytesMax: 0 };
+  const request = {
+    queue: 'q',
+    selection: ALL_MESSAGES,
+    from: null,
+    offset: 0,
+    cursor: null,
+    count: 1,
+    bodyBytesMax: 0,
+  };
   const peek = () => messages.peek({ user: null, vhost: '/' }, request);
   await Promise.all([...numbers(PEEKS_MAX).map(peek), assert.rejects(peek(), /try again later/)]);
   await peek();

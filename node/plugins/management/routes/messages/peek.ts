@@ -12,9 +12,11 @@ export const peekRoutes: readonly Route[] = [
     method: 'GET',
     path: '/api/queues/:vhost/:queue/messages',
     tag: 'management',
-    summary: 'Returns a page of ready messages in the order of delivery, without changing them.',
+    summary:
+      'Returns a page of ready messages in the order of delivery, or of the messages of a stream, without changing them.',
     query: {
       count: `The maximum number of messages. Default: ${DEFAULT_COUNT}.`,
+      from: 'Only for a stream: first (default), last, an offset, an age such as 1h, or a time in ISO 8601 with a zone.',
       offset: 'The number of matching messages to skip.',
       cursor: 'The field next of the previous page.',
       id: 'Only the message with this id. Can be repeated.',
@@ -37,6 +39,7 @@ export const peekRoutes: readonly Route[] = [
           headers: query.getAll('header').map(headerCondition),
           bodyText: query.get('body'),
         },
+        from: query.get('from'),
         offset: optionalCount(fields, 'offset') ?? 0,
         cursor: query.get('cursor'),
         count: optionalCount(fields, 'count') ?? DEFAULT_COUNT,
