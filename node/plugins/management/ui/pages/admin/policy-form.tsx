@@ -58,7 +58,7 @@ export function PolicyForm({ kind, policy }: { readonly kind: PolicyKind; readon
     return { target: path`${kind.base}/${vhost.value}/${name.value}`, body };
   };
   const subjects = Object.entries(APPLY_TO).filter(
-    ([value]) => value === policy?.['apply-to'] || (isOperator ? value.endsWith('queues') : value !== 'streams'),
+    ([value]) => value === policy?.['apply-to'] || !isOperator || value.endsWith('queues') || value === 'streams',
   );
   return (
     <PreviewedForm read={read} check={({ target }) => isNew && checkIsNew(target, kind.noun)} done="Policy applied">

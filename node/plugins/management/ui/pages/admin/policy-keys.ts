@@ -3,8 +3,8 @@ import type { Preset } from '../../components/arguments.tsx';
 
 interface PolicyKey extends Preset {
   readonly label: string;
-  /** `quorum` and `classic` keys are hidden if the policy applies only to the other type. */
-  readonly of: 'queues' | 'classic' | 'quorum' | 'exchanges';
+  /** `queues` means classic and quorum queues, and `all` includes streams. Keys of other types than apply-to are hidden. */
+  readonly of: 'all' | 'stream' | 'queues' | 'classic' | 'quorum' | 'exchanges';
   readonly isForOperators: boolean;
 }
 
@@ -19,14 +19,14 @@ const key = (
 
 const KEYS: readonly PolicyKey[] = [
   key('queues', 'max-length', 'Max length', 'number', 'ready messages', true),
-  key('queues', 'max-length-bytes', 'Max length bytes', 'number', 'bytes of ready messages', true),
+  key('all', 'max-length-bytes', 'Max length bytes', 'number', 'bytes of ready messages', true),
   key('queues', 'overflow', 'Overflow behaviour', 'string', 'drop-head, reject-publish', true),
   key('queues', 'message-ttl', 'Message TTL', 'number', 'milliseconds', true),
   key('queues', 'expires', 'Auto expire', 'number', 'milliseconds without use', true),
   key('queues', 'dead-letter-exchange', 'Dead letter exchange', 'string', 'exchange'),
   key('queues', 'dead-letter-routing-key', 'Dead letter routing key', 'string', 'routing key'),
   key('queues', 'consumer-timeout', 'Consumer timeout', 'number', 'milliseconds'),
-  key('queues', 'queue-leader-locator', 'Leader locator', 'string', 'client-local, balanced'),
+  key('all', 'queue-leader-locator', 'Leader locator', 'string', 'client-local, balanced'),
   key('classic', 'ha-mode', 'HA mode', 'string', 'all, exactly, nodes', true),
   key('classic', 'ha-params', 'HA params', 'number', 'count, or list of nodes', true),
   key('classic', 'ha-sync-mode', 'HA sync mode', 'string', 'manual, automatic', true),
@@ -35,14 +35,18 @@ const KEYS: readonly PolicyKey[] = [
   key('quorum', 'delivery-limit', 'Delivery limit', 'number', 'redeliveries', true),
   key('quorum', 'dead-letter-strategy', 'Dead letter strategy', 'string', 'at-most-once, at-least-once'),
   key('quorum', 'target-group-size', 'Target group size', 'number', 'replicas', true),
+  key('stream', 'max-age', 'Max age', 'string', 'such as 7D or 12h'),
+  key('stream', 'stream-max-segment-size-bytes', 'Max segment size', 'number', 'bytes'),
+  key('stream', 'stream-filter-size-bytes', 'Filter size', 'number', '16 to 255 bytes'),
   key('exchanges', 'alternate-exchange', 'Alternate exchange', 'string', 'exchange'),
 ];
 
 const GROUPS: Readonly<Record<string, readonly PolicyKey['of'][]>> = {
   exchanges: ['exchanges'],
-  queues: ['queues', 'classic', 'quorum'],
-  classic_queues: ['queues', 'classic'],
-  quorum_queues: ['queues', 'quorum'],
+  queues: ['all', 'queues', 'classic', 'quorum', 'stream'],
+  classic_queues: ['all', 'queues', 'classic'],
+  quorum_queues: ['all', 'queues', 'quorum'],
+  streams: ['all', 'stream'],
 };
 
 export function policyKeys(applyTo: string, isOperator: boolean): readonly Preset[] {

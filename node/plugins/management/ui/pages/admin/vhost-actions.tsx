@@ -22,6 +22,7 @@ export const QUEUE_TYPES: Readonly<Record<string, string>> = {
   undefined: 'not set',
   classic: 'classic',
   quorum: 'quorum',
+  stream: 'stream',
 };
 
 export function VhostForm({ vhost }: { readonly vhost?: VhostSettings }) {

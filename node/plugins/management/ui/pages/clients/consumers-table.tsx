@@ -46,15 +46,21 @@ const COLUMNS: readonly Column<Consumer>[] = [
   { title: 'Arguments', priority: 3, isWrapped: true, cell: (row) => <Pairs of={row.arguments} /> },
 ];
 
+const STREAM_COLUMNS: readonly Column<Consumer>[] = [
+  { title: 'Lag', isNumber: true, cell: (row) => <Count value={row.offset_lag} /> },
+  { title: 'Offset', isNumber: true, priority: 2, cell: (row) => formatCount(row.offset) },
+];
+
 export function ConsumersTable({ consumers = [], of }: ConsumersTableProps) {
   const [isComplete, setComplete] = useState(false);
   const sorted = consumers.toSorted((a, b) => heldMinutes(b) - heldMinutes(a));
+  const hasStream = consumers.some(({ offset }) => offset !== undefined);
   const rows = isComplete ? sorted : sorted.slice(0, FIRST_ROWS);
   return (
     <>
       <Table
         label="Consumers"
-        columns={[SIDES[of], ...COLUMNS]}
+        columns={[SIDES[of], ...(hasStream ? STREAM_COLUMNS : []), ...COLUMNS]}
         rows={rows}
         keyOf={(row) => `${row.channel_details.name} ${row.consumer_tag}`}
         view={isComplete}

@@ -85,4 +85,7 @@ export interface Consumer {
   readonly consumer_timeout?: number;
   readonly messages_unacknowledged?: number;
   readonly oldest_unacknowledged_ms?: number;
+  /** Only for a stream: the next offset to read, and the number of messages from there on. */
+  readonly offset?: number;
+  readonly offset_lag?: number;
 }

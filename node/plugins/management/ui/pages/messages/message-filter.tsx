@@ -6,7 +6,7 @@ import { Button } from '../../components/buttons.tsx';
 import { TextField } from '../../components/form.tsx';
 import { shellWord } from '../../format.ts';
 
-const CONDITIONS = ['body', 'routing_key', 'header', 'exchange'] as const;
+const CONDITIONS = ['from', 'body', 'routing_key', 'header', 'exchange'] as const;
 
 type Condition = (typeof CONDITIONS)[number];
 /** Has only the conditions that are set. */
@@ -34,12 +34,24 @@ export function commandOptions(filter: Filter): readonly string[] {
   return Object.entries(filter).map(([name, text]) => `--${name.replace('_', '-')} ${shellWord(text)}`);
 }
 
+/** A time without a zone is in that of the browser, like the times on the page. Other texts stay as they are. */
+function withZone(start: string): string {
+  const [, date, time = '00:00'] = /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+))?$/.exec(start) ?? [];
+  return (date && new Date(`${date}T${time}`).toJSON()) || start;
+}
+
 /**
  * The fields of the filter. A search can read the whole queue, so it starts with Enter and not while the user types.
  */
-export function MessageFilter() {
+export function MessageFilter({ isStream = false }: { readonly isStream?: boolean }) {
   const filter = currentFilter();
-  const fields = { body: useSignal(''), routing_key: useSignal(''), header: useSignal(''), exchange: useSignal('') };
+  const fields = {
+    from: useSignal(''),
+    body: useSignal(''),
+    routing_key: useSignal(''),
+    header: useSignal(''),
+    exchange: useSignal(''),
+  };
   useLayoutEffect(() => {
     for (const name of CONDITIONS) fields[name].value = filter[name] ?? '';
   }, [JSON.stringify(filter)]);
@@ -48,10 +60,18 @@ export function MessageFilter() {
     setQuery({ ...Object.fromEntries(CONDITIONS.map((name) => [name, textOf(name)])), cursor: null });
   const submit = (event: Event): void => {
     event.preventDefault();
-    apply((name) => fields[name].value);
+    apply((name) => (name === 'from' ? withZone(fields.from.value.trim()) : fields[name].value));
   };
   return (
     <form class="fields message-filter" aria-label="Filter messages" onSubmit={submit}>
+      {isStream && (
+        <TextField
+          label="From"
+          value={fields.from}
+          placeholder="offset, 1h or 2026-01-31 12:00"
+          suggestions={['first', 'last', '5m', '1h', '1D']}
+        />
+      )}
       <TextField label="Body contains" type="search" value={fields.body} />
       <TextField label="Routing key" value={fields.routing_key} />
       <TextField label="Header" value={fields.header} placeholder="name or name=value" />

@@ -12,36 +12,23 @@ const PREVIEW_CHARACTERS = 80;
 
 interface MessageTableProps extends QueueProps {
   readonly messages: readonly PeekedMessage[];
-  /** The ids of the selected messages, also of other pages. */
-  readonly selection: Signal<readonly string[]>;
+  /** The ids of the selected messages, also of other pages. Null for a stream. */
+  readonly selection: Signal<readonly string[]> | null;
 }
 
+const OFFSET: Column<PeekedMessage> = { title: 'Offset', cell: (message) => message.offset };
+const HISTORY: Column<PeekedMessage> = { title: 'History', priority: 3, cell: historyOf };
 const DETAILS: readonly Column<PeekedMessage>[] = [
   { title: 'Routing key', priority: 2, cell: (message) => <Name text={message.routing_key} /> },
-  { title: 'History', priority: 3, cell: historyOf },
+  HISTORY,
   { title: 'Size', isNumber: true, priority: 2, cell: (message) => formatBytes(message.payload_bytes) },
   { title: 'Arrived', isNumber: true, cell: (message) => formatTime(message.arrived_at) },
 ];
 
 export function MessageTable({ vhost, queue, messages, selection }: MessageTableProps) {
   const opened = useSignal<readonly string[]>([]);
-  const box = (label: string, ids: readonly string[]) => (
-    <input
-      type="checkbox"
-      aria-label={label}
-      checked={hasAll(selection, ids)}
-      onChange={() => toggle(selection, ids)}
-    />
-  );
   const columns: readonly Column<PeekedMessage>[] = [
-    {
-      title: 'Selection',
-      head: box(
-        'Select all on this page',
-        messages.map(({ id }) => id),
-      ),
-      cell: (message) => box(`Select message ${messages.indexOf(message) + 1}`, [message.id]),
-    },
+    selection === null ? OFFSET : selectionColumn(messages, selection),
     {
       title: 'Body',
       cell: (message) => (
@@ -50,7 +37,7 @@ export function MessageTable({ vhost, queue, messages, selection }: MessageTable
         </button>
       ),
     },
-    ...DETAILS,
+    ...DETAILS.filter((column) => selection !== null || column !== HISTORY),
   ];
   const detail = (message: PeekedMessage) =>
     hasAll(opened, [message.id]) && (
@@ -74,6 +61,28 @@ export function MessageTable({ vhost, queue, messages, selection }: MessageTable
       />
     </div>
   );
+}
+
+function selectionColumn(
+  messages: readonly PeekedMessage[],
+  selection: Signal<readonly string[]>,
+): Column<PeekedMessage> {
+  const box = (label: string, ids: readonly string[]) => (
+    <input
+      type="checkbox"
+      aria-label={label}
+      checked={hasAll(selection, ids)}
+      onChange={() => toggle(selection, ids)}
+    />
+  );
+  return {
+    title: 'Selection',
+    head: box(
+      'Select all on this page',
+      messages.map(({ id }) => id),
+    ),
+    cell: (message) => box(`Select message ${messages.indexOf(message) + 1}`, [message.id]),
+  };
 }
 
 function previewOf({ payload, payload_encoding, payload_bytes }: PeekedMessage) {

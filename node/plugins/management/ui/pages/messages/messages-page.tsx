@@ -1,4 +1,4 @@
-/** The message browser: shows the ready messages of a queue without changing them, and starts transfers. */
+/** The message browser: shows the messages of a queue or stream without changing them, and starts transfers. */
 
 import { type Signal, useSignal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
@@ -39,15 +39,19 @@ export function MessagesPage({ vhost, queue }: QueueProps) {
   const call = withQuery(path`queues/${vhost}/${queue}/messages`, { ...filter, cursor: queryValue('cursor') });
   const command = ['peek_messages -p', shellWord(vhost), shellWord(queue), ...commandOptions(filter)].join(' ');
   return (
-    <QueueFrame vhost={vhost} name={queue} api={call} command={command}>
-      {(counts) => (
-        <>
-          <Browser vhost={vhost} queue={queue} call={call} filter={filter} counts={counts} />
-          <Section title="Get messages">
-            <GetMessages vhost={vhost} queue={queue} />
-          </Section>
-        </>
-      )}
+    <QueueFrame vhost={vhost} name={queue} api={call} command={command} fields={['first_offset,committed_offset']}>
+      {(counts) =>
+        counts.type === 'stream' ? (
+          <StreamBrowser vhost={vhost} queue={queue} call={call} filter={filter} counts={counts} />
+        ) : (
+          <>
+            <Browser vhost={vhost} queue={queue} call={call} filter={filter} counts={counts} />
+            <Section title="Get messages">
+              <GetMessages vhost={vhost} queue={queue} />
+            </Section>
+          </>
+        )
+      }
     </QueueFrame>
   );
 }
@@ -94,8 +98,34 @@ function Browser({ call, filter, counts, ...source }: BrowserProps) {
         </div>
       </div>
       {peek.items.length > 0 && <MessageTable {...source} messages={peek.items} selection={selection} />}
-      <SearchState peek={peek} filter={filter} />
+      <SearchState peek={peek} filter={filter} empty="No ready messages" />
       <Pager key={filterKey} next={peek.isSearching ? null : peek.next} />
+    </>
+  );
+}
+
+function StreamBrowser({ call, filter, counts, ...source }: BrowserProps) {
+  const peek = usePeek(call);
+  const { messages, first_offset: first, committed_offset: last } = counts;
+  return (
+    <>
+      <MessageFilter isStream />
+      <div class="bar">
+        {messages !== undefined && <b>{plural(messages, 'message')}</b>}
+        {Boolean(messages) && (
+          <span class="dim">
+            Offsets {formatCount(first)} to {formatCount(last)}
+          </span>
+        )}
+        <div class="bar end">
+          <Button kind="quiet" onClick={refresh}>
+            Reload
+          </Button>
+        </div>
+      </div>
+      {peek.items.length > 0 && <MessageTable {...source} messages={peek.items} selection={null} />}
+      <SearchState peek={peek} filter={filter} empty="No messages" />
+      <Pager key={JSON.stringify(filter)} next={peek.isSearching ? null : peek.next} />
     </>
   );
 }
@@ -141,12 +171,13 @@ function Summary({ peek, filter, counts, selection }: SummaryProps) {
   );
 }
 
-function SearchState({ peek, filter }: Pick<SummaryProps, 'peek' | 'filter'>) {
+function SearchState({ peek, filter, empty }: Pick<SummaryProps, 'peek' | 'filter'> & { readonly empty: string }) {
   if (peek.error !== null) return <ErrorText error={peek.error} />;
   if (peek.isSearching) return <p class="loading">Reading the queue…</p>;
   if (peek.items.length > 0) return null;
   if (queryValue('cursor') !== '') return <Empty title="No more messages" />;
-  if (!hasConditions(filter)) return <Empty title="No ready messages">Choose Reload to look again.</Empty>;
+  if (Object.keys(filter).every((name) => name === 'from'))
+    return <Empty title={empty}>Choose Reload to look again.</Empty>;
   return (
     <Empty title="No message matches the filter">
       Routing key, header and exchange must match completely. All texts are case-sensitive.

@@ -18,6 +18,8 @@ export interface Message {
 
 export interface PeekedMessage extends Message {
   readonly id: string;
+  /** Only in a stream. */
+  readonly offset?: number;
   readonly arrived_at: number;
   readonly delivery_count: number;
 }

@@ -22,6 +22,13 @@ const COMMON_PRESETS: readonly Preset[] = [
   { name: 'x-consumer-timeout', type: 'number', label: 'Consumer timeout', hint: 'milliseconds' },
 ];
 
+const LEADER_LOCATOR: Preset = {
+  name: 'x-queue-leader-locator',
+  type: 'string',
+  label: 'Leader locator',
+  hint: 'client-local or balanced',
+};
+
 const PRESETS: Readonly<Record<Queue['type'], readonly Preset[]>> = {
   classic: [
     ...COMMON_PRESETS,
@@ -38,7 +45,15 @@ const PRESETS: Readonly<Record<Queue['type'], readonly Preset[]>> = {
       label: 'Dead letter strategy',
       hint: 'at-most-once or at-least-once',
     },
-    { name: 'x-queue-leader-locator', type: 'string', label: 'Leader locator', hint: 'client-local or balanced' },
+    LEADER_LOCATOR,
+  ],
+  stream: [
+    { name: 'x-max-age', type: 'string', label: 'Max age', hint: 'such as 7D or 12h' },
+    { name: 'x-max-length-bytes', type: 'number', label: 'Max length bytes', hint: 'bytes' },
+    { name: 'x-stream-max-segment-size-bytes', type: 'number', label: 'Max segment size', hint: 'bytes' },
+    { name: 'x-stream-filter-size-bytes', type: 'number', label: 'Filter size', hint: '16 to 255 bytes' },
+    { name: 'x-initial-cluster-size', type: 'number', label: 'Initial cluster size', hint: 'replicas' },
+    LEADER_LOCATOR,
   ],
 };
 
@@ -80,6 +95,7 @@ export function AddQueue() {
             ['', `Default (${defaultType})`],
             ['classic', 'Classic'],
             ['quorum', 'Quorum'],
+            ['stream', 'Stream'],
           ]}
         />
         {nodes.length > 1 && <SelectField label="Node" value={node} options={[['', 'Automatic'], ...nodes]} />}
@@ -102,5 +118,5 @@ function useDefaultType(vhost: string): Queue['type'] {
     isPolled: false,
   });
   const own = data?.find(({ name }) => name === vhost)?.default_queue_type;
-  return own === 'quorum' || own === 'classic' ? own : (node.data?.default_queue_type ?? 'classic');
+  return own === 'quorum' || own === 'classic' || own === 'stream' ? own : (node.data?.default_queue_type ?? 'classic');
 }

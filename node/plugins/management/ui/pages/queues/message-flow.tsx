@@ -39,7 +39,10 @@ export function MessageFlow({ queue }: { readonly queue: QueueDetails }) {
   const bindings = useApi<Binding[]>(path`queues/${queue.vhost}/${queue.name}/bindings?columns=source,routing_key`);
   const parts = [sources(queue, bindings.data ?? []), consumers(queue), useDeadLetters(queue)];
   const { word, tone } = stateOf(queue);
-  const note = queue.messages_ready === undefined ? word : `${word}, ${formatCount(queue.messages_ready)} ready`;
+  const note =
+    queue.messages_ready === undefined
+      ? word
+      : `${word}, ${formatCount(queue.messages_ready)} ${queue.type === 'stream' ? 'kept' : 'ready'}`;
   const own = {
     id: QUEUE,
     column: 0,
@@ -96,6 +99,7 @@ function consumerBox(consumer: Consumer, isStuck: boolean): Box {
   const title = channel.user_provided_name || tag;
   const box = { id: `consumer ${channel.name} ${tag}`, column: 2, title, href: href`channels/${channel.name}` };
   if (!active) return { ...box, note: 'waiting' };
+  if (consumer.offset_lag !== undefined) return { ...box, note: `${formatCount(consumer.offset_lag)} behind` };
   if (isStuck) return { ...box, note: `stuck, ${held}`, tone: 'bad' };
   return { ...box, note: consumer.ack_required ? held : 'automatic ack' };
 }
@@ -106,7 +110,7 @@ function consumerBox(consumer: Consumer, isStuck: boolean): Box {
  */
 function useDeadLetters(queue: QueueDetails): Part {
   const { vhost } = queue;
-  const exchange = textSetting(queue, 'dead-letter-exchange');
+  const exchange = queue.type === 'stream' ? undefined : textSetting(queue, 'dead-letter-exchange');
   const key = textSetting(queue, 'dead-letter-routing-key');
   const subject = path`${vhost}/${exchange || DEFAULT_EXCHANGE}`;
   const route = useApi<{ queues: readonly string[]; steps: readonly { type: string }[] }>(

@@ -7,9 +7,9 @@ import { historyQuery } from '../../charts/range.ts';
 import { backlog, messageRates } from '../../charts/specs.ts';
 import { Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
-import { Count, Facts, Name } from '../../components/text.tsx';
+import { Count, type Fact, Facts, Name } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
-import { formatBytes, formatDuration, formatTime, shellWord } from '../../format.ts';
+import { formatBytes, formatCount, formatDuration, formatTime, plural, shellWord } from '../../format.ts';
 import { ConsumersTable } from '../clients/consumers-table.tsx';
 import { Bindings } from '../exchanges/bindings.tsx';
 import { formatShare, QueueState } from './labels.tsx';
@@ -34,6 +34,7 @@ const FIELDS = [
   'message_stats,messages_details,messages_ready_details,messages_unacknowledged_details',
   'condition,oldest_ready_ms,idle_since,consumer_capacity,consumer_details,owner_pid_details',
   'arguments,effective_policy_definition,effective_settings',
+  'first_offset,committed_offset,first_timestamp,segments,disk_bytes',
   'node,replicas,sync_stopped,members,online,slave_nodes,synchronised_slave_nodes',
 ];
 
@@ -70,7 +71,7 @@ export function QueuePage({ vhost, name }: QueueName) {
               <Bindings vhost={vhost} kind="queue" name={name} />
             </Section>
             <Settings queue={queue} />
-            <Contents queue={queue} />
+            {queue.type !== 'stream' && <Contents queue={queue} />}
           </div>
         </>
       )}
@@ -79,8 +80,32 @@ export function QueuePage({ vhost, name }: QueueName) {
 }
 
 function Figures({ queue }: { readonly queue: QueueDetails }) {
+  const figures = queue.type === 'stream' ? streamFigures(queue) : queueFigures(queue);
+  return (
+    <div class="queue-figures">{figures.map((figure) => figure[1] && <Facts key={figure[0]} items={[figure]} />)}</div>
+  );
+}
+
+function streamFigures(queue: QueueDetails): readonly Fact[] {
+  const { messages, first_offset: first, committed_offset: last, disk_bytes: bytes, segments = 0 } = queue;
+  const [age, size] = ['max-age', 'max-length-bytes'].map(
+    (key) => queue.effective_settings?.find(({ name }) => name === key)?.value,
+  );
+  const limits = [...(age === undefined ? [] : [age]), ...(typeof size === 'number' ? [formatBytes(size)] : [])];
+  return [
+    ['State', <QueueState queue={queue} />],
+    ['Messages', <Count value={messages} />],
+    ['Offsets', messages ? `${formatCount(first)} to ${formatCount(last)}` : null],
+    ['Oldest message', queue.first_timestamp ? formatTime(queue.first_timestamp) : null],
+    ['On disk', bytes !== undefined && `${formatBytes(bytes)} in ${plural(segments, 'segment')}`],
+    ['Retention', queue.effective_settings && (limits.join(' or ') || 'none')],
+    ['Consumers', <Count value={queue.consumers} />],
+  ];
+}
+
+function queueFigures(queue: QueueDetails): readonly Fact[] {
   const owner = queue.owner_pid_details?.name;
-  const figures = [
+  return [
     ['State', <QueueState queue={queue} />],
     ['Ready', <Count value={queue.messages_ready} />],
     ['Unacknowledged', <Count value={queue.messages_unacknowledged} />],
@@ -89,10 +114,7 @@ function Figures({ queue }: { readonly queue: QueueDetails }) {
     ['Consumer capacity', queue.consumers ? formatShare(queue.consumer_capacity) : null],
     ['Idle since', queue.idle_since && formatTime(queue.idle_since)],
     ['Exclusive to', owner && <Name text={owner} href={href`connections/${owner}`} />],
-  ] as const;
-  return (
-    <div class="queue-figures">{figures.map((figure) => figure[1] && <Facts key={figure[0]} items={[figure]} />)}</div>
-  );
+  ];
 }
 
 function Contents({ queue }: { readonly queue: QueueDetails }) {

@@ -22,7 +22,12 @@ interface Counts {
   readonly isComplete: boolean;
 }
 
-export function RemovalButtons({ queues, onDeleted }: { readonly queues: readonly QueueName[]; onDeleted(): void }) {
+interface Props {
+  readonly queues: readonly (QueueName & Partial<Pick<Queue, 'type'>>)[];
+  onDeleted(): void;
+}
+
+export function RemovalButtons({ queues, onDeleted }: Props) {
   // A selection is refused only if all its queues are. Otherwise, the result names those that failed.
   const refusal = (permission: 'read' | 'configure'): string => {
     const reasons = queues.map(({ vhost, name }) => refusalOf(permission, vhost, 'queue', name));
@@ -30,9 +35,14 @@ export function RemovalButtons({ queues, onDeleted }: { readonly queues: readonl
   };
   return (
     <>
-      <ActionButton refusal={refusal('read')} run={() => confirmPurge(queues)}>
-        Purge…
-      </ActionButton>
+      {queues.some(({ type }) => type !== 'stream') && (
+        <ActionButton
+          refusal={refusal('read')}
+          run={() => confirmPurge(queues.filter(({ type }) => type !== 'stream'))}
+        >
+          Purge…
+        </ActionButton>
+      )}
       <ActionButton refusal={refusal('configure')} run={() => confirmDeletion(queues, onDeleted)}>
         Delete…
       </ActionButton>

@@ -1,4 +1,4 @@
-/** The replicas of a queue on their nodes, with the actions for mirrors and for the members of a quorum queue. */
+/** The replicas of a queue on their nodes, with the actions for mirrors and for the members of other types. */
 import { useSignal } from '@preact/signals';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
@@ -34,7 +34,7 @@ export function Replicas({ queue }: Props) {
       label: running && lag ? `lag ${plural(lag, 'entry', 'entries')}` : undefined,
       isDashed: !running || !in_sync,
     }));
-  const Actions = queue.type === 'quorum' ? MemberActions : MirrorActions;
+  const Actions = queue.type === 'classic' ? MirrorActions : MemberActions;
   return (
     <Section title="Replicas" actions={hasTag('administrator') && <Actions queue={queue} />}>
       <Diagram label="Replicas on their nodes" boxes={boxes} edges={edges} />
@@ -92,40 +92,43 @@ function MirrorActions({ queue }: Props) {
 function MemberActions({ queue }: Props) {
   const members = replicasOf(queue).map(({ node }) => node);
   const others = useRunningNodes().filter((node) => !members.includes(node));
-  const call = path`queues/quorum/${queue.vhost}/${queue.name}/replicas`;
   return (
     <>
       {others.length > 0 && (
         <DialogButton text="Add member">
-          <AddMember call={call} nodes={others} />
+          <AddMember queue={queue} nodes={others} />
         </DialogButton>
       )}
       {members.length > 1 && (
         <DialogButton text="Remove member">
-          <RemoveMember call={call} nodes={members} />
+          <RemoveMember queue={queue} nodes={members} />
         </DialogButton>
       )}
     </>
   );
 }
 
-interface MemberFormProps {
-  readonly call: string;
+function changeMember(change: 'add' | 'delete', { type, vhost, name }: QueueDetails, node: string): Promise<unknown> {
+  if (type === 'stream') return api.post(path`operations/${change}_replica/${vhost}`, { stream: name, node });
+  return api[change === 'add' ? 'post' : 'delete'](path`queues/quorum/${vhost}/${name}/replicas/${change}`, { node });
+}
+
+interface MemberFormProps extends Props {
   readonly nodes: readonly string[];
 }
 
-function AddMember({ call, nodes }: MemberFormProps) {
+function AddMember({ queue, nodes }: MemberFormProps) {
   const node = useSignal(nodes[0] ?? '');
   return (
-    <Form submit="Add member" onSubmit={() => api.post(`${call}/add`, { node: node.value })} done="Member added">
+    <Form submit="Add member" onSubmit={() => changeMember('add', queue, node.value)} done="Member added">
       <SelectField label="Node" value={node} options={nodes} hint="The node gets a copy of all messages." />
     </Form>
   );
 }
 
-function RemoveMember({ call, nodes }: MemberFormProps) {
+function RemoveMember({ queue, nodes }: MemberFormProps) {
   const node = useSignal(nodes.at(-1) ?? '');
-  const remove = () => api.delete(`${call}/delete`, { node: node.value });
+  const remove = () => changeMember('delete', queue, node.value);
   const remaining = nodes.length - 1;
   const tolerated = Math.floor((remaining - 1) / 2);
   return (

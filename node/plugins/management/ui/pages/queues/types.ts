@@ -12,10 +12,15 @@ export type FigureName =
   | `${'messages' | 'message_bytes'}${'' | '_ready' | '_unacknowledged' | '_ram' | '_persistent' | '_paged_out'}`
   | 'consumers'
   | 'consumer_capacity'
-  | 'oldest_ready_ms';
+  | 'oldest_ready_ms'
+  | 'first_offset'
+  | 'committed_offset'
+  | 'first_timestamp'
+  | 'segments'
+  | 'disk_bytes';
 
 export interface Queue extends QueueName, Readonly<Partial<Record<FigureName, number>>> {
-  readonly type: 'classic' | 'quorum';
+  readonly type: 'classic' | 'quorum' | 'stream';
   readonly node: string;
   readonly state: string;
   readonly condition?: string;
