@@ -90,6 +90,7 @@ export const longTests = [
   'clustered/starved',
   'clustered/stateful-exchanges',
   'clustered/streams',
+  'clustered/stream-operations',
   'clustered/task-views',
   'clustered/web-sessions',
   'discovery/stateful-set',

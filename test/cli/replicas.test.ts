@@ -61,5 +61,8 @@ test('rebalance prints the number of leaders of each node', async () => {
   );
   assert.deepEqual(operations.calls, ['rebalance all ^v q']);
   const { err, code } = await run(['rebalance', 'streams']);
-  assert.deepEqual([err, code], ['Error:\ntype streams is not supported. Try one of all, classic, quorum.\n', 69]);
+  assert.deepEqual(
+    [err, code],
+    ['Error:\ntype streams is not supported. Try one of all, classic, quorum, stream.\n', 69],
+  );
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import { type ConsumeMessage, connect } from 'amqplib';
-import { bodies, control, LocalCluster, type LocalNode } from '../clustered/support/local-cluster.ts';
+import { bodies, control, LocalCluster, type LocalNode, publish } from '../clustered/support/local-cluster.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { RabbitNode } from '../support/broker/rabbit.ts';
@@ -77,14 +77,14 @@ test('check names what moves, differs and stays, and changes nothing', async (co
   await channel.assertQueue('quorum', { arguments: { 'x-queue-type': 'quorum' } });
   await channel.assertQueue('retry', { messageTtl: 60_000 });
   await channel.assertQueue('screen', { autoDelete: true });
-  await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
+  await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '7D' } });
   for (const queue of QUEUES) await channel.bindQueue(queue, 'orders', 'order.*');
   const before = await Promise.all([old, warren()].map((api) => api.ok('GET', '/api/definitions')));
   const report = await migrate('check', url);
   context.diagnostic(report);
-  assert.match(report, /Will move:\n.*exchanges: 1, queues: 3, bindings: 2, messages: 0\n/);
+  assert.match(report, /Will move:\n.*exchanges: 1, queues: 4, bindings: 2, messages: 0\n/);
   assert.match(report, /Behaves differently:.*TTL again\.\n +'retry' in 'shop'\n +Remedy: .*Cannot move:/s);
-  assert.match(report, /Cannot move:.*auto-delete.*'screen' in 'shop'.*no streams\.\n +'log' in 'shop'\n +Remedy/s);
+  assert.match(report, /Cannot move:.*auto-delete.*'screen' in 'shop'.*are not copied\.\n +'log' in 'shop'\n +Remedy/s);
   assert.deepEqual(await Promise.all([old, warren()].map((api) => api.ok('GET', '/api/definitions'))), before);
 });
 
@@ -237,10 +237,30 @@ test('applications switch one at a time while a node is killed, and no confirmed
   await eventually([0, 0], missing);
   context.diagnostic(`${confirmed.length} confirmed, ${deliveries - 2 * confirmed.length} repeated deliveries`);
   assert.deepEqual(await names(old, '/api/queues/shop'), ['log', 'mirrored', 'quorum', 'retry', 'screen']);
-  assert.deepEqual(await names(warren(), '/api/queues/shop'), ['mirrored', 'quorum', 'retry']);
+  assert.deepEqual(await names(warren(), '/api/queues/shop'), ['log', 'mirrored', 'quorum', 'retry']);
+  const { type, arguments: declared } = await warren().ok('GET', '/api/queues/shop/log');
+  assert.deepEqual([type, declared['x-max-age']], ['stream', '7D']);
   assert.deepEqual(
     (await names(old, '/api/exchanges/shop')).filter((name) => !/^(amq\.|$)/.test(name)),
     ['orders'],
   );
   assert.deepEqual([(await status()).phase, await warren().ok('GET', '/api/tasks')], ['none', []]);
+});
+
+test('the messages of a stream stay on the old broker, and a shovel copies them', async (context) => {
+  const [publisher, consumer] = [await application(context, 'old', null), await application(context, 'new', nodes[0]!)];
+  await publish(publisher.channel, 'log', bodies(500));
+  await control(nodes[0]!, 'plugins', 'enable', 'rabbitmq_shovel');
+  await control(nodes[1]!, 'plugins', 'enable', 'rabbitmq_shovel');
+  const value = {
+    ...{ 'src-uri': `amqp://app:app@127.0.0.1:${rabbit.address.port}/shop`, 'src-queue': 'log' },
+    ...{ 'src-consumer-args': { 'x-stream-offset': 'first' }, 'dest-uri': 'amqp:///shop', 'dest-queue': 'log' },
+  };
+  await warren().ok('PUT', '/api/parameters/shovel/shop/log', { value });
+  const received: string[] = [];
+  await consumer.channel.prefetch(500);
+  await consumer.channel.consume('log', (message) => received.push(String(message?.content)), {
+    arguments: { 'x-stream-offset': 'first' },
+  });
+  await eventually(bodies(500), () => received);
 });

@@ -397,6 +397,39 @@ for (const [what, change, severity, code, sentence] of situations) {
   });
 }
 
+test('a stream is explained by its lag and its retention, and never as full or as waiting for a consumer', () => {
+  const retention = { maxAgeMs: null, maxBytes: 1000, segmentBytes: null, filterBytes: 16 };
+  const stream: QueueState = {
+    ...healthy,
+    ...settings({ maxBytes: 1000 }),
+    type: 'stream',
+    retention,
+    numbers: numbers({ oldestReadyMs: 60 * MINUTE, stream: { firstOffset: 5, diskBytes: 5000 } }),
+  };
+  const behind = (lag: number, change: Partial<ConsumerState> = {}) =>
+    consumer({ stream: { offset: 7, lag }, ...change });
+  const cases: readonly (readonly [Partial<QueueState>, warnings: readonly string[]])[] = [
+    [{ consumers: [] }, []],
+    [{ consumers: [behind(99_999)] }, []],
+    [{ consumers: [behind(3, { unsettled: 50 }), behind(100_000, { isActive: false })] }, []],
+    [
+      { consumers: [behind(1), behind(100_000, { consumerTag: 'c2' })] },
+      ["The slowest consumer, 'c2', is 100000 messages behind."],
+    ],
+    [
+      { retention: { ...retention, maxBytes: null } },
+      ['The stream has no retention: it grows until the disk alarm blocks all publishers.'],
+    ],
+  ];
+  for (const [change, warnings] of cases) {
+    const { findings } = explainQueue({ ...stream, ...change });
+    assert.deepEqual(
+      findings.filter(({ severity }) => severity !== 'note').map(({ sentence }) => sentence),
+      warnings,
+    );
+  }
+});
+
 test('the evidence names the policy that sets the limit of a full queue', () => {
   const change = { ...settings({ maxLength: 100 }), origins: { 'x-max-length': "max-length of policy 'p'" } };
   const { findings } = explainQueue({ ...healthy, ...change });

@@ -18,7 +18,7 @@ import { run } from '../support/run-line.ts';
 const loginCheck = (user: string, password: string): string =>
   `rabbit_access_control:check_user_pass_login(list_to_binary("${user}"),list_to_binary("${password}")).`;
 
-/** The lines run in this order, with -q. The queue `c` is classic, and `q` is a quorum queue with two messages. */
+/** The lines run in this order, with -q. `c` is a classic queue, `s` a stream, and `q` a quorum queue with two messages. */
 const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: number])[] = [
   ['await_startup --timeout 300'],
   ['wait --timeout 60 --pid 1'],
@@ -77,7 +77,8 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['enable_feature_flag -e all'],
   ['list_feature_flags', /^maintenance_mode_status\tenabled$/m],
   ['enable_feature_flag quorum_queue'],
-  ['enable_feature_flag stream_queue', /not supported/, 64],
+  ['enable_feature_flag stream_queue'],
+  ['enable_feature_flag khepri_db', /not supported/, 64],
   ['list_deprecated_features'],
   ['check_if_any_deprecated_features_are_used'],
   ['add_vhost v -d text'],
@@ -168,6 +169,15 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['delete_member q rabbit@none'],
   ['grow NODE all'],
   ['shrink rabbit@none'],
+  ['stream_status s', /writer/],
+  ['add_replica s NODE'],
+  ['delete_replica s NODE', /last_node/, 69],
+  ['grow_streams NODE all'],
+  ['shrink_streams rabbit@none'],
+  ['restart_stream s', /^\S+@\S+\n$/],
+  ['list_stream_tracking s --all'],
+  ['reset_offset --stream s --reference r', /has no offset with the reference 'r'/, 69],
+  ['rebalance stream'],
   ['rebalance all'],
   ['check_if_node_is_quorum_critical'],
   ['check_if_node_is_mirror_sync_critical'],
@@ -224,6 +234,7 @@ test('each command gives its output and exit code', async (context) => {
   const channel = await client.createConfirmChannel();
   await channel.assertQueue('c');
   await channel.assertQueue('q', { arguments: { 'x-queue-type': 'quorum' } });
+  await channel.assertQueue('s', { arguments: { 'x-queue-type': 'stream' } });
   for (const body of ['first', 'second']) channel.sendToQueue('q', Buffer.from(body));
   await channel.waitForConfirms();
   await client.close();

@@ -8,6 +8,7 @@ import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts
 const judged = (definition: unknown, isOperator = false): string | null =>
   whatIsWrongWithPolicy({ pattern: '.*', applyTo: 'all', definition }, isOperator);
 
+const NO_AGE = 'is not a valid max age: expected a number above 0 and one of the units Y, M, D, h, m, s';
 const NEEDS_MODE = 'ha-mode must be specified to specify ha-params, ha-sync-mode or ha-promote-on-shutdown';
 
 test('the definitions that RabbitMQ accepts are accepted, others are refused with its errors', () => {
@@ -59,6 +60,13 @@ test('the definitions that RabbitMQ accepts are accepted, others are refused wit
     [{ 'queue-leader-locator': 'x' }, '<<"x">> is not a valid queue leader locator value'],
     [{ 'delivery-limit': -1 }, '-1 is not a valid delivery limit'],
     [{ 'dead-letter-strategy': 'x' }, '<<"x">> is not a valid dead letter strategy'],
+    [{ 'max-age': '7D', 'stream-max-segment-size-bytes': 0, 'stream-filter-size-bytes': 255 }, null],
+    [{ 'max-age': '7d' }, `<<"7d">> ${NO_AGE}`],
+    [{ 'max-age': '0s' }, `<<"0s">> ${NO_AGE}`],
+    [{ 'max-age': 7 }, `7 ${NO_AGE}`],
+    [{ 'stream-max-segment-size-bytes': -1 }, '-1 is not a valid segment size. Valid range is 0-3000000000'],
+    [{ 'stream-filter-size-bytes': 15 }, '15 is not a valid filter size. Valid range is 16-255'],
+    [{ 'stream-filter-size-bytes': 256 }, '256 is not a valid filter size. Valid range is 16-255'],
     [[], 'a policy is an object of settings, [] given'],
     ['x', 'a policy is an object of settings, <<"x">> given'],
   ];

@@ -33,6 +33,14 @@ test('messages move in order, and only while the downstream has a consumer', asy
   await up.channel.assertQueue('jobs', { maxLength: 9000 });
 });
 
+test('a stream gets no link', async (context) => {
+  const [, down] = await pair(context);
+  await down.channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
+  await down.channel.assertQueue('mail');
+  await down.setPolicy({ 'federation-upstream': 'up' }, '^(log|mail)$');
+  await down.untilLinks([['mail']], 'queue');
+});
+
 test('a moved message records its origin, and CC sends it to no other queue', async (context) => {
   const [up, down] = await pair(context, { queue: 'work', 'consumer-tag': 'tag' });
   await down.bind('other');

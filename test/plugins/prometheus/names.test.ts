@@ -14,7 +14,7 @@ import { scrape } from './support/scrape.ts';
 const absent: readonly RegExp[] = [
   /_erlang_(?!uptime)|_reductions_/, // the Erlang runtime
   /_(msg_store|queue_index|schema_db|io_read|io_reopen|io_seek|io_sync_time)_/, // RabbitMQ's storage
-  /_stream_/, // a feature that Warren does not have
+  /_stream_error_/, // counters of the stream protocol
   /_federation_/, // links have the metrics of tasks
   /_raft_entry_commit_latency_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
 ];
@@ -45,12 +45,14 @@ test("each endpoint and family has RabbitMQ's names, types and labels", async (c
     config: { track_auth_attempt_source: true },
   });
   await doWork(channel);
+  await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
   assert.ok(recorded.length > 400);
   for (const path of new Set(recorded.map((row) => row.path))) {
     const { types, series } = await scrape(node, path);
     for (const { name, type, labels } of recorded.filter((row) => row.path === path && row.labels !== '?')) {
       const isAbsent = absent.some((pattern) => pattern.test(name));
-      assert.equal(types.get(name), isAbsent ? undefined : type, `type of ${name} in ${path}`);
+      const ownType = name.endsWith('_stream_segments') ? 'gauge' : type; // retention lowers it
+      assert.equal(types.get(name), isAbsent ? undefined : ownType, `type of ${name} in ${path}`);
       if (isAbsent) continue;
       const expected = otherLabels.find(([pattern, theirs]) => pattern.test(name) && theirs === labels)?.[2] ?? labels;
       const own = [...series.values()].filter(({ metric }) => metric === name);

@@ -5,7 +5,7 @@
 
 import { count, duration } from '../../../base/words.ts';
 import type { StreamSettings } from '../../../broker/queue/arguments.ts';
-import { FAR_BEHIND, SLOW_MS } from '../../objects/queue-condition.ts';
+import { FAR_BEHIND } from '../../objects/queue-condition.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
@@ -56,16 +56,11 @@ function lag({ numbers, consumers }: QueueState): Finding | null {
   if (slowest === undefined) return note('no-consumers', 'The stream has no active consumers. It keeps its messages.');
   const waiting = consumers.filter(({ isActive }) => !isActive);
   const evidence = [...active, ...waiting].slice(0, LISTED_MAX).map(describe);
-  const stuck = active.find(isStuck);
-  if (stuck !== undefined) {
-    const text = `Consumer '${stuck.consumerTag}' has acknowledged nothing for ${duration(stuck.oldestMs ?? 0)}, and is ${behind(stuck)}.`;
-    return warning('prefetch', text, evidence, 'A consumer of a stream must acknowledge to get more messages.');
-  }
   if (lagOf(slowest) === 0) return note('consumer-lag', 'All active consumers are at the end of the stream.', evidence);
   const text = `The slowest consumer, '${slowest.consumerTag}', is ${behind(slowest)}.`;
   if (lagOf(slowest) < FAR_BEHIND) return note('consumer-lag', text, evidence);
   const advice =
-    'This is normal during a replay. Otherwise, raise its prefetch or credit. It skips the messages that retention deletes first.';
+    'This is normal during a replay. Otherwise, check that it acknowledges, and raise its prefetch. It misses messages that retention deletes before it reads them.';
   return warning('consumer-lag', text, evidence, advice);
 }
 
@@ -73,16 +68,13 @@ function lagOf({ stream }: ConsumerState): number {
   return stream?.lag ?? 0;
 }
 
-function isStuck(consumer: ConsumerState): boolean {
-  const { prefetch, unsettled, oldestMs } = consumer;
-  return lagOf(consumer) > 0 && prefetch > 0 && unsettled >= prefetch && (oldestMs ?? 0) >= SLOW_MS;
-}
-
 function behind(consumer: ConsumerState): string {
   return `${count(lagOf(consumer), 'message')} behind`;
 }
 
 function describe(consumer: ConsumerState): string {
-  const place = consumer.isActive ? `at offset ${consumer.stream?.offset}, ${behind(consumer)}` : 'waits in its group';
-  return `consumer '${consumer.consumerTag}' of connection ${consumer.connection}: ${place}`;
+  const { consumerTag, connection, isActive, stream, prefetch, unsettled } = consumer;
+  const limit = prefetch > 0 && unsettled >= prefetch ? `, with ${unsettled} of ${prefetch} unacknowledged` : '';
+  const place = isActive ? `at offset ${stream?.offset}, ${behind(consumer)}${limit}` : 'waits in its group';
+  return `consumer '${consumerTag}' of connection ${connection}: ${place}`;
 }
