@@ -45,6 +45,8 @@ export class ShovelTask {
       ackMode,
       prefetch,
       arguments: consumerArguments,
+      // A stream stores the offset under the tag, which two shovels must not share.
+      ...(consumerArguments['x-stream-automatic-offset-tracking'] === true && { consumerTag: `shovel-${task.name}` }),
       limit: this.remaining ?? Number.POSITIVE_INFINITY,
       isRouteRequired: Boolean(target),
       change: this.changeOf(task, from, to),

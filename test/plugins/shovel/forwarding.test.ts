@@ -255,5 +255,49 @@ test('shovels', { concurrency: 4 }, async (t) => {
     await eventually([], () => api.ok('GET', `/api/exchanges/%2F/${exchange}/bindings/source`));
   });
 
+  it('a shovel copies a stream from an offset into another stream, whose messages get their own offsets', async () => {
+    const { channel, set, until } = await pair();
+    const stream = { 'x-queue-type': 'stream' };
+    const [from, to] = [await channel.declareQueue({ durable: true, arguments: stream }), uniqueName('copy')];
+    channel.publishTo(from, ...numbers(30));
+    await set({
+      ...{ 'src-queue': from, 'src-consumer-args': { 'x-stream-offset': 10 }, 'src-prefetch-count': 5 },
+      ...{ 'dest-queue': to, 'dest-queue-args': stream },
+    });
+    await until({ forwarded: 20, pending: 0 });
+    await channel.qos(20);
+    await channel.consume(to, { arguments: { 'x-stream-offset': 'first' } });
+    assert.deepEqual(
+      (await channel.nextDeliveries(20)).map(({ body, properties }) => [
+        body,
+        Number(properties.headers?.['x-stream-offset']),
+      ]),
+      numbers(20).map((_, offset) => [String(offset + 10), offset]),
+    );
+    assert.equal((await channel.inspect(from)).messages, 30);
+  });
+
+  it('with offset tracking, each shovel of a stream continues after its own last message', async () => {
+    const shovels = [await pair(), await pair()] as const;
+    const { channel } = shovels[0];
+    const stream = await channel.declareQueue({ durable: true, arguments: { 'x-queue-type': 'stream' } });
+    const tracked = { 'x-stream-offset': 'first', 'x-stream-automatic-offset-tracking': true };
+    const stored = () => api.ok('GET', `/api/operations/list_stream_tracking/%2F?stream=${stream}`);
+    for (const round of [['a', 'b'], ['c']]) {
+      channel.publishTo(stream, ...round);
+      const last = (await channel.inspect(stream)).messages - 1;
+      for (const { name, to, path, set } of shovels) {
+        await set({ 'src-queue': stream, 'src-consumer-args': tracked });
+        await eventually(
+          last,
+          async () => (await stored()).find((it: Keys) => it.name === `shovel-${name}`)?.tracking_value,
+        );
+        await api.ok('DELETE', path);
+        await eventually(0, async () => (await channel.inspect(stream)).consumers);
+        assert.deepEqual(await channel.drain(to), round);
+      }
+    }
+  });
+
   await Promise.all(tests);
 });
