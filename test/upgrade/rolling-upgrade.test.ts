@@ -290,6 +290,34 @@ test('shovels and federation that an earlier release has imported are paused unt
   await eventually(['federated', 'shovelled'], async () => received.toSorted());
 });
 
+test('streams are refused with the reason until every node is upgraded', async (context) => {
+  const nodes = await startOldCluster(context, 2, oldRelease('level7'));
+  const [first, last] = nodes;
+  assert.ok(first !== undefined && last !== undefined);
+  const declare = async () => {
+    const { channel } = await amqpClient(first.place.amqp, '/');
+    await channel.on('error', () => {}).assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
+    return channel;
+  };
+  const queues = [{ vhost: '/', name: 'imported', durable: true, arguments: { 'x-queue-type': 'stream' } }];
+  const file = join(writeFiles({ 'streams.json': JSON.stringify({ queues }) }), 'streams.json');
+  const changes = [
+    declare,
+    () => first.control('import_definitions', file),
+    () => first.control('add_vhost', 'logs', '--default-queue-type', 'stream'),
+  ];
+  await eventually('', () => featuresDisabled(last));
+
+  await first.stop().then(() => first.start(null));
+  for (const change of changes) await assert.rejects(change(), /feature.* '?stream_queue/);
+
+  await last.stop().then(() => last.start(null));
+  for (const node of nodes) await eventually('', () => featuresDisabled(node));
+  for (const change of changes) await change();
+  await publish(await declare(), 'log', ['a']);
+  assert.match(await last.control('peek_messages', 'log'), /\ta\n$/);
+});
+
 for (const release of ['level3', 'level4'] as const) {
   test(`exchange types and tasks of plugins work once every node supports them, from ${release}`, (context) =>
     upgradeWithPlugins(context, release));
