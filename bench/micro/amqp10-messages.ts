@@ -6,7 +6,9 @@ import { composite } from '../../proto/amqp10/composites.ts';
 import { OutgoingMessage } from '../../proto/amqp10/outgoing-message.ts';
 import { encodeValues } from '../../proto/amqp10/value-writer.ts';
 import { Descriptor, described, pairsOf, typed } from '../../proto/amqp10/values.ts';
+import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { Address } from '../../proto/entry/address.ts';
+import { StreamCodec } from '../../proto/stream/conversion.ts';
 import { answerHelp } from './usage.ts';
 
 answerHelp('[MILLION-MESSAGES]', 'Measures the conversion of AMQP 1.0 messages.');
@@ -48,4 +50,15 @@ for (const [name, sections] of Object.entries({ plain: [], 'five properties': [p
   const foreign = message.with({ sections: Buffer.alloc(0) });
   measure(`${name}: prepare`, () => outgoing.prepare(message, false, 0, 0));
   measure(`${name}: prepare from AMQP 0-9-1`, () => outgoing.prepare(foreign, false, 0, 0));
+  const [codec, stored] = [new StreamCodec(), new ByteWriter()];
+  measure(`${name}: write to a stream`, () => {
+    stored.at = 0;
+    codec.write(stored, foreign);
+  });
+  measure(`${name}: read from a stream`, () => codec.read(stored.bytes, 0, stored.at, 7, 's'));
+  const other = Buffer.from(stored.finish().toString('latin1').replace('orders', 'others'), 'latin1');
+  let turn = 0;
+  measure(`${name}: read with changing heads`, () =>
+    codec.read(turn++ % 2 ? other : stored.bytes, 0, stored.at, 7, 's'),
+  );
 }

@@ -63,8 +63,9 @@ export function addNestedHeaders(entries: Entries, message: Message, { headers }
       name !== 'CC' &&
       !application.has(name),
   );
-  if (nested.length === 0) entries.delete(NESTED_HEADERS);
-  else entries.set(NESTED_HEADERS, encodeValues(typed('binary', encodeTable(nested))));
+  if (nested.length > 0) entries.set(NESTED_HEADERS, encodeValues(typed('binary', encodeTable(nested))));
+  // As a header, it comes from a client of AMQP 1.0 that has published a message of a stream again.
+  else if (findField(headers ?? EMPTY_TABLE, NESTED_HEADERS) === null) entries.delete(NESTED_HEADERS);
 }
 
 /** Writes the sections properties and application-properties, unless they would be empty. */

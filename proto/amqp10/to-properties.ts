@@ -6,8 +6,9 @@
  * Source: AMQP 1.0, 3.2.1 to 3.2.5; the conversion tables of RabbitMQ 4.2.
  */
 
+import { AmqpError } from '../amqp091/errors.ts';
 import { writeFieldValue } from '../amqp091/field-table-codec.ts';
-import { HeaderWalk } from '../amqp091/header-walk.ts';
+import { findHeader, HeaderWalk } from '../amqp091/header-walk.ts';
 import { flagOf, PropertyPlace } from '../amqp091/property-layout.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
 import { copyBytes } from '../base/copy-bytes.ts';
@@ -72,6 +73,8 @@ export class PropertyConverter {
   out = newWriter();
   /** True if the message has annotations that each delivery must replace. */
   hasDeliveryAnnotations = false;
+  /** For a message from a stream: where `out` has the value of x-stream-offset. */
+  offsetAt = 0;
   private readonly layout: MessageLayout;
   private readonly reader: ValueReader;
   /** For each field in the bit set `present`: the offset of its format code. */
@@ -91,7 +94,7 @@ export class PropertyConverter {
   /**
    * Converts the message that the layout has read.
    * @param streamOffset -1 unless the message is from a stream. Its annotations can then have any keys
-   * @throws Amqp10Error, and for a stream also AmqpError
+   * @throws Amqp10Error
    */
   convert(streamOffset = -1): void {
     const { out } = this;
@@ -168,7 +171,7 @@ export class PropertyConverter {
     if (this.has(Field.correlationId)) this.writeLongId('x-correlation-id', Field.correlationId);
     if (this.streamOffset >= 0) {
       const at = out.reserve(OFFSET_FIELD.length);
-      copyBytes(out.bytes, at, OFFSET_FIELD, 0, OFFSET_FIELD.length);
+      this.offsetAt = copyBytes(out.bytes, at, OFFSET_FIELD, 0, OFFSET_FIELD.length);
       out.u64(this.streamOffset);
     }
     if (out.at === sizeAt + 4) out.at = sizeAt;
@@ -200,8 +203,8 @@ export class PropertyConverter {
         reader.at = keyAt;
         reader.skip();
         reader.skip();
-      } else if (isStored && equalsRange(NESTED_NAME, bytes, start, end) && (bytes[end]! | 0x10) === 0xb0) {
-        this.writeTable(reader.content(reader.code()));
+      } else if (isStored && equalsRange(NESTED_NAME, bytes, start, end)) {
+        this.writeTable(start);
       } else if (equalsRange(X_CC, bytes, start, end)) {
         this.writeNamed('CC', checkedCopies(reader.value()));
       } else if (equalsRange(X_BASIC_TYPE, bytes, start, end) && isText(bytes[end]!)) {
@@ -215,12 +218,17 @@ export class PropertyConverter {
     }
   }
 
-  /** Adds the fields of an encoded table, which ends at the reader. */
-  private writeTable(start: number): void {
-    const { bytes, at } = this.reader;
-    if (at - start < 4 || readU32BE(bytes, start) !== at - start - 4) return;
-    new HeaderWalk().walk(bytes, start, at);
-    this.out.raw(bytes, start + 4, at);
+  /** Adds the fields of the table in the binary at the reader. Any other value becomes an ordinary header. */
+  private writeTable(nameStart: number): void {
+    const { reader } = this;
+    const { bytes, at } = reader;
+    const start = (bytes[at]! | 0x10) === 0xb0 ? reader.content(reader.code()) : at;
+    if (isTable(bytes, start, reader.at) && findHeader(bytes, start, OFFSET_NAME) < 0) {
+      this.out.raw(bytes, start + 4, reader.at);
+      return;
+    }
+    reader.at = at;
+    this.writeHeader(nameStart);
   }
 
   /** Converts the value at the reader. Its name lies directly before it. */
@@ -330,6 +338,18 @@ function newWriter(): ByteWriter {
 /** Returns whether this is the format code of a string or a symbol. */
 export function isText(code: number): boolean {
   return (code | 0x12) === 0xb3;
+}
+
+function isTable(bytes: Buffer, start: number, end: number): boolean {
+  if (end - start < 4 || readU32BE(bytes, start) !== end - start - 4) return false;
+  try {
+    new HeaderWalk().walk(bytes, start, end);
+    return true;
+  } catch (error) {
+    // A refusal: a publisher can set any annotation.
+    if (error instanceof AmqpError) return false;
+    throw error;
+  }
 }
 
 function isOneOf(names: readonly Buffer[], bytes: Buffer, start: number, end: number): boolean {

@@ -25,10 +25,11 @@ import type { ByteWriter } from '../base/byte-writer.ts';
 import { copyBytes } from '../base/copy-bytes.ts';
 import { equalsRange } from '../base/equals-range.ts';
 import { readU32BE } from '../base/integers.ts';
-import { Address } from '../entry/address.ts';
+import type { Address } from '../entry/address.ts';
 import { AddressCache } from '../entry/address-cache.ts';
 import { hasParts } from '../entry/entry-codec.ts';
 import { Message, NO_KEYS, NO_PARTS, partsOf, plainMessage, SectionFlag } from '../entry/message.ts';
+import { LastHead } from './last-head.ts';
 
 /** The header that says why a stored message is delivered without conversion. */
 export const PROBLEM_HEADER = 'x-stream-decode-error';
@@ -53,7 +54,8 @@ export class StreamCodec {
   private readonly names = Buffer.allocUnsafeSlow(2 + 2 * SHORT_STRING_BYTES_MAX);
   /** The offsets of the values of `REPLACED_NAMES` in the message that is being read, or -1. */
   private readonly replaced = new Int32Array(REPLACED_NAMES.length);
-  private defaultAddress = new Address('', '');
+  private readonly lastHead = new LastHead();
+  private stream = '';
 
   /** Appends the message in the encoding of AMQP 1.0, with the annotations x-exchange and x-routing-key. */
   write(writer: ByteWriter, message: Message): void {
@@ -95,7 +97,12 @@ export class StreamCodec {
    * @param stream the routing key of a message that has none
    */
   read(bytes: Buffer, start: number, end: number, offset: number, stream: string): Message {
-    if (this.defaultAddress.routingKey !== stream) this.defaultAddress = new Address('', stream);
+    if (this.stream !== stream) this.lastHead.forget();
+    this.stream = stream;
+    return this.lastHead.read(bytes, start, end, offset) ?? this.convert(bytes, start, end, offset);
+  }
+
+  private convert(bytes: Buffer, start: number, end: number, offset: number): Message {
     if (start === end || bytes[start] !== 0) {
       return this.unconverted(bytes.subarray(start, end), offset, 'the message does not begin with a section');
     }
@@ -104,7 +111,7 @@ export class StreamCodec {
       this.converter.convert(offset);
       // Each value takes at least one byte.
       if (this.converter.out.at > TABLE_VALUES_MAX) checkProperties(this.converter.out.finish());
-      return this.assemble(bytes, end, offset);
+      return this.assemble(bytes, start, end, offset);
     } catch (error) {
       // A refusal: clients of the stream protocol can store any bytes.
       if (!(error instanceof Amqp10Error || error instanceof AmqpError)) throw error;
@@ -128,9 +135,9 @@ export class StreamCodec {
     return value;
   }
 
-  private assemble(source: Buffer, end: number, offset: number): Message {
+  private assemble(source: Buffer, start: number, end: number, offset: number): Message {
     const { bodyStart, bodyEnd, isEncoded } = this.layout;
-    const { out, isDurable, priority, ttlMs } = this.converter;
+    const { out, isDurable, priority, ttlMs, offsetAt } = this.converter;
     const propertiesEnd = out.at;
     out.u8(
       SectionFlag.annotations | (bodyEnd < end ? SectionFlag.footer : 0) | (isEncoded ? SectionFlag.encodedBody : 0),
@@ -145,8 +152,8 @@ export class StreamCodec {
     const inlineEnd = isLarge ? bodyStart : bodyEnd;
     const bytes = Buffer.allocUnsafe(out.at + inlineEnd - bareStart);
     copyBytes(bytes, copyBytes(bytes, 0, out.bytes, 0, out.at), source, bareStart, inlineEnd);
-    return new Message(
-      this.addressOf(source),
+    const message = new Message(
+      this.addressOf(source, this.replaced[0]!, this.replaced[1]!),
       NO_KEYS,
       isDurable,
       priority,
@@ -160,6 +167,10 @@ export class StreamCodec {
       bodyEnd - bodyStart,
       false,
     );
+    if (!isEncoded && bodyEnd === end && message.sectionsBytes > 0) {
+      this.lastHead.remember(message, offsetAt, out.at - 8, source, start, bodyStart);
+    }
+    return message;
   }
 
   /** Writes the annotations that a delivery keeps, and the offset. Returns the start of the bare message. */
@@ -188,13 +199,13 @@ export class StreamCodec {
     return annotationsAt < 0 ? keptStart : reader.end;
   }
 
-  private addressOf(source: Buffer): Address {
-    const { names, defaultAddress } = this;
-    const keyAt = this.copyName(0, source, this.replaced[0]!) || copyBytes(names, 0, defaultAddress.bytes, 0, 1);
-    const end =
-      this.copyName(keyAt, source, this.replaced[1]!) ||
-      copyBytes(names, keyAt, defaultAddress.bytes, 1, defaultAddress.bytes.length);
-    return this.addresses.get(names, 0, end);
+  /** @param exchangeAt the offset of the annotation's value, or -1. `keyAt` is the same for the routing key */
+  private addressOf(source: Buffer, exchangeAt: number, keyAt: number): Address {
+    const { names } = this;
+    names[0] = 0;
+    const at = this.copyName(0, source, exchangeAt) || 1;
+    if (this.copyName(at, source, keyAt) === 0) names[at] = names.write(this.stream, at + 1, SHORT_STRING_BYTES_MAX);
+    return this.addresses.get(names, 0, at + 1 + names[at]!);
   }
 
   /** Copies a text to `names` as a short string, and returns its end; 0 if the value is no such text. */
@@ -232,7 +243,7 @@ export class StreamCodec {
     const isLarge = hasParts(body.length);
     const bytes = Buffer.concat([properties, isLarge ? NO_BYTES : body]);
     const tail = isLarge ? partsOf(body) : NO_PARTS;
-    return plainMessage(this.defaultAddress, false, -1, bytes, 0, properties.length, bytes.length, tail);
+    return plainMessage(this.addressOf(body, -1, -1), false, -1, bytes, 0, properties.length, bytes.length, tail);
   }
 }
 
