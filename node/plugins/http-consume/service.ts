@@ -119,6 +119,10 @@ export class HttpConsumers implements HttpConsuming {
     const name = `${connectionName(ends)} #${++this.lastNumber}`;
     const session = broker.openSession(identityOf(request, broker.nextConnectionId(), name));
     const queue = session.queueForReading(request.queue);
+    if (queue.definition.type === 'stream') {
+      // A stream does not deliver a message again after a time-out or a reconnect.
+      throw invalid(`queue '${request.queue}' is a stream, expected a classic or quorum queue`);
+    }
     const key = rowKey(request.user.name, request.vhost, request.queue);
     const polls = this.polls.get(key) ?? new Set();
     const terms = this.termsOf(request, kind, queue, polls);

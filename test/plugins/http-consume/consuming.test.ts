@@ -228,6 +228,13 @@ test('invalid requests get an explanation and take no message', async () => {
   await queue.has(1, 1, 0);
 });
 
+test('a queue of the type stream is refused', async () => {
+  const { client } = await queueWith([], { durable: true, arguments: { 'x-queue-type': 'stream' } });
+  const { status, json } = await client.tryPoll();
+  assert.equal(status, 400);
+  assert.match(json.reason, /is a stream, expected a classic or quorum queue/);
+});
+
 test('an exclusive queue is refused, and an auto-delete queue is refused for polls only', async () => {
   assert.equal((await (await queueWith([], { exclusive: true })).client.tryPoll()).status, 409);
   const { client } = await queueWith(['a'], { autoDelete: true });

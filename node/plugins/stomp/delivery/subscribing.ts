@@ -5,11 +5,14 @@ import { whenDecided } from '../../../access/access.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { DeclareQueue } from '../../../broker/session.ts';
+import { streamConsumingOf } from '../../../broker/stream/consuming.ts';
+import { isStream } from '../../../broker/stream/stream.ts';
 import { askQueue } from '../../../network/consuming/ask-queue.ts';
 import type { StompClient } from '../connection/client.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
 import { type Headers, integerHeader, shortHeader } from '../mapping/header-values.ts';
 import { durabilityOf, queueOfSubscribe } from '../mapping/queue-declaration.ts';
+import { streamArgumentsOf } from '../mapping/stream-arguments.ts';
 import { type AckMode, consumerTagOf, describe, type SubscriptionTerms } from './subscription.ts';
 
 const ACK_MODES: readonly AckMode[] = ['auto', 'client', 'client-individual'];
@@ -47,8 +50,11 @@ export async function subscribe(client: StompClient, headers: Headers): Promise<
     const queue: Queue = await session.declareQueue(request, gone);
     let isSubscribed = false;
     try {
+      const stream = isStream(queue)
+        ? streamConsumingOf(queue.definition, streamArgumentsOf(headers), terms.key)
+        : null;
       await bind(client, queue, destination);
-      isSubscribed = await consume(client, queue, terms);
+      isSubscribed = await consume(client, queue, stream === null ? terms : { ...terms, stream });
       return;
     } catch (error) {
       const isGone = error instanceof Refusal && error.kind === 'not-found' && !isExisting && !isPrivate;

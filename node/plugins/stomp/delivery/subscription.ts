@@ -4,6 +4,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import type { StreamConsuming } from '../../../broker/stream/stream.ts';
 import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
 import { QueueSubscription } from '../../../network/consuming/queue-subscription.ts';
 import type { StompClient } from '../connection/client.ts';
@@ -19,6 +20,8 @@ export interface SubscriptionTerms {
   readonly prefetch: number;
   /** Only a subscription to a topic can delete its queue with UNSUBSCRIBE. */
   readonly isTopic: boolean;
+  /** Only for a stream. */
+  readonly stream?: StreamConsuming;
 }
 
 export function consumerTagOf({ id, key }: SubscriptionTerms): string {
@@ -47,6 +50,7 @@ export class Subscription extends QueueSubscription {
       consumerTag: consumerTagOf(terms),
       isAutoAck: terms.ackMode === 'auto',
       prefetch: terms.prefetch,
+      ...(terms.stream && { stream: terms.stream }),
       ackTimeoutMs: node.settings.consumerTimeoutMs,
     });
     this.client = client;

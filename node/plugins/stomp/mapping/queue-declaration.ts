@@ -18,6 +18,12 @@ import { booleanHeader, type Headers, integerHeader, shortHeader } from './heade
 
 const TEXT_ARGUMENTS = ['x-dead-letter-exchange', 'x-dead-letter-routing-key', 'x-overflow', 'x-queue-type'];
 const NUMBER_ARGUMENTS = ['x-expires', 'x-message-ttl', 'x-max-length', 'x-max-length-bytes', 'x-max-priority'];
+/** They count only together with x-queue-type:stream. */
+const STREAM_NUMBER_ARGUMENTS = [
+  'x-stream-max-segment-size-bytes',
+  'x-stream-filter-size-bytes',
+  'x-initial-cluster-size',
+];
 const QUEUE_HEADERS = ['durable', 'auto-delete', 'exclusive', ...TEXT_ARGUMENTS, ...NUMBER_ARGUMENTS];
 
 export function hasQueueHeaders(headers: Headers): boolean {
@@ -62,9 +68,11 @@ function declaration(name: string, { kind }: Destination, headers: Headers, dura
 
 function argumentsOf(headers: Headers): FieldTable {
   const table: [string, FieldValue][] = [];
+  const isStream = headers.get('x-queue-type') === 'stream';
   for (const [name, value] of headers) {
-    if (TEXT_ARGUMENTS.includes(name)) table.push([name, { t: 'S', v: value }]);
-    else if (NUMBER_ARGUMENTS.includes(name)) table.push([name, { t: 'l', v: integerHeader(headers, name)! }]);
+    const isNumber = NUMBER_ARGUMENTS.includes(name) || (isStream && STREAM_NUMBER_ARGUMENTS.includes(name));
+    if (TEXT_ARGUMENTS.includes(name) || (isStream && name === 'x-max-age')) table.push([name, { t: 'S', v: value }]);
+    else if (isNumber) table.push([name, { t: 'l', v: integerHeader(headers, name)! }]);
   }
   return table;
 }
