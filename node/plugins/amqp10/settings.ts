@@ -24,8 +24,8 @@ export const amqp10Settings = {
   announcedVersion: scalar({
     key: 'amqp1_0.announced_version',
     type: oneOf('4.0.0', '4.1.0', '4.2.0'),
-    default: '4.0.0' as const,
-    doc: "The `version` in `open`. Some of RabbitMQ's clients renew tokens only from 4.1.0 on, and use direct reply-to only from 4.2.0 on. These versions also promise filters for streams, which Warren refuses.",
+    default: '4.2.0' as const,
+    doc: "The `version` in `open`. RabbitMQ's clients choose their features by it: property filters and token renewal from 4.1.0 on, SQL filters and direct reply-to from 4.2.0 on.",
   }),
   anonymousUser: scalar({
     key: 'anonymous_login_user',

@@ -4,6 +4,7 @@
  *   connection/    socket, SASL, open and close, alarms
  *   session/       windows, delivery ids and dispositions
  *   links/         credit; publishers, consumers, replies, management requests
+ *   filters/       what a receiver selects from a stream: offsets, properties, SQL
  *   nodes/         what an address means; the management node
  */
 import { Disposition, Flow, Transfer } from '../../../proto/amqp10/delivery-frames.ts';

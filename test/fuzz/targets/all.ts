@@ -1,6 +1,7 @@
 /** The fuzz targets of all parsers, ordered by layer: wire, storage, metadata, configuration, admin. */
 
 import { amqp10Mapping, amqp10Messages } from '../../plugins/amqp10/fuzz/messages.ts';
+import { sqlFilters, storedMessages } from '../../plugins/amqp10/fuzz/streams.ts';
 import type { Target } from '../core/target.ts';
 import { adminRequests } from './admin.ts';
 import { argumentTables } from './arguments.ts';
@@ -43,6 +44,8 @@ export const targets: readonly Target[] = [
   mqttMapping,
   amqp10Messages,
   amqp10Mapping,
+  storedMessages,
+  sqlFilters,
   ...ofPlugins.flatMap(({ parsers }) => parsers),
   webSocketRequests,
   httpUrls,

@@ -103,19 +103,18 @@ async function openOutgoing(session: Amqp10Session, attach: Attach): Promise<Ope
     );
   }
   const priority = priorityOf(attach);
-  const { queue, terminus, close } = await openSource(
-    requestOf(session, attach),
-    wanted,
-    sendModeOf(attach) === 'settled',
-  );
-  if (queue !== null) return { link: new ConsumingLink(session, attach, queue, priority, close), terminus: terminus() };
+  const source = await openSource(requestOf(session, attach), wanted, sendModeOf(attach) === 'settled');
+  const { queue, terminus } = source;
+  if (queue !== null)
+    return { link: new ConsumingLink(session, attach, queue, priority, source), terminus: terminus() };
   const link = new ReplyLink(session, attach);
   return { link, terminus: terminus(link.queueName) };
 }
 
 function requestOf({ client }: Amqp10Session, { name }: Attach): TerminusRequest {
   const { broker, containerId, context } = client;
-  return { session: broker, containerId, linkName: name, isV1Permitted: context.settings.isV1Permitted };
+  const wallMs = () => context.node.broker.clock.wallMs();
+  return { session: broker, containerId, linkName: name, isV1Permitted: context.settings.isV1Permitted, wallMs };
 }
 
 function paired(attach: Attach): Attach {

@@ -1,9 +1,10 @@
-/** A link that consumes from a queue. The queue's leader enforces the credit. When the link ends, its unsettled messages are requeued. */
+/** A link that consumes from a queue or a stream, which enforces the credit. When the link ends, a queue takes its unsettled messages back. */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { CreditSubscription } from '../../../network/consuming/credit-subscription.ts';
+import type { OpenSource } from '../nodes/termini.ts';
 import type { Amqp10Session } from '../session/session.ts';
 import { type Attach, sendModeOf } from './link.ts';
 import { Delivery, OutgoingLink } from './outgoing-link.ts';
@@ -14,12 +15,12 @@ export class ConsumingLink extends OutgoingLink {
   readonly subscription: LinkSubscription;
   private readonly closeSource: () => void;
 
-  constructor(session: Amqp10Session, attach: Attach, queue: Queue, priority: number, closeSource: () => void) {
+  constructor(session: Amqp10Session, attach: Attach, queue: Queue, priority: number, source: OpenSource) {
     super(session, attach);
     this.isSettled = sendModeOf(attach) === 'settled';
     this.queueName = queue.definition.name;
-    this.closeSource = closeSource;
-    this.subscription = new LinkSubscription(this, queue, priority);
+    this.closeSource = source.close;
+    this.subscription = new LinkSubscription(this, queue, priority, source);
   }
 
   get credit(): number {
@@ -58,7 +59,7 @@ export class LinkSubscription extends CreditSubscription {
   unsettledCount = 0;
   private readonly link: ConsumingLink;
 
-  constructor(link: ConsumingLink, queue: Queue, priority: number) {
+  constructor(link: ConsumingLink, queue: Queue, priority: number, { stream }: OpenSource) {
     const { context, broker, identity } = link.client;
     const { connectionName, user } = identity;
     super(context.node, broker, queue, {
@@ -67,6 +68,7 @@ export class LinkSubscription extends CreditSubscription {
       isAutoAck: false,
       prefetch: 0,
       priority,
+      ...(stream && { stream }),
       ackTimeoutMs: context.node.settings.consumerTimeoutMs,
       description: { connectionName, channelNumber: link.session.number, user, arguments: {} },
     });

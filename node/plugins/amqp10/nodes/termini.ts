@@ -14,6 +14,8 @@ import { checkPermission } from '../../../broker/declare/permissions.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Session } from '../../../broker/session.ts';
+import { isStream, type StreamConsuming } from '../../../broker/stream/stream.ts';
+import { consumingOf } from '../filters/source-filters.ts';
 import { addressOfQueue, declaredName, invalid, parseSource, parseTarget, type QueueAddress } from './addresses.ts';
 
 export interface TerminusRequest {
@@ -21,6 +23,7 @@ export interface TerminusRequest {
   readonly containerId: string;
   readonly linkName: string;
   readonly isV1Permitted: boolean;
+  readonly wallMs: () => number;
 }
 
 export interface OpenTarget {
@@ -37,6 +40,8 @@ export interface OpenTarget {
 export interface OpenSource {
   /** Null for direct reply-to. `terminus` then needs the name of the reply consumer. */
   readonly queue: Queue | null;
+  /** Only for a stream. */
+  readonly stream?: StreamConsuming;
   terminus(replyName?: string): Value;
   /** Deletes the queue if it exists only for this link. */
   close(): void;
@@ -83,22 +88,32 @@ export async function openSource(
   isSettled: boolean,
 ): Promise<OpenSource> {
   const { session } = request;
-  checkTakesAll(source);
   if (isDynamic(source)) {
+    checkTakesAll(source);
     if (source.capabilities?.includes(VOLATILE_QUEUE)) return replySource(isSettled);
     const name = dynamicName(request);
     await checkRead(session, name);
     return { ...(await temporaryQueue(session, name)), terminus: () => sourceOf(dynamicFields(name)) };
   }
   const address = parseSource(source.address ?? '', request.isV1Permitted);
-  const terminus = (): Value => sourceOf(staticFields(source));
   if (address.kind === 'exchange') {
+    checkTakesAll(source);
     const bound = await boundQueue(session, address.exchange, address.routingKey);
     return { ...bound, terminus: () => sourceOf({ address: source.address, expiryPolicy: 'link-detach' }) };
   }
   await checkRead(session, address.name);
+  // A link that is refused must not leave a new queue behind.
+  if (address.isDeclared && (await session.findQueue(address.name)) === null) checkTakesAll(source);
   const { definition } = await queueAt(session, address, source);
-  return { queue: await whenDecided(() => session.queueForReading(definition.name)), terminus, close: ignore };
+  const queue = await whenDecided(() => session.queueForReading(definition.name));
+  if (!isStream(queue)) {
+    checkTakesAll(source);
+    return { queue, terminus: () => sourceOf(staticFields(source)), close: ignore };
+  }
+  const { filter } = source;
+  const stream = consumingOf(definition, filter ?? [], request.wallMs);
+  const terminus = () => sourceOf({ ...staticFields(source), distributionMode: 'copy', filter });
+  return { queue, stream, terminus, close: ignore };
 }
 
 /** Refuses browsers and filters. If they were ignored, the link would consume messages that are meant to stay. */
@@ -108,7 +123,7 @@ function checkTakesAll({ distributionMode, filter }: Composite<'source'>): void 
   }
   const [name] = filter?.find(([, value]) => value !== null) ?? [];
   if (name !== undefined) {
-    throw new Amqp10Error('not-implemented', `queues do not support filters, but the source has '${textOf(name)}'`);
+    throw new Amqp10Error('not-implemented', `only streams support filters, but the source has '${textOf(name)}'`);
   }
 }
 
@@ -196,8 +211,8 @@ function dynamicFields(name: string, capability = 'temporary-queue'): Partial<Te
   };
 }
 
-function sourceOf(fields: Partial<Terminus>): Value {
-  return composite('source', { ...fields, ...SOURCE });
+function sourceOf(fields: Partial<Composite<'source'>>): Value {
+  return composite('source', { ...SOURCE, ...fields });
 }
 
 function ignore(): void {}

@@ -22,24 +22,26 @@ import {
   properties,
   published,
   published091,
+  readBack,
   SMALL_MESSAGES,
+  stored,
   symbolMap,
   text,
 } from '../messages/payloads.ts';
 
-const ANNOTATIONS = annotations({
+export const ANNOTATIONS = annotations({
   'x-cc': typed('list', [text('a')]),
   'x-basic-type': text('t'),
   'x-death': typed('list', [symbolMap({ count: typed('double', 1), time: typed('timestamp', 1n) })]),
   'x-described': typed('described', [described(1, null), null]),
 });
-const IDS = properties({
+export const IDS = properties({
   messageId: typed('uuid', Buffer.alloc(16)),
   userId: Buffer.from('guest'),
   replyTo: '/queues/%20',
   correlationId: typed('binary', hex('ff')),
 });
-const SIMPLE = encodeProperties({
+export const SIMPLE = encodeProperties({
   ...{ contentType: 'a/b', contentEncoding: 'e', messageId: 'm', correlationId: 'c', replyTo: 'a b' },
   ...{ timestamp: 5, type: 't', userId: 'guest', appId: 'a', priority: 200 },
   headers: [
@@ -102,6 +104,7 @@ export const amqp10Mapping: Target = {
     // The cluster id is not converted, but this one rules out the fast path.
     const slow = delivered(published091(rewriteProperties(input, 0, input.length, { clusterId: 'ü' }), hex('61')));
     assert.deepEqual(sectionsIn(payload), sectionsIn(slow));
+    assert.deepEqual(readBack(stored(message)).body(), hex('61'));
     return payload.length;
   },
 };

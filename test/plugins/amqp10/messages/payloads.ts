@@ -9,8 +9,10 @@ import { OutgoingMessage } from '../../../../proto/amqp10/outgoing-message.ts';
 import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
 import { Descriptor, described, pairsOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import { Address } from '../../../../proto/entry/address.ts';
 import { type Message, NO_PARTS } from '../../../../proto/entry/message.ts';
+import { StreamCodec } from '../../../../proto/stream/conversion.ts';
 
 type Values = Readonly<Record<string, Value>>;
 
@@ -60,6 +62,7 @@ const GUEST = new MessageValidator('guest', []);
 // They are reused as in a node, so that state from an earlier message shows.
 const incoming = new IncomingMessage();
 const outgoing = new OutgoingMessage();
+export const codec = new StreamCodec();
 
 /** Publishes a copy of the payload in transfers of `partBytes`. @throws Amqp10Error, Refusal */
 export function published(payload: Buffer, partBytes = payload.length, validator = GUEST): Message {
@@ -97,6 +100,21 @@ export function delivered(message: Message, frameBytes = 2 ** 30, deliveryCount 
   }
   assert.equal(outbox.at, buffer.length);
   return buffer;
+}
+
+/** Returns the message as a stream stores it. */
+export function stored(message: Message): Buffer {
+  const out = new ByteWriter(1);
+  codec.write(out, message);
+  return out.finish();
+}
+
+/** Reads a message of the stream `s` from the middle of a chunk, and checks that the chunk does not change. */
+export function readBack(payload: Buffer, offset = 7, reader = codec): Message {
+  const chunk = join(hex('0053'), payload, hex('0000'));
+  const message = reader.read(chunk, 2, chunk.length - 2, offset, 's');
+  assert.ok(chunk.equals(join(hex('0053'), payload, hex('0000'))));
+  return message;
 }
 
 /** Returns the bare message and the footer. */

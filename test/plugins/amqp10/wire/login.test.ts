@@ -50,7 +50,7 @@ test("open has what RabbitMQ's clients check, and an operator's close reaches th
   await once(connection, 'connection_open');
   const [{ name, node: nodeName }] = await api.ok('GET', '/api/vhosts/plant/connections');
   const { product, version, node: announced } = connection.properties!;
-  assert.deepEqual([product, version, announced], ['RabbitMQ', '4.0.0', nodeName]);
+  assert.deepEqual([product, version, announced], ['RabbitMQ', '4.2.0', nodeName]);
   const [error] = await Promise.all([
     errorOf(connection),
     api.ok('DELETE', `/api/connections/${encodeURIComponent(name)}`),

@@ -1,0 +1,126 @@
+/**
+ * The operators of SQL filters. Logic has three values: null means unknown. Integers are exact, and a division gives a
+ * floating-point number.
+ *
+ * Source: AMQP Filter Expressions 1.0, section 6; RabbitMQ 4.2 for operands of different types.
+ */
+import { isEqual, isNumber, type Scalar, type StoredFields } from './stored-fields.ts';
+
+export type Expression = (fields: StoredFields) => Scalar;
+type Operator = (left: Scalar, right: Scalar) => Scalar;
+type Ordered = bigint | number | string;
+
+/** The elements of a pattern are bytes and these wildcards. */
+export const ANY_TEXT = -1;
+export const ANY_CHARACTER = -2;
+
+const equality =
+  (isWanted: boolean): Operator =>
+  (left, right) =>
+    left === null || right === null ? null : isEqual(left, right) === isWanted;
+
+const order =
+  (test: (left: Ordered, right: Ordered) => boolean): Operator =>
+  (left, right) => {
+    if (left === null || right === null) return null;
+    if (isNumber(left) && isNumber(right)) return test(left, right);
+    return typeof left === 'string' && typeof right === 'string' && test(left, right);
+  };
+
+const arithmetic =
+  (exact: ((a: bigint, b: bigint) => Scalar) | null, approximate: (a: number, b: number) => number): Operator =>
+  (left, right) => {
+    if (!isNumber(left) || !isNumber(right)) return null;
+    if (exact !== null && typeof left === 'bigint' && typeof right === 'bigint') return exact(left, right);
+    const result = approximate(Number(left), Number(right));
+    return Number.isFinite(result) ? result : null;
+  };
+
+export const COMPARISONS = new Map<string, Operator>([
+  ['=', equality(true)],
+  ['<>', equality(false)],
+  ['!=', equality(false)],
+  ['<', order((a, b) => a < b)],
+  ['<=', order((a, b) => a <= b)],
+  ['>', order((a, b) => a > b)],
+  ['>=', order((a, b) => a >= b)],
+]);
+
+// biome-ignore format: a table
+export const SUMS = new Map<string, Operator>([
+  ['+', arithmetic((a, b) => a + b, (a, b) => a + b)],
+  ['-', arithmetic((a, b) => a - b, (a, b) => a - b)],
+]);
+
+// biome-ignore format: a table
+export const PRODUCTS = new Map<string, Operator>([
+  ['*', arithmetic((a, b) => a * b, (a, b) => a * b)],
+  ['/', arithmetic(null, (a, b) => a / b)],
+  ['%', arithmetic((a, b) => (b === 0n ? null : a % b), () => Number.NaN)],
+]);
+
+export function binary(operator: Operator, left: Expression, right: Expression): Expression {
+  return (fields) => operator(left(fields), right(fields));
+}
+
+/** @param decisive the value of one operand that decides the result: true for OR, and false for AND */
+export function logical(decisive: boolean, left: Expression, right: Expression): Expression {
+  return (fields) => {
+    const first = left(fields);
+    if (first === decisive) return decisive;
+    const second = right(fields);
+    if (second === decisive) return decisive;
+    return first === !decisive && second === !decisive ? !decisive : null;
+  };
+}
+
+export function not(operand: Expression): Expression {
+  return (fields) => {
+    const value = operand(fields);
+    return typeof value === 'boolean' ? !value : null;
+  };
+}
+
+export function among(operand: Expression, list: readonly Expression[]): Expression {
+  return (fields) => {
+    const value = operand(fields);
+    if (value === null) return null;
+    for (const element of list) if (isEqual(value, element(fields))) return true;
+    return false;
+  };
+}
+
+/** The result is unknown if the message has no steps left. */
+export function like(operand: Expression, pattern: readonly number[]): Expression {
+  return (fields) => {
+    const text = operand(fields);
+    if (typeof text !== 'string') return null;
+    let [at, index] = [0, 0];
+    // After a mismatch, the last ANY_TEXT takes one more character.
+    let [retryAt, retryIndex] = [0, -1];
+    while (at < text.length) {
+      if (--fields.stepsLeft < 0) return null;
+      const element = pattern[index++];
+      if (element === ANY_TEXT) {
+        if (index === pattern.length) return true;
+        retryAt = at;
+        retryIndex = index;
+      } else if (element === ANY_CHARACTER) at = characterEnd(text, at);
+      else if (element === text.charCodeAt(at)) at++;
+      else if (retryIndex < 0) return false;
+      else {
+        at = retryAt = characterEnd(text, retryAt);
+        index = retryIndex;
+      }
+    }
+    while (pattern[index] === ANY_TEXT) index++;
+    return index === pattern.length;
+  };
+}
+
+/** A character of UTF-8 has at most 4 bytes. */
+function characterEnd(text: string, start: number): number {
+  let at = start + 1;
+  while (at < start + 4 && at < text.length && (text.charCodeAt(at) & 0xc0) === 0x80) at++;
+  return at;
+}
