@@ -16,6 +16,12 @@ import { recordHead } from './record.ts';
 
 /** Maximum size of a segment, if no entry begins a new one before. */
 const SEGMENT_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * Each save lists all segments. So beyond this number, an entry begins a segment only if the previous one has
+ * `BYTES_PER_SEGMENT` for each existing segment, which is ten times the size of that list.
+ */
+export const SMALL_SEGMENTS_MAX = 256;
+const BYTES_PER_SEGMENT = 1024;
 const NOTHING = -2;
 
 export interface Step {
@@ -89,7 +95,7 @@ export class LogWriter {
     const { position, entry } = operation;
     const { extents, files, queueId } = this.state;
     let extent = extents.at(position - 1);
-    if (extent?.file !== file || file.bytes >= SEGMENT_BYTES_MAX || beginsSegment(entry)) {
+    if (extent?.file !== file || this.endsBefore(file, entry)) {
       extent = emptyExtent(new Segment(queueId, this.host.newSerial(), this.host.files.newMarker(), 0), position, 0);
       files.add(extent.file);
       extents.add(extent);
@@ -108,6 +114,12 @@ export class LogWriter {
     this.unwrittenBytes += bytes;
     this.host.unwrittenBytes += bytes;
     return extent.file;
+  }
+
+  private endsBefore({ bytes }: Segment, entry: Buffer): boolean {
+    if (!beginsSegment(entry)) return bytes >= SEGMENT_BYTES_MAX;
+    const count = this.state.extents.all.length;
+    return count <= SMALL_SEGMENTS_MAX || bytes >= Math.min(count * BYTES_PER_SEGMENT, SEGMENT_BYTES_MAX);
   }
 
   /** Makes the next round sync `file`. Returns the write that it gets before. */

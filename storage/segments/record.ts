@@ -74,6 +74,7 @@ export function recordHead(operation: Operation, marker: number, at: number, fol
  * Visits the intact records from byte `from` to byte `until`, until `visit` returns false. Damaged bytes are skipped,
  * so the caller must check the positions.
  * @param expectedBytes the size of the first read
+ * @param mayRead asked before each read
  */
 export function* walk(
   file: { readonly name: string; readonly marker: number },
@@ -81,9 +82,10 @@ export function* walk(
   until: number,
   expectedBytes: number,
   visit: (record: StoredRecord) => boolean,
+  mayRead = (): boolean => true,
 ): Reading<void> {
   let size = Math.max(WINDOW_BYTES_MIN, Math.ceil(expectedBytes));
-  for (let at = from; at + SIZED_BYTES <= until; ) {
+  for (let at = from; at + SIZED_BYTES <= until && mayRead(); ) {
     const wanted = Math.min(size, until - at);
     const bytes = yield { name: file.name, at, bytes: wanted };
     const isLast = bytes.length < wanted || at + wanted === until;

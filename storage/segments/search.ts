@@ -10,6 +10,8 @@ import { type Reading, type StoredRecord, WINDOW_BYTES_MAX, walk } from './recor
 
 /** The search ends when the range is so small that one read is cheaper than two more probes. */
 const SCAN_BYTES = 32 * 1024;
+/** Added to a read, because the size of its records is an estimate. */
+const SLACK_BYTES = 4096;
 
 /** The result of a search by key: the record, or else the first position that could not be ruled out. */
 export interface KeyResult {
@@ -34,14 +36,16 @@ export function* readRecords(
   const skippedBytes = start < 0 ? SCAN_BYTES : 0;
   if (start < 0) start = yield* locate(extent, ({ operation }) => operation.position <= first);
   const average = averageBytes(extent);
-  const expectedBytes = skippedBytes + Math.min(bytesMax, (last - first) * average) + 1.25 * average;
+  const expectedBytes =
+    skippedBytes + Math.min(Math.ceil(bytesMax / average), last - first + 1) * average + SLACK_BYTES;
   const records: StoredRecord[] = [];
-  yield* walk(extent.file, start, extent.end, expectedBytes, (record) => {
+  const visit = (record: StoredRecord): boolean => {
     const { position } = record.operation;
     if (position !== first + records.length) return position < first;
     records.push(record);
     return position < last && record.end - records[0]!.start < bytesMax;
-  });
+  };
+  yield* walk(extent.file, start, extent.end, expectedBytes, visit, () => records.length === 0);
   return records;
 }
 

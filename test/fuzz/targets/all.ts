@@ -30,6 +30,7 @@ import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
+import { segments } from './segments.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
 
@@ -62,6 +63,7 @@ export const targets: readonly Target[] = [
   levelFiles,
   levelBlocks,
   levelTables,
+  segments,
   commands,
   snapshots,
   definitions,
