@@ -68,7 +68,7 @@ export function queueOutcome(
   return { changes, effects, ...counts };
 }
 
-/** Retention deletes whole segments, so the number of messages that a stream loses is an estimate. */
+/** Retention deletes whole chunks, so the number of messages that a stream loses is an estimate. */
 function streamOutcome(
   queue: QueueDefinition,
   policy: Record<'before' | 'after', Settings>,
@@ -76,7 +76,7 @@ function streamOutcome(
 ): ObjectOutcome {
   const [before, after] = [streamSettings(queue, policy.before), streamSettings(queue, policy.after)];
   const [ageMs, maxBytes] = [lowered(before.maxAgeMs, after.maxAgeMs), lowered(before.maxBytes, after.maxBytes)];
-  const [kept, bytes] = [Number(contents['messages']), Number(contents['disk_bytes'])];
+  const [kept, bytes] = [Number(contents['messages']), Number(contents['message_bytes_ready'])];
   const dropped = maxBytes !== null && bytes > maxBytes ? Math.ceil(kept * (1 - maxBytes / bytes)) : 0;
   const expiring = ageMs === null ? 0 : kept - dropped;
   const effects: Effect[] = [];

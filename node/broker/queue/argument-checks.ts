@@ -94,8 +94,6 @@ export function queueType(value: FieldValue): string | null {
   return ['classic', 'quorum', 'stream'].includes(value.v) ? null : unsupported('type', value);
 }
 
-export { ageMsOf };
-
 export function maxAge(value: FieldValue): string | null {
   if (value.t !== 'S') return longString(value);
   return ageMsOf(value.v) ? null : 'invalid_max_age (expected a number above 0 and one of the units Y, M, D, h, m, s)';

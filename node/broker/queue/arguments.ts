@@ -11,10 +11,10 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
+import { ageMsOf } from '../../../proto/stream/age.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, type Refusal } from '../refusal.ts';
 import {
-  ageMsOf,
   anything,
   boolean,
   type Check,

@@ -31,6 +31,11 @@ export function backlog(totals: Counted): ChartSpec {
   return { title: 'Queued messages', format: formatCount, lines };
 }
 
+export function streamLength(stream: Counted): ChartSpec {
+  const lines = [levelLine(stream, 'messages_ready', { label: 'Messages', color: 'ready' })];
+  return { title: 'Length of the stream', format: formatCount, lines };
+}
+
 /** @param stats `message_stats` of an exchange */
 export function exchangeRates(stats: Counted): ChartSpec {
   const lines = inAndOut(stats, ['publish_in', 'In'], ['publish_out', 'Out']);

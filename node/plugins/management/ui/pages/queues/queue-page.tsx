@@ -4,7 +4,7 @@ import { href } from '../../address.ts';
 import { path } from '../../api/client.ts';
 import { Charts } from '../../charts/charts.tsx';
 import { historyQuery } from '../../charts/range.ts';
-import { backlog, messageRates } from '../../charts/specs.ts';
+import { backlog, messageRates, streamLength } from '../../charts/specs.ts';
 import { Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Count, type Fact, Facts, Name } from '../../components/text.tsx';
@@ -55,7 +55,7 @@ export function QueuePage({ vhost, name }: QueueName) {
           {queue.consumers !== undefined && (
             <Charts
               queue={{ vhost, name }}
-              charts={[messageRates(queue.message_stats), backlog(queue)]}
+              charts={[messageRates(queue.message_stats), (queue.type === 'stream' ? streamLength : backlog)(queue)]}
               hasShortHistory
             />
           )}
