@@ -14,6 +14,7 @@
 import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import type { PolicyDefinition } from './definitions.ts';
 import { isInternalQueue } from './internal-queue.ts';
+import { keyAgainstStreams } from './policy-rules.ts';
 
 export type PolicySubject =
   | { readonly kind: 'queue'; readonly type: 'classic' | 'quorum' | 'stream'; readonly name: string }
@@ -100,7 +101,7 @@ function firstMatch(
 ): PolicyDefinition | null {
   if (subject.kind === 'queue' && isInternalQueue(subject)) return null;
   for (const { policy, pattern } of policies) {
-    if (pattern === null || !isMeantFor(policy.applyTo, subject)) continue;
+    if (pattern === null || !isMeantFor(policy, subject)) continue;
     const outcome = pattern.test(subject.name);
     if (outcome === 'match') return policy;
     if (outcome === 'too-complex') tooComplex.push(policy.name);
@@ -108,8 +109,14 @@ function firstMatch(
   return null;
 }
 
+/** Returns whether the policy is for this kind of object. For a stream, its keys count too. */
+export function isMeantFor({ applyTo, definition }: PolicyDefinition, subject: PolicySubject): boolean {
+  const isStream = subject.kind === 'queue' && subject.type === 'stream';
+  return covers(applyTo, subject) && !(isStream && keyAgainstStreams(definition) !== null);
+}
+
 /** Returns whether `apply-to` covers this kind of object. */
-export function isMeantFor(applyTo: string, subject: PolicySubject): boolean {
+export function covers(applyTo: string, subject: PolicySubject): boolean {
   switch (applyTo) {
     case 'all':
       return true;

@@ -83,7 +83,7 @@ const KEYS: PolicyKeys = new Map<string, Check>([
   ['delivery-limit', notNegative('delivery limit')],
   ['queue-master-locator', oneOf(LOCATORS, 'invalid queue-master-locator value')],
   ['queue-leader-locator', oneOf(LOCATORS, 'is not a valid queue leader locator value')],
-  ['initial-cluster-size', positive('cluster size')],
+  ['initial-cluster-size', notNegative('cluster size')],
   [
     'max-age',
     (value) =>
@@ -127,10 +127,19 @@ const OPERATOR_KEYS: ReadonlySet<string> = new Set([
 ]);
 
 const STREAM_ONLY_KEYS = ['max-age', 'stream-max-segment-size-bytes', 'stream-filter-size-bytes'];
-const STREAM_KEYS = [...STREAM_ONLY_KEYS, 'max-length-bytes', 'queue-leader-locator'];
+const STREAM_KEYS = [...STREAM_ONLY_KEYS, 'max-length-bytes', 'queue-leader-locator', 'initial-cluster-size'];
 
 export function isCorePolicyKey(key: string): boolean {
   return KEYS.has(key);
+}
+
+/** A policy with one of these keys is meant for other queues. As in RabbitMQ, it does not apply to a stream at all. */
+const NOT_FOR_STREAMS =
+  /^(ha-.*|dead-letter-.*|max-in-memory-.*|expires|message-ttl|max-length|overflow|delivery-limit|queue-mode|queue-master-locator)$/;
+
+/** Returns the first key that keeps a policy from applying to streams, or null. */
+export function keyAgainstStreams(definition: Definition): string | null {
+  return Object.keys(definition).find((key) => NOT_FOR_STREAMS.test(key)) ?? null;
 }
 
 /** Returns false for a key that only streams use if the queue is not one, and for a key that a stream ignores. */

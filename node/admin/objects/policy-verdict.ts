@@ -1,9 +1,10 @@
 /** Finds the reason why a policy does not apply to a queue or exchange. Pure. */
 import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
-import { isMeantFor, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { covers, isMeantFor, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { keyAgainstStreams } from '../../../cluster/metadata/policy-rules.ts';
 import { compilePattern, type Pattern, type PatternError } from '../../../proto/base/pattern.ts';
 
-export type PolicyMiss = 'apply-to' | 'pattern' | 'invalid-pattern' | 'too-complex' | 'priority';
+export type PolicyMiss = 'apply-to' | 'keys' | 'pattern' | 'invalid-pattern' | 'too-complex' | 'priority';
 
 /** A policy with its pattern, which is compiled once for many objects. */
 export class ExaminedPolicy {
@@ -25,7 +26,8 @@ export class ExaminedPolicy {
     const outcome = this.pattern.test(subject.name);
     if (outcome === 'too-complex') return 'too-complex';
     if (outcome !== 'match') return 'pattern';
-    return isMeantFor(this.policy.applyTo, subject) ? 'priority' : 'apply-to';
+    if (!covers(this.policy.applyTo, subject)) return 'apply-to';
+    return isMeantFor(this.policy, subject) ? 'priority' : 'keys';
   }
 
   describe(miss: PolicyMiss, winner: PolicyDefinition | null): string {
@@ -33,6 +35,8 @@ export class ExaminedPolicy {
     switch (miss) {
       case 'apply-to':
         return `its apply-to is ${applyTo}`;
+      case 'keys':
+        return `streams do not support its key ${keyAgainstStreams(this.policy.definition)}`;
       case 'pattern':
         return `its pattern '${pattern}' does not match the name`;
       case 'invalid-pattern':

@@ -144,7 +144,7 @@ function matcher({ vhost, name, isOperator }: PolicyKey, views: Comparison): Mat
     const winner = after[field];
     const miss = examined?.missOf(subject, winner);
     const effects: Effect[] = [];
-    if (examined !== null && (miss === 'priority' || miss === 'too-complex')) {
+    if (examined !== null && (miss === 'priority' || miss === 'too-complex' || miss === 'keys')) {
       const sentence = `The policy does not apply: ${examined.describe(miss, winner)}.`;
       effects.push(effect('note', miss === 'priority' ? 'overruled' : miss, sentence));
     } else if (before[field]?.name !== name && winner?.name !== name) return null;

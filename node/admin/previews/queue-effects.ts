@@ -14,14 +14,7 @@ import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
 
-export const CONTENT_COLUMNS = [
-  'state',
-  'messages',
-  'messages_ready',
-  'message_bytes_ready',
-  'consumers',
-  'disk_bytes',
-];
+export const CONTENT_COLUMNS = ['state', 'messages', 'messages_ready', 'message_bytes_ready', 'consumers'];
 
 const UNKNOWN = effect('problem', 'unknown', 'The queue is down. It may lose messages when it returns.');
 

@@ -34,15 +34,17 @@ test('only the matching policy with the highest priority applies; the name break
   }
 });
 
+const STREAM = { kind: 'queue', type: 'stream', name: 'n' } as const;
+
 test('apply-to selects the objects of a policy', () => {
-  const subjects = { classic: classic('n'), quorum: quorum('n'), exchange: exchange('n') };
+  const subjects = { classic: classic('n'), quorum: quorum('n'), stream: STREAM, exchange: exchange('n') };
   const cases = [
-    ['all', ['classic', 'quorum', 'exchange']],
-    ['queues', ['classic', 'quorum']],
+    ['all', ['classic', 'quorum', 'stream', 'exchange']],
+    ['queues', ['classic', 'quorum', 'stream']],
     ['classic_queues', ['classic']],
     ['quorum_queues', ['quorum']],
     ['exchanges', ['exchange']],
-    ['streams', []],
+    ['streams', ['stream']],
   ] as const;
   for (const [applyTo, expected] of cases) {
     const matcher = new PolicyMatcher([policy({ applyTo })], []);
@@ -52,6 +54,22 @@ test('apply-to selects the objects of a policy', () => {
       expected,
       applyTo,
     );
+  }
+});
+
+test('a stream skips a policy with a key of other queues, and gets the next one', () => {
+  const retention = policy({ name: 'retention', definition: { 'max-age': '7D' } });
+  for (const [key, expected] of [
+    ['ha-mode', 'retention'],
+    ['max-length', 'retention'],
+    ['dead-letter-exchange', 'retention'],
+    ['alternate-exchange', 'all'],
+    ['queue-leader-locator', 'all'],
+  ] as const) {
+    const all = policy({ name: 'all', priority: 9, definition: { 'max-length-bytes': 1, [key]: 1 } });
+    const matcher = new PolicyMatcher([retention, all], []);
+    const names = [STREAM, classic('n')].map((subject) => matcher.effectivePolicy(subject).policy?.name);
+    assert.deepEqual(names, [expected, 'all'], key);
   }
 });
 

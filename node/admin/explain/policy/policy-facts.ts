@@ -42,7 +42,7 @@ export async function policyStateOf(
       applied[subject.kind].add(subject.name);
       const other = isOperator ? effective.policy : effective.operatorPolicy;
       if (other !== null) merged.add(other.name);
-    } else if (miss === 'apply-to') {
+    } else if (miss === 'apply-to' || miss === 'keys') {
       excluded.add(subject.name);
     } else if (miss === 'priority' && winner !== null) {
       let list = overruled.get(winner.name);
