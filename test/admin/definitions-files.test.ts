@@ -18,7 +18,7 @@ const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
 const WITH_PLUGINS = {
   vhost: '/',
   exchanges: [{ name: 'spread', type: 'x-jms-topic' }],
-  queues: [{ name: 'parcels' }, { name: 'events', arguments: { 'x-queue-type': 'stream' } }],
+  queues: [{ name: 'parcels' }, { name: 'events', arguments: { 'x-queue-type': 'delayed' } }],
   bindings: [
     { source: 'spread', destination: 'parcels' },
     { source: 'amq.topic', destination: 'events' },

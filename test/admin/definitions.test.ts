@@ -85,7 +85,7 @@ test('every mistake is named with its item', () => {
       "users[0] '': password_hash: expected a text, found 5",
       'exchanges: expected a list, found object',
       "queues[0] 'q' in vhost '/': durable: expected true or false, found \"yes\"",
-      "queues[1] 's' in vhost '/': unsupported queue type 5: expected classic or quorum",
+      "queues[1] 's' in vhost '/': unsupported queue type 5: expected classic, quorum or stream",
       'queues[2]: expected an object',
       "bindings[0] 'e' in vhost '/': destination_type 'topic': expected queue or exchange",
     ],

@@ -83,7 +83,7 @@ test('definitions that could not be used are refused with item and reason', asyn
   assert.equal([...definitions.export()].join(''), before);
 });
 
-test("policies of RabbitMQ's streams and plugins are imported, without effect", async (t) => {
+test("policies of streams and of RabbitMQ's plugins are imported", async (t) => {
   const operables: Operable[] = [];
   const node = await startNode({ testing: { onOperable: (operable) => operables.push(operable) } });
   t.after(() => node.stop());

@@ -74,11 +74,11 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
 });
 
 test('a queue of an unknown type refuses clients with the reason, and can be deleted', async () => {
-  const type = 'stream' as unknown as QueueDefinition['type'];
+  const type = 'delayed' as unknown as QueueDefinition['type'];
   const putRows = (state: MetadataState): void => state.put('queues', queue({ id: 1, type, leader: 'node1' }));
   const world = new World({ putRows, hasRealQueues: true });
   const warnings = warningsOf(world);
-  assert.match(warnings()[0]!, /queue 'q' in vhost '\/': queue type 'stream' is not supported/);
+  assert.match(warnings()[0]!, /queue 'q' in vhost '\/': queue type 'delayed' is not supported/);
   const client = new Client(world);
   client.subscribe();
   const queueOfClient = client.queue();
@@ -89,7 +89,7 @@ test('a queue of an unknown type refuses clients with the reason, and can be del
   );
   const [reply] = client.replies;
   assert.ok(reply?.type === 'refused');
-  assert.equal(reply.refusal.message, "queue 'q' in vhost '/': queue type 'stream' is not supported");
+  assert.equal(reply.refusal.message, "queue 'q' in vhost '/': queue type 'delayed' is not supported");
   queueOfClient.remove({ ifEmpty: false, ifUnused: false }, client, 2);
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(warnings(), []);

@@ -186,13 +186,13 @@ test('settings skip unsupported types and unchanged definitions', async (t) => {
     'definitions.skip_if_unchanged': true,
     'definitions.hashing.algorithm': 'sha',
   };
-  const file = { ...OWN_ADMIN, queues: [{ name: 'events', vhost: '/', type: 'stream' }] };
+  const file = { ...OWN_ADMIN, queues: [{ name: 'events', vhost: '/', type: 'delayed' }] };
   const { admin, node } = await place.boot(file, settings);
   const hash = admin.parameters.listGlobal().find(({ name }) => name === 'imported_definition_hash');
   await admin.users.delete('lena');
   await node.stop();
   assert.match(String(hash?.value), /^[0-9a-f]{40}$/);
-  assert.match(String(place.logged), /left out: .*'events'.*unsupported queue type 'stream'/);
+  assert.match(String(place.logged), /left out: .*'events'.*unsupported queue type 'delayed'/);
   assert.deepEqual(await usersAfter(place.boot(file, settings)), []);
   assert.deepEqual(await usersAfter(place.boot(OWN_ADMIN, settings)), ['lena']);
 });

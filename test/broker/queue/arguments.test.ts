@@ -54,7 +54,7 @@ test("behaviours 80 to 87 and 91: a wrong argument is refused with RabbitMQ's te
     ['classic', 'x-queue-mode', text('foo'), `"unsupported queue mode 'foo'"`],
     ['classic', 'x-queue-mode', byte(5), '{unacceptable_type,byte}'],
     ['classic', 'x-queue-type', text('foo'), `"unsupported queue type 'foo'"`],
-    ['classic', 'x-queue-type', text('stream'), `"unsupported queue type 'stream'"`],
+    ['classic', 'x-queue-type', text('streams'), `"unsupported queue type 'streams'"`],
     ['classic', 'x-queue-type', byte(5), '{unacceptable_type,byte}'],
     ['classic', 'x-queue-version', int(3), `"unsupported queue version '3'"`],
     ['classic', 'x-single-active-consumer', text('a'), '{unacceptable_type,longstr}'],

@@ -189,19 +189,6 @@ describe('queue arguments', { concurrency: true }, () => {
       );
     });
   }
-
-  const streams = broker.kind === 'rabbit' ? 'the original has stream queues' : false;
-  test('[87] the type stream is refused like an unknown queue type', { skip: streams }, async (t) => {
-    const channel = await broker.channel(t);
-    const queue = uniqueName('stream');
-    await channel.refused(
-      'queue.declare',
-      { queue, durable: true, arguments: { 'x-queue-type': 'stream' } },
-      406,
-      `PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue '${queue}' in vhost '/': ` +
-        '"unsupported queue type \'stream\'"',
-    );
-  });
 });
 
 function show(value: unknown): string {

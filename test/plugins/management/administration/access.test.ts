@@ -96,7 +96,7 @@ test('an invalid user, virtual host or permission is refused with the reason', a
     ['GET /users/u/permissions', null, 404],
     ['PUT /users/u', { tags: Array(ITEMS_MAX).fill('t') }, 201],
     ['POST /users/bulk-delete', {}, 400, /^\[\{key_missing,users\}\]$/],
-    ['PUT /vhosts/v', { default_queue_type: 'zz' }, 400, /expected classic or quorum/],
+    ['PUT /vhosts/v', { default_queue_type: 'zz' }, 400, /expected classic, quorum or stream/],
     ['PUT /vhosts/v', { tags: 1 }, 400, /^tags: expected a list/],
     ['PUT /vhosts/v', { description: 'x'.repeat(TEXT_CHARS_MAX + 1) }, 400, /at most 65536 characters/],
     ['PUT /vhosts/v', { description: 'x'.repeat(TEXT_CHARS_MAX) }, 201],
