@@ -46,6 +46,8 @@ export interface StartNodeOptions {
   readonly mqtt?: boolean;
   /** The same for STOMP and STOMP over WebSocket. */
   readonly stomp?: boolean;
+  /** The same for the stream protocol. */
+  readonly stream?: boolean;
   /** Whether to serve HTTP publishing, on a free port unless `config` sets it. Default false. */
   readonly httpPublish?: boolean;
   /** Default silent. */

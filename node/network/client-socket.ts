@@ -37,6 +37,8 @@ export interface ClientSocket extends Transport {
    * message. Otherwise, all messages are binary and end anywhere.
    */
   endMessage?(offset: number, isText: boolean): void;
+  /** Returns the host name that the client has sent in its TLS handshake (SNI), or null. */
+  serverName?(): string | null;
   /** Removes the limit on the input of a WebSocket. */
   onLoggedIn?(): void;
   /** Replaces the listener. */
@@ -100,6 +102,10 @@ export class SocketTransport implements Transport {
 
   peerNames(): CertificateNames | null {
     return this.tls?.peerNames() ?? null;
+  }
+
+  serverName(): string | null {
+    return this.tls?.serverName() ?? null;
   }
 }
 

@@ -23,7 +23,7 @@ const CORE_PLUGINS: Readonly<Record<string, PluginEntry>> = {
 };
 
 /** In RabbitMQ, these extend the management plugin. A file that names only one of them expects the HTTP API. */
-const MISSING_MANAGEMENT_EXTENSIONS = ['rabbitmq_stream_management', 'rabbitmq_top'];
+const MISSING_MANAGEMENT_EXTENSIONS = ['rabbitmq_top'];
 
 /** Plugins whose features Warren does not have. Enabling one causes a warning, so that existing scripts continue. */
 const MISSING_PLUGINS = [
@@ -32,7 +32,6 @@ const MISSING_PLUGINS = [
   'rabbitmq_peer_discovery_aws',
   'rabbitmq_peer_discovery_consul',
   'rabbitmq_peer_discovery_etcd',
-  'rabbitmq_stream',
 ];
 
 export class Catalogue {

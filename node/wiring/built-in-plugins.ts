@@ -26,6 +26,7 @@ import { random } from '../plugins/random/plugin.ts';
 import { shovel } from '../plugins/shovel/plugin.ts';
 import { deduplication, lastValue, recentHistory } from '../plugins/stateful/plugin.ts';
 import { stomp } from '../plugins/stomp/plugin.ts';
+import { stream } from '../plugins/stream/plugin.ts';
 import { tracing } from '../plugins/tracing/plugin.ts';
 
 export const builtInPlugins: readonly BuiltIn[] = [
@@ -47,6 +48,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   amqp10,
   mqtt,
   stomp,
+  stream,
   httpPublish,
   management,
   prometheus,

@@ -69,6 +69,9 @@ export interface NodePorts {
   /** STOMP over WebSocket. */
   readonly webStomp: number | null;
   readonly webStomps: number | null;
+  /** The stream protocol. */
+  readonly stream: number | null;
+  readonly streams: number | null;
   /** AMQP 1.0 over WebSocket. */
   readonly webAmqp: number | null;
   readonly webAmqps: number | null;
@@ -94,6 +97,8 @@ export function portsOf(listeners: readonly ListenerStatus[], admin: number | nu
     stomps: portOf('stomp/ssl'),
     webStomp: portOf('http/web-stomp'),
     webStomps: portOf('https/web-stomp'),
+    stream: portOf('stream'),
+    streams: portOf('stream/ssl'),
     webAmqp: portOf('http/web-amqp'),
     webAmqps: portOf('https/web-amqp'),
     admin,

@@ -29,6 +29,10 @@ export class TlsSession {
     return this.peer?.names ?? null;
   }
 
+  serverName(): string | null {
+    return this.tlsSocket.servername || null;
+  }
+
   status(): TlsStatus | null {
     const { tlsSocket, peer } = this;
     const protocol = tlsSocket.getProtocol();
