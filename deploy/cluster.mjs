@@ -166,7 +166,7 @@ async function startAgain(plan, cookieFile) {
 async function reusablePorts({ name }) {
   const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
   const free = {};
-  for (const service of ['amqp', 'webAmqp', 'httpPublish', 'mqtt', 'stomp', ...Object.keys(httpServices)]) {
+  for (const service of ['amqp', 'webAmqp', 'httpPublish', 'mqtt', 'stomp', 'stream', ...Object.keys(httpServices)]) {
     if (ports[service] && (await isFree(ports[service]))) free[service] = ports[service];
   }
   return free;
@@ -215,6 +215,7 @@ function start(node, plan, cookieFile, ports = {}) {
       ? [
           'web_amqp.tcp.ip=127.0.0.1',
           `web_amqp.tcp.port=${ports.webAmqp ?? 0}`,
+          `stream.listeners.tcp.default=127.0.0.1:${ports.stream ?? 0}`,
           'warren.http_publish.ip=127.0.0.1',
           `warren.http_publish.port=${ports.httpPublish ?? 0}`,
         ]

@@ -113,4 +113,5 @@ export const longTests = [
   'plugins/shovel/kill',
   'plugins/stomp/cluster',
   'plugins/stomp/operations',
+  'plugins/stream/cluster',
 ];

@@ -34,8 +34,8 @@ ENV WARREN_JOIN_PORT=25672
 USER 1000:1000
 VOLUME /var/lib/warren
 WORKDIR /var/lib/warren
-# Each without and with TLS: AMQP, MQTT and STOMP over TCP and over WebSocket, HTTP publishing, HTTP API
-# and metrics. The last two ports are for SMTP and for other nodes.
-EXPOSE 5672 5671 15678 15677 1883 8883 15675 15676 61613 61614 15674 15673 15680 15681 15672 15671 15692 15691 2525 25672
+# Each without and with TLS: AMQP, MQTT and STOMP over TCP and over WebSocket, streams, HTTP publishing,
+# HTTP API and metrics. The last two ports are for SMTP and for other nodes.
+EXPOSE 5672 5671 15678 15677 1883 8883 15675 15676 61613 61614 15674 15673 5552 5551 15680 15681 15672 15671 15692 15691 2525 25672
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["start-warren"]

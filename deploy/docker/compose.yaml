@@ -12,6 +12,7 @@
 # STOMP is on 61613 to 61615, and over WebSocket on 15684 to 15686, because the HTTP API uses 15674.
 # http://localhost:15684/examples/ has a page that uses STOMP and MQTT from a browser.
 # AMQP 1.0 over WebSocket is on 15687 to 15689.
+# The stream protocol is on 5552 to 5554.
 # SMTP is on 2525 to 2527. Mail for example.com goes to amq.topic.
 name: warren
 
@@ -26,12 +27,18 @@ x-node: &node
     - --set=cluster_formation.classic_config.nodes.3=rabbit@warren3
     # By default, the image accepts a user named guest from other hosts.
     - --set=loopback_users.guest=true
-    # These settings also enable the plugins of MQTT, STOMP, WebSocket and e-mail.
+    # These settings also enable the plugins of MQTT, STOMP, WebSocket, e-mail and streams.
     - --set=mqtt.allow_anonymous=false
     - --set=web_mqtt.tcp.port=15675
     - --set=web_stomp.tcp.port=15674
     - --set=web_amqp.tcp.port=15678
     - --set=plugins.rabbitmq_email.email_domains.example.com=amq.topic
+    # Stream clients connect again to this host, and to the port at which the node has accepted them. Each node therefore
+    # publishes a different one of these ports, under the same number.
+    - --set=stream.advertised_host=127.0.0.1
+    - --set=stream.listeners.tcp.1=5552
+    - --set=stream.listeners.tcp.2=5553
+    - --set=stream.listeners.tcp.3=5554
   environment:
     RABBITMQ_ERLANG_COOKIE: ${WARREN_COOKIE:?has to be in .env, see the top of this file}
     RABBITMQ_DEFAULT_USER: warren
@@ -57,6 +64,7 @@ services:
       - '127.0.0.1:5672:5672'
       - '127.0.0.1:1883:1883'
       - '127.0.0.1:2525:2525'
+      - '127.0.0.1:5552:5552'
       - '127.0.0.1:15672:15672'
       - '127.0.0.1:15675:15675'
       - '127.0.0.1:15684:15674'
@@ -71,6 +79,7 @@ services:
       - '127.0.0.1:5673:5672'
       - '127.0.0.1:1884:1883'
       - '127.0.0.1:2526:2525'
+      - '127.0.0.1:5553:5553'
       - '127.0.0.1:15673:15672'
       - '127.0.0.1:15676:15675'
       - '127.0.0.1:15685:15674'
@@ -85,6 +94,7 @@ services:
       - '127.0.0.1:5674:5672'
       - '127.0.0.1:1885:1883'
       - '127.0.0.1:2527:2525'
+      - '127.0.0.1:5554:5554'
       - '127.0.0.1:15674:15672'
       - '127.0.0.1:15677:15675'
       - '127.0.0.1:15686:15674'

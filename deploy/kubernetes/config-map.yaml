@@ -17,6 +17,8 @@ data:
     # For HTTP publishing: warren.http_publish.port = 15680
   # For MQTT, add rabbitmq_mqtt and rabbitmq_web_mqtt. For STOMP, add rabbitmq_stomp and rabbitmq_web_stomp.
   # For AMQP 1.0 over WebSocket, add rabbitmq_web_amqp. For SMTP, add rabbitmq_email.
+  # For the stream protocol, add rabbitmq_stream. For clients outside Kubernetes, set stream.advertised_host to the
+  # name of the load balancer.
   # A plugin in one file can be a further key, NAME.js, with the setting warren.plugins_dir = /etc/warren.
   enabled_plugins: |
     [rabbitmq_management,rabbitmq_prometheus].

@@ -1,4 +1,4 @@
-# AMQP, MQTT, STOMP, SMTP and HTTP are open to all clients. The metrics need no login, so only pods can reach them.
+# The ports of the client protocols and the HTTP API are open to all. The metrics need no login, so only pods can reach them.
 # The port between nodes is for Warren's pods only: anybody who reaches it and knows the cookie can become a member.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -23,6 +23,8 @@ spec:
         - port: stomps
         - port: web-stomp
         - port: web-stomp-tls
+        - port: stream
+        - port: streams
         - port: web-amqp
         - port: web-amqp-tls
         - port: smtp

@@ -39,6 +39,12 @@ spec:
     - name: web-stomp-tls
       port: 15673
       targetPort: web-stomp-tls
+    - name: stream
+      port: 5552
+      targetPort: stream
+    - name: streams
+      port: 5551
+      targetPort: streams
     - name: web-amqp
       port: 15678
       targetPort: web-amqp

@@ -75,8 +75,8 @@ spec:
                   optional: true
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
-          # The TLS ports are open only if warren.conf configures them. The MQTT, STOMP and SMTP ports also need their
-          # plugins.
+          # The TLS ports are open only if warren.conf configures them. The ports of MQTT, STOMP, streams and SMTP also
+          # need their plugins.
           ports:
             - name: amqp
               containerPort: 5672
@@ -98,6 +98,10 @@ spec:
               containerPort: 15674
             - name: web-stomp-tls
               containerPort: 15673
+            - name: stream
+              containerPort: 5552
+            - name: streams
+              containerPort: 5551
             - name: web-amqp
               containerPort: 15678
             - name: web-amqp-tls

@@ -79,7 +79,7 @@ test('the keys of the rabbit application have the same meaning as in rabbitmq.co
        {loopback_users, []}, {default_user_tags, [administrator, monitoring]},
        {vm_memory_high_watermark, 0.5}, {disk_free_limit, {mem_relative, 1.0}},
        {heartbeat, 30}, {tcp_listen_options, [{backlog, 64}, binary, {sndbuf, 4096}]}, {hipe_compile, false}]},
-      {rabbitmq_stream, [{tcp_listeners, [61613]}]}].`,
+      {rabbitmq_jms_topic_exchange, [{tcp_listeners, [61613]}]}].`,
     'rabbitmq.config',
   );
   assert.deepEqual(problems, []);
@@ -101,7 +101,7 @@ test('the keys of the rabbit application have the same meaning as in rabbitmq.co
   assert.deepEqual(warnings, [
     'rabbitmq.config:6: rabbit.tcp_listen_options.sndbuf has no effect here',
     'rabbitmq.config:6: rabbit.hipe_compile has no effect here',
-    'rabbitmq.config:7: application rabbitmq_stream has no effect here',
+    'rabbitmq.config:7: application rabbitmq_jms_topic_exchange has no effect here',
   ]);
 });
 

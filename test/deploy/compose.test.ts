@@ -59,8 +59,9 @@ test('each node has its own volume and its own ports, which are reachable from t
     Object.keys(volumes).map((volume) => [`${volume}:/var/lib/warren`]),
   );
   const ports = names.flatMap((name) => services[name]!.ports);
-  assert.equal(new Set(ports.map((port) => port.split(':')[1])).size, 9 * names.length);
-  for (const port of ports) assert.match(port, /^127\.0\.0\.1:\d+:(5672|1883|2525|15672|1567[458]|15692|61613)$/);
+  assert.equal(new Set(ports.map((port) => port.split(':')[1])).size, 10 * names.length);
+  for (const port of ports)
+    assert.match(port, /^127\.0\.0\.1:(\d+:(5672|1883|2525|15672|1567[458]|15692|61613)|(555[234]):\3)$/);
 });
 
 test('no secret has a default value, and the health check uses warrenctl', () => {

@@ -38,9 +38,10 @@ test('the file determines the enabled plugins, with their dependencies', () => {
     [null, 'management management_agent prometheus web_dispatch'],
     ['', ''],
     ['[].', ''],
-    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_stream, constructor].", 'event_exchange'],
+    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_jms_topic_exchange, constructor].", 'event_exchange'],
     ['[rabbitmq_tracing].', 'management management_agent tracing web_dispatch'],
-    ['[rabbitmq_stream_management].', 'management management_agent web_dispatch'],
+    ['[rabbitmq_top].', 'management management_agent web_dispatch'],
+    ['[rabbitmq_stream_management].', 'management management_agent stream stream_management web_dispatch'],
     ['[rabbitmq_shovel_management].', 'management management_agent shovel shovel_management web_dispatch'],
   ] as const) {
     assert.equal(stoppedNode(content).load().enabled().join(' ').replaceAll('rabbitmq_', ''), expected);
@@ -109,11 +110,14 @@ Offline change; changes will take effect at broker restart.
 `,
   );
   assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\n');
-  assert.match((await cli('enable rabbitmq_stream')).err, /^Warning: plugin rabbitmq_stream is not available/);
-  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\nrabbitmq_stream\n');
-  assert.equal((await cli('list -q _stream')).out, '[E ] rabbitmq_stream not available\n');
-  await cli('disable rabbitmq_stream');
-  assert.equal((await cli('list -q _stream')).out, '');
+  assert.match(
+    (await cli('enable rabbitmq_jms_topic_exchange')).err,
+    /^Warning: plugin rabbitmq_jms_topic_exchange is not available/,
+  );
+  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_jms_topic_exchange\nrabbitmq_management\n');
+  assert.equal((await cli('list -q _jms')).out, '[E ] rabbitmq_jms_topic_exchange not available\n');
+  await cli('disable rabbitmq_jms_topic_exchange');
+  assert.equal((await cli('list -q _jms')).out, '');
 });
 
 test('with a read-only file, a change lasts until the list in the file changes', async () => {

@@ -19,7 +19,7 @@ data:
     # For HTTP publishing: warren.http_publish.port = 15680
     {{- if .Values.tls.secretName }}
     listeners.ssl.default = 5671
-    {{- range $name, $port := dict "mqtt" 8883 "stomp" 61614 }}
+    {{- range $name, $port := dict "mqtt" 8883 "stomp" 61614 "stream" 5551 }}
     {{- if or (has (print "rabbitmq_" $name) $.Values.plugins) (has (print "rabbitmq_web_" $name) $.Values.plugins) }}
     {{ $name }}.listeners.ssl.default = {{ $port }}
     {{- end }}

@@ -22,6 +22,8 @@ spec:
         - port: stomps
         - port: web-stomp
         - port: web-stomp-tls
+        - port: stream
+        - port: streams
         - port: web-amqp
         - port: web-amqp-tls
         - port: smtp

@@ -100,6 +100,10 @@ spec:
               containerPort: 15674
             - name: web-stomp-tls
               containerPort: 15673
+            - name: stream
+              containerPort: 5552
+            - name: streams
+              containerPort: 5551
             - name: web-amqp
               containerPort: 15678
             - name: web-amqp-tls

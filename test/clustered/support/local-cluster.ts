@@ -30,6 +30,7 @@ export interface LocalNode {
     readonly webMqtt: number;
     readonly stomp: number;
     readonly webStomp: number;
+    readonly stream: number;
     readonly admin: number;
     readonly management: number;
     readonly prometheus: number;

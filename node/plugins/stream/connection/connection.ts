@@ -63,7 +63,7 @@ export class Connection extends StreamConnection implements FrameSink {
     // RabbitMQ accepts frames above the negotiated size, and some clients rely on that.
     this.input.parser.frameBytesMax = Math.max(settings.frameMax, node.settings.maxMessageBytes + PUBLISH_FIELDS_BYTES);
     this.beginRunning(heartbeatMs * SILENT_INTERVALS_MAX);
-    if (heartbeatMs > 0) this.heartbeatTimer = this.whenQuiet(heartbeatMs, () => this.send(HEARTBEAT));
+    if (heartbeatMs > 0) this.heartbeatTimer = this.whenQuiet(heartbeatMs, () => this.sendHeartbeat());
   }
 
   // Input.
@@ -95,7 +95,9 @@ export class Connection extends StreamConnection implements FrameSink {
   }
 
   private async executeAfter(obstacle: Promise<void>, ...frame: Parameters<FrameSink['onFrame']>): Promise<void> {
+    this.input.setWaitingBytes(frame[4] - frame[3]);
     await obstacle;
+    this.input.setWaitingBytes(0);
     if (!this.isEnded) await this.execute(...frame);
   }
 
@@ -134,6 +136,10 @@ export class Connection extends StreamConnection implements FrameSink {
     fields(request);
     this.send(request.finish());
     return this.lastCorrelationId;
+  }
+
+  sendHeartbeat(): void {
+    this.send(HEARTBEAT);
   }
 
   /** Counts a code for the metrics, and returns it. */

@@ -11,12 +11,14 @@ import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts'
 import { chunkEntryRecords } from '../../../../proto/stream/chunk.ts';
 import { readPublish } from '../../../../proto/stream/frame-parser.ts';
 import { Code, FrameWriter, Key, StreamError } from '../../../../proto/stream/frames.ts';
+import { every } from '../../../base/timers.ts';
 import { permissionRefusal } from '../../../broker/declare/permissions.ts';
 import type { AlarmListener, ConnectionStatus } from '../../../broker/front-end.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';
 import type { Refusal } from '../../../broker/refusal.ts';
 import { APPEND_ENTRIES_MAX, type Stream } from '../../../broker/stream/stream.ts';
+import { BLOCKED_PROBE_MS } from '../../../network/input/reading-gate.ts';
 import { PROTOCOL } from '../context.ts';
 import { invalid } from '../declarations.ts';
 import type { Client } from './client.ts';
@@ -179,8 +181,12 @@ export class Publishing implements AlarmListener {
     const { alarms, clock } = context.node.broker;
     this.heldBy = { what, sinceMs: clock.wallMs() };
     alarms.subscribe(this);
+    const probe = every(context.node.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
     return new Promise((resolve) => {
-      this.endBlock = resolve;
+      this.endBlock = () => {
+        probe.cancel();
+        resolve();
+      };
       if (connection.input.endCause !== null) connection.end();
     });
   }
