@@ -9,12 +9,10 @@ import { ChunkParser } from '../base/chunk-parser.ts';
 import { equalsRange } from '../base/equals-range.ts';
 import { readU32BE } from '../base/integers.ts';
 import { chunkEntryEnd, chunkEntryRecords, SUB_ENTRY_HEAD_BYTES } from './chunk.ts';
-import { Code, Key, malformed, RESPONSE, StreamError, versionMaxOf } from './frames.ts';
+import { Code, malformed, RESPONSE, StreamError, versionMaxOf } from './frames.ts';
 
 /** Maximum number of entries in one Publish. Their confirms must fit into the output of a connection. */
-export const PUBLISH_ENTRIES_MAX = 200_000;
-/** Maximum size of a frame other than Publish. */
-export const REQUEST_BYTES_MAX = 1024 * 1024;
+const PUBLISH_ENTRIES_MAX = 200_000;
 
 export interface FrameSink {
   /** Receives the content of a frame. The bytes are never changed, so the sink may keep them. */
@@ -44,7 +42,6 @@ export class FrameParser extends ChunkParser {
     }
     const key = (segment[at + 4]! << 8) | segment[at + 5]!;
     const version = (segment[at + 6]! << 8) | segment[at + 7]!;
-    if (size > REQUEST_BYTES_MAX && key !== Key.publish) throw tooLarge(size, REQUEST_BYTES_MAX);
     if (version < 1 || version > versionMaxOf(key & ~RESPONSE)) throw unknownFrame(key, version);
     this.at = at + 4 + size;
     this.sink.onFrame(key, version, segment, at + 8, this.at);
@@ -158,6 +155,6 @@ function truncated(count: number): StreamError {
   return malformed(`Publish ends before the last of its ${count} messages`);
 }
 
-function tooLarge(size: number, bytesMax: number): StreamError {
+export function tooLarge(size: number, bytesMax: number): StreamError {
   return new StreamError(Code.frameTooLarge, `frame of ${size} bytes, expected at most ${bytesMax}`);
 }

@@ -4,7 +4,7 @@ import { tcpPlans } from '../../network/ports/port-plans.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
 import { alwaysOn } from '../../plugin-host/catalogue.ts';
 import { PROTOCOL } from './context.ts';
-import { addOperations, QUESTION_SUBJECT } from './operators/operations.ts';
+import { addOperations, QUESTION_SUBJECT } from './operations.ts';
 import { settings, streamPorts } from './settings.ts';
 
 export const stream: BuiltIn = {

@@ -56,6 +56,7 @@ export class WarrenProcess {
       webMqtt: 0,
       stomp: 0,
       webStomp: 0,
+      stream: 0,
       admin: 0,
       management: 0,
       prometheus: 0,
@@ -168,6 +169,7 @@ export interface Ready {
     readonly webMqtt: number;
     readonly stomp: number;
     readonly webStomp: number;
+    readonly stream: number;
     readonly admin: number;
     readonly management: number;
     readonly prometheus: number;

@@ -5,7 +5,7 @@
  * response with a code. An invalid frame gets Close, and ends the connection.
  */
 import { EndOfBytes, NotUtf8 } from '../../../../proto/base/byte-reader.ts';
-import { FrameParser, type FrameSink } from '../../../../proto/stream/frame-parser.ts';
+import { FrameParser, type FrameSink, tooLarge } from '../../../../proto/stream/frame-parser.ts';
 import { Code, FrameReader, FrameWriter, Key, RESPONSE, StreamError } from '../../../../proto/stream/frames.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
@@ -19,6 +19,8 @@ import { Handshake } from './handshake.ts';
 
 /** The largest frame before Open. It has room for a token as the password. */
 const LOGIN_BYTES_MAX = 64 * 1024;
+/** The largest frame other than Publish. */
+const REQUEST_BYTES_MAX = 1024 * 1024;
 /** Room for the other fields of a Publish with the largest message. */
 const PUBLISH_FIELDS_BYTES = 64 * 1024;
 /** A client is considered dead after this many heartbeat intervals without input. */
@@ -85,6 +87,7 @@ export class Connection extends StreamConnection implements FrameSink {
         const obstacle = client.publishing.publish(version, bytes, start, end);
         return obstacle === null ? null : this.executeAfter(obstacle, key, version, bytes, start, end);
       }
+      if (end - start + 4 > REQUEST_BYTES_MAX) throw tooLarge(end - start + 4, REQUEST_BYTES_MAX);
       const frame = new FrameReader(bytes, start, end);
       if (key === Key.close) return this.closeOnRequest(frame.u32());
       return client === null ? this.handshake.execute(key, frame) : client.execute(key, frame);

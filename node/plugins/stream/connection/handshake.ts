@@ -83,11 +83,22 @@ export class Handshake {
     if (credentials.user !== this.givenName) {
       return refuse(Code.saslCannotChangeUsername, `new login as '${credentials.user}', expected '${this.givenName}'`);
     }
-    const consumed = (): string[] => [...client.subscriptions.values()].map(({ stream }) => stream.definition.name);
-    const reason = 'password' in credentials ? await renewLogin(client.identity, credentials.password, consumed) : null;
+    const reason = 'password' in credentials ? await this.refusalOfSecret(client, credentials.password) : null;
     if (reason !== null) return refuse(Code.authenticationFailure, `new secret refused: ${reason}`);
     client.publishing.forgetPermissions();
     this.connection.respond(Key.saslAuthenticate, correlationId, Code.ok);
+  }
+
+  /** A new token replaces the permissions. A password is only checked. Returns null if the secret is accepted. */
+  private async refusalOfSecret({ identity, subscriptions }: Client, secret: string): Promise<string | null> {
+    if (identity.rights.expiresAtMs !== Number.POSITIVE_INFINITY) {
+      return renewLogin(identity, secret, () =>
+        [...subscriptions.values()].map(({ stream }) => stream.definition.name),
+      );
+    }
+    const { context, socket } = this.connection;
+    const result = await context.node.access.authenticate(this.givenName, secret, socket.accessHost);
+    return result.type === 'refused' ? result.reason : identity.rights.renew(secret);
   }
 
   private serverProperties(): Record<string, string> {

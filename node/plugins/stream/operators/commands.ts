@@ -1,4 +1,4 @@
-/** The warrenctl command that lists the connections of the stream protocol. The other commands are in operations.ts. */
+/** The warrenctl command that lists the connections of the stream protocol. The other commands are declared operations. */
 import {
   type ColumnSet,
   connectionsCommand,

@@ -13,8 +13,8 @@ import { byteSize } from '../../../config/values.ts';
 import type { OperationCall, OperationInput } from '../../../plugin-api/operation.ts';
 import { Client } from '../connection/client.ts';
 import { Declarations } from '../declarations.ts';
+import { QUESTION_SUBJECT, type superStreamFields } from '../operations.ts';
 import { type ClientRow, type ConsumerRow, clientRow } from './client-rows.ts';
-import { QUESTION_SUBJECT, type superStreamFields } from './operations.ts';
 
 /** An answer to another node ends after the connection that exceeds this size of JSON. */
 const PAGE_LENGTH = 256 * 1024;

@@ -1,6 +1,6 @@
-/** Declares the commands of `rabbitmq-streams` that belong to the plugin. stream-admin.ts executes them. */
-import type { Host } from '../../../plugin-api/index.ts';
-import type { StreamAdmin } from './stream-admin.ts';
+/** Declares the commands of `rabbitmq-streams` that belong to the plugin. StreamAdmin executes them. */
+import type { Host } from '../../plugin-api/index.ts';
+import type { StreamAdmin } from './operators/stream-admin.ts';
 
 export const QUESTION_SUBJECT = 'stream-clients';
 
