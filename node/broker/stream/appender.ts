@@ -75,6 +75,9 @@ export class Appender implements PublishSink, Flushable {
 
   /** Hot path. */
   append({ name, bytes, places, filterValues }: Append, sink: PublishSink, token: number): void {
+    // RabbitMQ's JavaScript client reads a sub-entry only if it is alone in its chunk.
+    const isSeparate = bytes[places[1]!]! >= 0x80;
+    if (isSeparate) this.close(name);
     const batch = this.batchFor(name, places.length / 3);
     const { builder } = batch;
     const before = builder.bytes;
@@ -82,7 +85,7 @@ export class Appender implements PublishSink, Flushable {
       builder.copy(bytes, places[i]!, places[i + 1]!, places[i + 2]!, filterValues?.[i / 3] ?? null);
     }
     this.added(batch, builder.bytes - before, sink, token);
-    if (builder.bytes >= BATCH_BYTES) this.close(name);
+    if (isSeparate || builder.bytes >= BATCH_BYTES) this.close(name);
   }
 
   storeOffset(name: string, offset: bigint | null): void {
