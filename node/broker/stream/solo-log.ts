@@ -32,6 +32,8 @@ export class SoloLog implements LogWriter, ReplicaOwner {
     this.replica = new Replica(queueId, store, 0);
     this.replica.owner = this;
     this.epoch = epoch;
+    // After accepted damage, no other replica can supply the lost entries.
+    if (this.replica.isSyncOpen) this.replica.endSync();
   }
 
   get nextPosition(): number {

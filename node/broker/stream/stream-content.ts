@@ -67,8 +67,9 @@ export class StreamContent {
       for (const { position: at, head, payload } of entries) this.note(head.kind, payload, at);
       position = next;
     }
-    const nextOffset = head?.endOffset ?? 0;
-    const lastChunk = nextOffset === 0 ? null : await this.chunkWith(nextOffset - 1, last);
+    const endOffset = head?.endOffset ?? 0;
+    const nextOffset = Math.max(endOffset, this.log.lostEndOffset);
+    const lastChunk = endOffset === 0 ? null : await this.chunkWith(endOffset - 1, last);
     const lastChunkId = lastChunk === null ? -1 : readChunk(lastChunk.payload).firstOffset;
     this.oldest = await this.oldestFrom(this.log.first, last);
     this.first = this.log.first;
