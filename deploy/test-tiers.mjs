@@ -30,6 +30,7 @@ export const longTests = [
   'crash/disk-full',
   'crash/disk-full-consumers',
   'crash/repaired',
+  'crash/streams',
   'limits/backlog',
   'limits/large-messages',
   'limits/memory-alarm',
@@ -55,6 +56,7 @@ export const longTests = [
   'sim/links',
   'sim/metadata',
   'sim/replication-lives',
+  'sim/streams',
   'sim/tasks',
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.

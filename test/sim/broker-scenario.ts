@@ -21,6 +21,7 @@ import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
 import { SimPublisher } from './support/sim-publisher.ts';
 import { SimReceiver } from './support/sim-receiver.ts';
+import { SimStreams } from './support/sim-streams.ts';
 import { SimTemporary } from './support/sim-temporary.ts';
 
 const NAMES = ['a@h', 'b@h', 'c@h', 'd@h', 'e@h'];
@@ -42,7 +43,14 @@ const SLOW_DISK_MS = 60;
 /** The differences between a scenario and `brokers`. The functions at the end of this file explain them. */
 type Variant = Partial<
   Record<
-    'isAlone' | 'hasDepartures' | 'isPeaceful' | 'hasDamage' | 'hasSingleCopies' | 'hasMoves' | 'hasCredit',
+    | 'isAlone'
+    | 'hasDepartures'
+    | 'isPeaceful'
+    | 'hasDamage'
+    | 'hasSingleCopies'
+    | 'hasMoves'
+    | 'hasCredit'
+    | 'hasStreams',
     boolean
   >
 >;
@@ -71,6 +79,8 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   else await world.liveUntil(isServing, 15_000, 'founding');
   await declareAll(world, random, more, hasSingleCopies);
   const clients = startClients(world, random, largeOneIn, variant.hasCredit === true);
+  const logs = variant.hasStreams ? new SimStreams(world, new Random(seed, 27)) : null;
+  await logs?.start();
   if (isAlone) await join(world, nodes, isServing);
   world.watchReplicas();
   const untilMs = world.nowMs + 3000;
@@ -81,11 +91,13 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   await world.live(random.below(200));
   while (world.nowMs < untilMs) {
     if (hasSingleCopies) for (const node of nodes) node.diskDelayMs = SLOW_DISK_MS;
+    if (hasDamage) logs?.damage(nodes[seed % nodes.length]!);
     fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
     await world.live(50 + random.below(1000));
   }
   leavers.stop();
   await settle(world, nodes, clients);
+  await logs?.finish();
   return world;
 }
 
@@ -286,7 +298,15 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
     'full disk',
     (world, nodes) => {
       const node = pick(world, nodes);
-      const stores = world.brokerOf(node)?.stores;
+      const part = world.brokerOf(node);
+      if (part === null) return;
+      if (world.streams.length > 0) {
+        part.streamFiles.capacityBytes = 0;
+        node.post(world.random.below(2000), () => {
+          part.streamFiles.capacityBytes = Number.POSITIVE_INFINITY;
+        });
+      }
+      const { stores } = part;
       if (stores?.quick !== null) return;
       world.tally('disk full');
       stores.setFull(true);
@@ -316,7 +336,7 @@ export const FAULT_NAMES: readonly string[] = [...FAULTS, ...BROKER_FAULTS]
   .filter((name) => name !== 'empty disk');
 
 function leaderOfSome(world: BrokerWorld): SimNode | null {
-  const leader = world.definitionOf(world.random.pick(world.plans).name)?.leader;
+  const leader = world.definitionOf(world.random.pick([...world.plans, ...world.streams]).name)?.leader;
   return world.nodes.find((node) => node.nodeId === leader) ?? null;
 }
 
@@ -415,4 +435,14 @@ export function moves(seed: number): Promise<BrokerWorld> {
 /** Each queue also has consumers with credit. In every second life, leaderships move many times a second. */
 export function credits(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasCredit: true, hasMoves: seed % 2 === 0 });
+}
+
+/** The cluster also has two streams. Some lives begin with one node, move leaderships often, or damage segments. */
+export function streams(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, {
+    hasStreams: true,
+    isAlone: seed % 6 === 1,
+    hasMoves: seed % 3 === 0,
+    hasDamage: seed % 6 === 2,
+  });
 }

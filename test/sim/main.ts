@@ -1,11 +1,21 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|moves|tasks] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|moves|streams|tasks] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
 import { argument } from './arguments.ts';
-import { adoption, brokers, cancels, credits, damage, deferrals, departures, moves } from './broker-scenario.ts';
+import {
+  adoption,
+  brokers,
+  cancels,
+  credits,
+  damage,
+  deferrals,
+  departures,
+  moves,
+  streams,
+} from './broker-scenario.ts';
 import { SCENARIOS } from './metadata-scenario.ts';
 import { replicas } from './replication-scenario.ts';
 import { lastTexts } from './support/broker-world.ts';
@@ -20,6 +30,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   adoption,
   cancels,
   credits,
+  streams,
   damage,
   deferrals,
   departures,

@@ -32,7 +32,7 @@ const EVENTS = [
   'frame in the lane for large deliveries',
 ];
 /** These scenarios run one after the other, beside `brokers`. */
-const RARE_SCENARIOS = ['adoption', 'cancels', 'credits', 'damage', 'deferrals', 'moves', 'tasks'];
+const RARE_SCENARIOS = ['adoption', 'cancels', 'credits', 'damage', 'deferrals', 'moves', 'streams', 'tasks'];
 const RARE_ONE_IN = 20;
 /** Options for one long-running process per processor that creates much garbage. */
 const NODE_OPTIONS = ['--single-threaded-gc', '--max-semi-space-size=64', '--no-flush-bytecode'];

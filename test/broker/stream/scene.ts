@@ -2,7 +2,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { PublishOutcome, PublishSink } from '../../../node/broker/queue/queue.ts';
 import { ChunkWalk } from '../../../node/broker/stream/chunk-messages.ts';
-import type { ChunkReader, ReadRequest, Stream, StreamStart } from '../../../node/broker/stream/stream.ts';
+import type { Append, ChunkReader, ReadRequest, Stream, StreamStart } from '../../../node/broker/stream/stream.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
@@ -56,20 +56,7 @@ export class Scene implements PublishSink {
   }
 
   send(stream: Stream, name: string, items: readonly Item[]): void {
-    const writer = new ByteWriter();
-    const places: number[] = [];
-    for (const [text, id = 0] of items) {
-      const at = writer.reserve(8);
-      writer.bytes.writeBigUInt64BE(BigInt(id), at);
-      writer.u32(text.length);
-      writer.text(text);
-      places.push(at, at + 8, writer.at);
-    }
-    stream.append(
-      { name, bytes: writer.finish(), places, filterValues: items.map((item) => item[2] ?? null) },
-      this,
-      0,
-    );
+    stream.append(appendOf(name, items), this, 0);
   }
 
   /** Appends one chunk. */
@@ -124,4 +111,17 @@ export function textsOf(chunk: Chunk): string[] {
     if (walk.step()) texts.push(`${walk.offset}:${walk.bytes.toString('latin1', walk.start, walk.end)}`);
   }
   return texts;
+}
+
+export function appendOf(name: string, items: readonly Item[]): Append {
+  const writer = new ByteWriter();
+  const places: number[] = [];
+  for (const [text, id = 0] of items) {
+    const at = writer.reserve(8);
+    writer.bytes.writeBigUInt64BE(BigInt(id), at);
+    writer.u32(text.length);
+    writer.text(text);
+    places.push(at, at + 8, writer.at);
+  }
+  return { name, bytes: writer.finish(), places, filterValues: items.map((item) => item[2] ?? null) };
 }

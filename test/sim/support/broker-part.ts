@@ -13,12 +13,18 @@ import { Broker } from '../../../node/broker/broker.ts';
 import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
 import { RemotePeers } from '../../../node/broker/remote/remote-peers.ts';
-import { memoryStreamStore } from '../../../storage/segments/memory-files.ts';
+import { StallWatch } from '../../../storage/database/stall-watch.ts';
+import { SegmentStore, STORE_TICK_MS } from '../../../storage/segments/segment-store.ts';
+import type { SimDisk } from '../../cluster/sim-raft-store.ts';
+import { SimFiles } from '../../support/storage/sim-files.ts';
 import type { MetadataPart } from './metadata-part.ts';
 import { openSimStores, type SimStores } from './sim-broker-stores.ts';
 import type { NodePart, Process } from './sim-node.ts';
 
 const DISK_STALL_MAX_MS = 700;
+
+/** The files of streams that the last process has left on each disk. */
+const leftFiles = new WeakMap<SimDisk, SimFiles>();
 
 export interface BrokerPartOptions {
   readonly replicaLagMaxMs: number;
@@ -50,7 +56,8 @@ export class BrokerPart implements NodePart {
   /** Null before the node serves clients and after its process has ended. */
   broker: Broker | null = null;
   stores: SimStores | null = null;
-  private readonly streams: ReturnType<typeof memoryStreamStore>;
+  readonly streamFiles: SimFiles;
+  private readonly streams: SegmentStore;
   private readonly remote: RemotePeers;
   private readonly policies: MetadataPolicySource;
   private readonly placement: QueuePlacement;
@@ -71,7 +78,11 @@ export class BrokerPart implements NodePart {
     member.metadata.subscribe(this.policies);
     this.placement = new QueuePlacement(member.metadata.view, this.policies);
     member.metadata.subscribe(this.placement);
-    this.streams = memoryStreamStore(process.turn);
+    const { diskSchedule } = process;
+    this.streamFiles = leftFiles.get(process.disk)?.afterCrash(diskSchedule, null) ?? new SimFiles(diskSchedule);
+    const fail = (cause: unknown): void => events.fail(cause);
+    const faults = { acceptDamage: false, onLoss: fail, onDamage: onText, onNoSpace: () => {}, onFatal: fail };
+    this.streams = new SegmentStore(this.streamFiles, turn, faults);
     this.driver = new ReplicationDriver({
       node: { nodeId, name: machine.name, kind: machine.kind, incarnation, version: '1' },
       metadata: member.metadata,
@@ -97,6 +108,7 @@ export class BrokerPart implements NodePart {
   }
 
   begin(): void {
+    this.tickStreams();
     const opening = openSimStores(this.process, this.options.isLevel, {
       onFatal: (error) => this.events.fail(error),
       onCut: () => this.events.onText(this, 'log cut'),
@@ -107,6 +119,11 @@ export class BrokerPart implements NodePart {
         opening.then((stores) => this.onStores(stores)),
       );
     else this.onStores(opening);
+  }
+
+  private tickStreams(): void {
+    this.streams.tick();
+    this.process.machine.post(STORE_TICK_MS, () => this.tickStreams());
   }
 
   private onStores(stores: SimStores): void {
@@ -146,8 +163,9 @@ export class BrokerPart implements NodePart {
     for (const _ of broker.load());
     this.broker = broker;
     driver.begin(this.seenLeaderships(broker.leaderships!));
+    const watches = [this.stores!.stalls, new StallWatch(this.streams.slots)];
     process.timers.every(REPLICATION_TICK_MS, () => {
-      const isStalled = this.stores!.stalls.look(clock.monotonicMs()) > DISK_STALL_MAX_MS;
+      const isStalled = Math.max(...watches.map((watch) => watch.look(clock.monotonicMs()))) > DISK_STALL_MAX_MS;
       metadata.member.liveness.setDiskStalled(isStalled);
       driver.tick();
     });
@@ -215,6 +233,11 @@ export class BrokerPart implements NodePart {
     this.isEnded = true;
     this.broker = null;
     this.stores?.crash(isPowerLost, this.process.random() < 0.5);
+    const { disk, random } = this.process;
+    leftFiles.set(
+      disk,
+      this.streamFiles.afterCrash(() => {}, isPowerLost ? random : null),
+    );
     this.events.onBrokerGone(this);
   }
 }

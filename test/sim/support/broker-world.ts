@@ -40,6 +40,8 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     () => this.events.nowMs,
   );
   readonly plans: QueuePlan[] = [];
+  /** The streams, which have their own clients and checks (`sim-streams`). */
+  readonly streams: QueuePlan[] = [];
   readonly options: BrokerPartOptions;
   /** Number of processes that have ended. */
   deaths = 0;
@@ -107,9 +109,9 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     if (what !== null && !isReached && !isDone()) assert.fail(`${what}: not within ${withinMs} ms. ${this.describe()}`);
   }
 
-  /** Whether promise callbacks may be pending. The database format uses promises for its reads. */
+  /** Whether promise callbacks may be pending. The database format and streams use promises for their reads. */
   protected get isPromising(): boolean {
-    return this.options.isLevel || this.promises.size > 0;
+    return this.options.isLevel || this.streams.length > 0 || this.promises.size > 0;
   }
 
   onPromise(part: BrokerPart, promise: Promise<unknown>): void {
@@ -309,8 +311,12 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     return this.newest.get(name)?.definition ?? null;
   }
 
-  /** Returns whether `node` has the only in-sync disk of a queue with several replicas. */
+  /** Returns whether `node` has the only in-sync disk of a stream, or of a queue with several replicas. */
   isNeeded(node: SimNode): boolean {
+    for (const { name } of this.streams) {
+      const { leader, replication } = this.definitionOf(name)!;
+      if ((replication?.inSync ?? [leader]).every((nodeId) => nodeId === node.nodeId)) return true;
+    }
     return this.plans.some(({ name }) => {
       const replication = this.definitionOf(name)?.replication ?? null;
       if (replication === null || replication.replicas.length === 1) return false;
@@ -473,7 +479,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   }
 
   override describe(): string {
-    const lines = this.plans.map((plan) => {
+    const lines = [...this.plans, ...this.streams].map((plan) => {
       const definition = this.definitionOf(plan.name);
       const replication = definition?.replication;
       const names = (ids: readonly string[]): string => ids.map((id) => this.nameOf(id)).join(',');

@@ -21,7 +21,7 @@ import type { SimConnection } from './sim-connection.ts';
 
 export interface QueuePlan {
   readonly name: string;
-  readonly type: 'classic' | 'quorum';
+  readonly type: 'classic' | 'quorum' | 'stream';
   /** The policy of the queue. Null: one replica. */
   policy: Readonly<Record<string, unknown>> | null;
   readonly arguments: readonly (readonly [name: string, value: number | string])[];

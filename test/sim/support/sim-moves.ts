@@ -24,7 +24,7 @@ function moveLater(world: BrokerWorld, random: Random, untilMs: number): void {
 }
 
 function moveOne(world: BrokerWorld, random: Random): void {
-  const queue = world.definitionOf(random.pick(world.plans).name);
+  const queue = world.definitionOf(random.pick([...world.plans, ...world.streams]).name);
   if (queue?.replication == null || queue.leader === '') return;
   const { vhost, name, id, epoch, leader, replication } = queue;
   const to = random.oneIn(2) ? leader : random.pick(replication.inSync);

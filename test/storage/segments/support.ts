@@ -53,6 +53,7 @@ export interface Start {
   /** The choices of a power failure. Without them, only the process has ended. */
   readonly random?: (() => number) | null;
   readonly acceptDamage?: boolean;
+  readonly queueId?: number;
 }
 
 export class Bench {
@@ -66,7 +67,7 @@ export class Bench {
   log: StreamLog;
 
   /** @throws DamageError */
-  constructor({ after, random = null, acceptDamage = false }: Start = {}) {
+  constructor({ after, random = null, acceptDamage = false, queueId = STREAM }: Start = {}) {
     const defer = (run: () => void): void => void this.events.push(run);
     this.files = after?.afterCrash(defer, random) ?? new SimFiles(defer);
     this.store = new SegmentStore(this.files, new TurnQueue(defer), {
@@ -76,7 +77,7 @@ export class Bench {
       onNoSpace: () => this.told.push('no space'),
       onFatal: (error) => this.told.push(`fatal: ${error.message}`),
     });
-    this.log = this.store.open(STREAM, this.listener);
+    this.log = this.store.open(queueId, this.listener);
   }
 
   /** Runs events until none is left. */
