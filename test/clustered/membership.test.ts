@@ -10,10 +10,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
-import { connect } from 'amqplib';
+import { type ConfirmChannel, connect } from 'amqplib';
 import { freePort } from '../support/broker/ports.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
+import { publish } from './support/local-cluster.ts';
 
 const COOKIE = 'the cookie of this test';
 
@@ -106,7 +107,7 @@ class Machine {
     return existsSync(join(this.folder, 'ready.json'));
   }
 
-  async withChannel(use: (channel: import('amqplib').ConfirmChannel) => Promise<void>): Promise<void> {
+  async withChannel(use: (channel: ConfirmChannel) => Promise<void>): Promise<void> {
     const { ports } = JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8'));
     const model = await connect(`amqp://127.0.0.1:${ports.amqp}`);
     try {
@@ -168,6 +169,40 @@ test('a single node joins a cluster, rejoins it after a restart, and leaves it',
   assert.equal(await b.status(), 'b@localhost running b@localhost');
   await a.does('stop_app', 'start_app');
   await a.withChannel(async (channel) => assert.equal((await channel.checkQueue('of-a')).messageCount, 0));
+});
+
+test('a stream of a single node gets a replica on a node that joins, and its clients go on', async (context) => {
+  const [a, b] = await twoMachines(context);
+  const seen: string[] = [];
+  const read = async (channel: ConfirmChannel): Promise<void> => {
+    await channel.prefetch(0xffff);
+    await channel.consume('log', (message) => seen.push(String(message?.content)), {
+      arguments: { 'x-stream-offset': 0 },
+    });
+  };
+  const sent: string[] = [];
+  await a.withChannel(async (channel) => {
+    await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
+    await read(channel);
+    let isReplicated = false;
+    const joining = (async () => {
+      await b.does('stop_app', `join_cluster ${await a.peerAddress()}`, 'start_app');
+      await eventually(
+        0,
+        async () => (await a.control('restart_stream', 'log', '--preferred-leader-node', b.name)).code,
+      );
+      await eventually(true, async () => (await a.control('-q', 'list_queues', 'leader')).out.includes(b.name));
+    })().finally(() => (isReplicated = true));
+    while (!isReplicated && sent.length < 60_000)
+      await publish(channel, 'log', [sent[sent.push(`m${sent.length}`) - 1]!]);
+    await joining;
+    await eventually(sent, () => seen);
+  });
+  seen.length = 0;
+  await b.withChannel(async (channel) => {
+    await read(channel);
+    await eventually(sent, () => seen);
+  });
 });
 
 test('if one of two nodes is lost, the other waits until it is forced to boot, and then refuses the lost disk', async (context) => {

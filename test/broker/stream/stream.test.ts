@@ -10,6 +10,7 @@ import type { StreamClient } from '../../../node/broker/stream/stream-client.ts'
 import { StreamContent } from '../../../node/broker/stream/stream-content.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import { KEYED_ID_MIN } from '../../../proto/entry/message.ts';
 import { BatchBuilder } from '../../../proto/stream/batch.ts';
 import { readChunk } from '../../../proto/stream/chunk.ts';
 import { EntryKind, PART_BYTES } from '../../../proto/stream/entry.ts';
@@ -18,6 +19,7 @@ import { memoryStreamStore } from '../../../storage/segments/memory-files.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
 import { Random } from '../../fuzz/core/random.ts';
 import { Client } from '../support/client.ts';
+import { message } from '../support/messages.ts';
 import { Scene, textsOf } from './scene.ts';
 
 const FIRST = { type: 'first' } as const;
@@ -66,6 +68,22 @@ describe('publishing', () => {
       Array.from({ length: 40 }, (_, i) => `${i}:m${i}`),
     );
     assert.equal(scene.outcomes.length, 40);
+  });
+
+  test('a message with an idempotency key is stored once, whichever node repeats it', async () => {
+    const scene = new Scene();
+    for (const [world, key] of [
+      [scene.two.b, 1],
+      [scene.two.a, 1],
+      [scene.two.b, 1],
+      [scene.two.b, 2],
+    ] as const) {
+      const keyed = Object.assign(message('', 's'), { publisherId: KEYED_ID_MIN + key, sequence: 9 });
+      scene.send(scene.on(world), '', [['plain']]);
+      scene.on(world).publish(keyed, scene, 0);
+      await scene.settle();
+    }
+    assert.deepEqual([scene.on().readyCount, scene.outcomes], [6, Array(8).fill(PublishOutcome.accepted)]);
   });
 
   test('a publisher is paused while too much is unanswered, and continues afterwards', async () => {

@@ -17,7 +17,8 @@ describe('streams', { concurrency: true }, () => {
     ['first', 'first', 'abcd'],
     ['last', 'last', 'cd'],
     ['an offset', 1, 'bcd'],
-    ['an offset beyond the end', 1000, 'd'],
+    // RabbitMQ 3.10 waits for that offset. Version 4 and Warren do not.
+    ...(broker.kind === 'rabbit' ? [] : [['an offset beyond the end', 1000, 'd'] as const]),
     ['a time in the past', typed('T', 1_000_000_000n), 'abcd'],
     ['a time in the future', typed('T', 4_000_000_000n), 'd'],
     ['an age', '1h', 'abcd'],
