@@ -1,9 +1,12 @@
 /** pika as Debian packages it: the programs of the tutorial in examples/pika, and the extensions that they leave out. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { testTutorial } from '../clients/tutorial.ts';
 import { startBroker } from '../support/broker/broker.ts';
-import { PYTHON, python } from './program.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
+import { Program, PYTHON, python } from './program.ts';
 
 const broker = await startBroker({ isOwn: true });
 after(() => broker.stop());
@@ -16,6 +19,15 @@ test('pika: confirms, a returned message and direct reply-to', async (t) => {
     'confirmed: 100',
     'reply: pong',
   ]);
+});
+
+test('pika: the program of the guide to streams replays from an offset and from a time', async (t) => {
+  const guide = readFileSync(join(repositoryRoot, 'docs/getting-started/streams.md'), 'utf8');
+  const code = [...guide.matchAll(/```python\n(.*?)```/gs)].map(([, block]) => block).join('');
+  const program = new Program(t, PYTHON, ['-c', code.replace('"localhost"', `"127.0.0.1", ${broker.address.port}`)]);
+  const promised = [...code.matchAll(/^read\(.*# (.*)$/gm)].flatMap(([, lines]) => lines!.split(', '));
+  assert.equal(promised.length, 6);
+  assert.deepEqual(await program.finish(), promised);
 });
 
 test('pika: delayed messages with the declarations of MassTransit and Spring AMQP', {
