@@ -51,6 +51,11 @@ export class Appender implements PublishSink, Flushable {
   private bytes = 0;
   private isLeaderFull = false;
   private isSending = false;
+  /**
+   * The outcome of a failed batch, until its publishers know it. Later batches get the same one. If their ids were
+   * stored, a repetition of the failed ones would be dropped as a duplicate.
+   */
+  private failure: PublishOutcome | null = null;
   /** Answers that arrived inside a call of a publisher, which expects none there. */
   private readonly early: (readonly [token: number, outcome: PublishOutcome])[] = [];
 
@@ -129,15 +134,19 @@ export class Appender implements PublishSink, Flushable {
   }
 
   flush(): void {
-    if (this.sent.size < EAGER_BATCHES) for (const name of [...this.open.keys()]) this.close(name);
+    if (this.sent.size < EAGER_BATCHES) this.closeAll();
     if (this.offsetsToken === 0) this.sendOffsets();
     this.answerEarly();
   }
 
   /** Sends everything now, so that it precedes the next request. */
   sendAll(): void {
-    for (const name of [...this.open.keys()]) this.close(name);
+    this.closeAll();
     this.sendOffsets();
+  }
+
+  private closeAll(): void {
+    for (const name of [...this.open.keys()]) this.close(name);
   }
 
   private sendOffsets(): void {
@@ -167,17 +176,20 @@ export class Appender implements PublishSink, Flushable {
     const token = ++this.lastToken;
     this.sent.set(token, { sinks, tokens, bytes });
     this.isSending = true;
-    const outcome = this.owner.upstream.publish(carrier, this, token);
+    const outcome = this.failure ?? this.owner.upstream.publish(carrier, this, token);
     if (outcome !== PublishOutcome.pending) this.onPublished(this.owner, token, outcome);
     this.isSending = false;
   }
 
   private answerEarly(): void {
+    if (this.failure !== null) this.closeAll();
+    this.failure = null;
     for (const [token, outcome] of this.early.splice(0)) this.answer(token, outcome);
   }
 
   onPublished(_queue: Queue, token: number, outcome: PublishOutcome): void {
     this.early.push([token, outcome]);
+    if (outcome !== PublishOutcome.accepted) this.failure = outcome;
     if (this.isSending) this.turn.markDirty(this);
     else this.answerEarly();
   }
