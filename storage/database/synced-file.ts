@@ -19,11 +19,7 @@ export async function writeFileSynced(path: string, content: string | Buffer): P
     await file.close();
   }
   await rename(beside, path);
-  await syncDirectory(dirname(path));
-}
-
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
+  const directory = await open(dirname(path), 'r');
   try {
     await directory.sync();
   } finally {

@@ -25,7 +25,7 @@ import { JournaledDatabase } from '../database/journaled-database.ts';
 import { DamageError, WriteBatch } from '../database/key-value.ts';
 import { LevelDatabase } from '../database/level-database.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
-import { readText, syncDirectory, writeFileSynced } from '../database/synced-file.ts';
+import { readText, writeFileSynced } from '../database/synced-file.ts';
 import { writeNow } from '../database/write-now.ts';
 import { checkLevelFiles, type DamagedTable } from '../level-files/check-files.ts';
 import { restoreCurrent } from '../level-files/current.ts';
@@ -145,10 +145,10 @@ async function openLocked(
   const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, level, policy);
   const messages = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
   messages.isEnabled = version >= JOURNAL_VERSION;
+  await mkdir(streams, { recursive: true, mode: 0o700 }); // the next write syncs its name
   const incarnation = await raiseIncarnation(path, isNew, policy);
   const versionFile = join(path, 'version');
   if (isNew || missing.includes('version')) await writeFileSynced(versionFile, `${version}\n`);
-  if ((await mkdir(streams, { recursive: true, mode: 0o700 })) !== undefined) await syncDirectory(path);
   const messagesSpace = new DiskSpaceWatch(path, join(path, 'messages'), options.spaceBackBytes);
   const raftSpace = new DiskSpaceWatch(path, join(path, 'raft'), options.spaceBackBytes);
   if (options.hasReserve) await messagesSpace.prepare();
