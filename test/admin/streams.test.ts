@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { type ConsumeMessage, connect } from 'amqplib';
 import type { Operable } from '../../node/wiring/node-options.ts';
 import { controlOf } from '../cli/support/real-node.ts';
@@ -155,6 +156,29 @@ test('a page of large messages ends at its size limit, and a body can be downloa
   assert.equal(items.length, 2);
   assert.deepEqual(await peekTexts(api, 'large', 'truncate=2'), ['aa', 'bb', 'cc', 'dd']);
   assert.equal(String(await download(api, 'large', '2')), texts[2]);
+});
+
+test('a peek reads into compressed batches, and passes those that it cannot unpack', async () => {
+  await declare('packed');
+  const batch = (compression: number, texts: readonly string[]): Buffer => {
+    const plain = Buffer.concat(texts.map((text) => Buffer.from(`\0\0\0\x06\0\x53\x75\xa0\x01${text}`, 'latin1')));
+    const data = gzipSync(plain);
+    const head = Buffer.of(0x80 | (compression << 4), 0, texts.length, 0, 0, 0, plain.length, 0, 0, 0, data.length);
+    return Buffer.concat([Buffer.alloc(8), head, data]); // the publishing id comes first
+  };
+  await operables[0]!.admin.queues.askStream('/', 'packed', async (stream) => {
+    for (const bytes of [batch(1, ['a', 'b', 'c']), batch(2, ['x', 'y']), batch(1, ['d', 'e'])]) {
+      const append = { name: '', bytes, places: [0, 8, bytes.length], filterValues: null };
+      await new Promise((resolve) => stream.append(append, { onPublished: resolve, onFlow: () => {} }, 0));
+    }
+  });
+  const items = await peekAll(api, 'packed', 'from=1&count=1');
+  assert.deepEqual(
+    items.map(({ offset, payload }) => offset + payload),
+    ['1b', '2c', '5d', '6e'],
+  );
+  assert.equal(String(await download(api, 'packed', '6')), 'e');
+  assert.equal((await api.request('GET', `${messagesPath('packed')}/4/body`)).status, 404);
 });
 
 test('requests that do not fit a stream are refused with the reason, and remove nothing', async () => {

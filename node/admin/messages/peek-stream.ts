@@ -35,10 +35,9 @@ export async function peekStream(stream: Stream, request: PeekRequest): Promise<
     const chunks = await answerOf(stream, stream.browse(start, READ_BYTES));
     const first = start.type === 'offset' ? start.offset : 0;
     for (const chunk of chunks) {
-      for (const { offset, message } of chunkMessages(chunk, stream.definition.name)) {
+      for (const { offset, message } of chunkMessages(chunk, stream.definition.name, first)) {
         await turn.pause();
-        if (offset < first) continue;
-        if (await matchesFilter(message, selection)) {
+        if (message !== null && (await matchesFilter(message, selection))) {
           if (skipCount > 0) skipCount--;
           else {
             const place = { id: String(offset), offset, arrivedAtMs: chunk.timeMs };
@@ -62,9 +61,8 @@ export async function peekStream(stream: Stream, request: PeekRequest): Promise<
 export async function streamBody(stream: Stream, id: string): Promise<AsyncIterable<Buffer>> {
   if (!OFFSET.test(id)) throw preconditionFailed(`message id '${id.slice(0, 50)}': expected an offset`);
   for (const chunk of await answerOf(stream, stream.browse({ type: 'offset', offset: Number(id) }, 1))) {
-    for (const { offset, message } of chunkMessages(chunk, stream.definition.name)) {
-      if (offset === Number(id)) return Readable.from(message.bodyParts());
-    }
+    const [found] = chunkMessages(chunk, stream.definition.name, Number(id));
+    if (found?.offset === Number(id) && found.message !== null) return Readable.from(found.message.bodyParts());
   }
   throw new Refusal('not-found', `the stream has no message at offset ${id}`);
 }

@@ -60,10 +60,18 @@ export class ChunkWalk {
   }
 }
 
-/** Returns the messages of a chunk. For operators. */
-export function* chunkMessages(chunk: Chunk, stream: string): Iterable<{ offset: number; message: Message }> {
-  for (const walk = new ChunkWalk(chunk, 0); walk.hasMore; ) {
-    if (walk.step())
-      yield { offset: walk.offset, message: codec.read(walk.bytes, walk.start, walk.end, walk.offset, stream) };
+/**
+ * Returns the messages of a chunk from an offset on, for operators. A sub-entry that cannot be unpacked is one item,
+ * with its last offset and no message, so that the caller can pause after it.
+ */
+export function* chunkMessages(
+  chunk: Chunk,
+  stream: string,
+  from: number,
+): Iterable<{ offset: number; message: Message | null }> {
+  for (const walk = new ChunkWalk(chunk, from); walk.hasMore; ) {
+    const isRead = walk.step();
+    const { bytes, start, end, offset } = walk;
+    if (offset >= from) yield { offset, message: isRead ? codec.read(bytes, start, end, offset, stream) : null };
   }
 }

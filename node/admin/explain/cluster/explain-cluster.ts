@@ -166,7 +166,7 @@ export class ClusterExplainer {
 
   private unavailable(queue: QueueDefinition): Finding {
     const replicas = this.parts.replicas?.of(queue)?.rows ?? [];
-    return availability({ name: queue.name, leader: leaderNameOf(this.parts.view, queue), replicas });
+    return availability({ name: queue.name, type: queue.type, leader: leaderNameOf(this.parts.view, queue), replicas });
   }
 
   private addTask(groups: FindingGroups, task: TaskStatus): void {

@@ -45,7 +45,7 @@ export function availability({
   type,
   leader,
   replicas,
-}: Pick<QueueState, 'name' | 'leader' | 'replicas'> & Partial<Pick<QueueState, 'type'>>): Finding {
+}: Pick<QueueState, 'name' | 'type' | 'leader' | 'replicas'>): Finding {
   const holders = replicas.length === 0 ? [] : [`replicas on ${names(replicas.map(({ nodeName }) => nodeName))}`];
   if (leader === null) {
     const synced = replicas.filter(({ isInSync }) => isInSync).map(({ nodeName }) => nodeName);

@@ -110,7 +110,7 @@ function consumerBox(consumer: Consumer, isStuck: boolean): Box {
  */
 function useDeadLetters(queue: QueueDetails): Part {
   const { vhost } = queue;
-  const exchange = queue.type === 'stream' ? undefined : textSetting(queue, 'dead-letter-exchange');
+  const exchange = textSetting(queue, 'dead-letter-exchange');
   const key = textSetting(queue, 'dead-letter-routing-key');
   const subject = path`${vhost}/${exchange || DEFAULT_EXCHANGE}`;
   const route = useApi<{ queues: readonly string[]; steps: readonly { type: string }[] }>(
