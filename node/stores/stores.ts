@@ -1,5 +1,5 @@
 /**
- * Opens the stores of a node (messages, replicas and the metadata log), in the data directory or in memory.
+ * Opens the stores of a node (messages, replicas, streams and the metadata log), in the data directory or in memory.
  *
  * LevelDB is loaded on demand, so that an ephemeral broker starts faster and uses less memory.
  */
@@ -126,7 +126,7 @@ export function memoryStores(turn: TurnQueue): NodeStores {
     writeBufferBytes: 0,
     messages,
     replicas: new MemoryReplicaStore(turn, messages),
-    streams: memoryStreamStore(turn),
+    streams: memoryStreamStore(turn, randomBytes(6).readUIntBE(0, 6)),
     raft: new MemoryRaftStore(turn),
     databases: [],
     stalls: new StallWatch([]),

@@ -9,20 +9,24 @@ import type { Done, Files } from './files.ts';
 import { SegmentStore } from './segment-store.ts';
 import { TurnCalls } from './turn-calls.ts';
 
-/** Returns an empty store that ends with the process. */
-export function memoryStreamStore(turn: TurnQueue): SegmentStore {
+/**
+ * Returns an empty store that ends with the process.
+ * @param seed the first marker of a segment. It must be random if clients are not trusted
+ */
+export function memoryStreamStore(turn: TurnQueue, seed = 0xd3c1_0000_0000): SegmentStore {
   const fail = (cause: unknown): void => invariant(false, `memory has no faults: ${String(cause)}`);
   const events = { acceptDamage: false, onLoss: fail, onDamage: fail, onNoSpace: fail, onFatal: fail };
-  return new SegmentStore(new MemoryFiles(turn), turn, events);
+  return new SegmentStore(new MemoryFiles(turn, seed), turn, events);
 }
 
-export class MemoryFiles implements Files {
+class MemoryFiles implements Files {
   readonly path = 'memory';
   private readonly contents = new Map<string, ByteWriter>();
   private readonly calls: TurnCalls;
-  private markers = 0;
+  private marker: number;
 
-  constructor(turn: TurnQueue) {
+  constructor(turn: TurnQueue, seed: number) {
+    this.marker = seed;
     this.calls = new TurnCalls(turn, TurnStage.queues); // before the stage in which the store reports its results
   }
 
@@ -63,8 +67,7 @@ export class MemoryFiles implements Files {
     this.calls.add(() => done(null));
   }
 
-  /** Predictable, but a forged record would also need the checksum for its place in the file. */
   newMarker(): number {
-    return 0xd3c1_0000_0000 + ++this.markers;
+    return this.marker++ % 2 ** 48;
   }
 }

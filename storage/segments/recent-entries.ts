@@ -22,15 +22,20 @@ export class RecentEntries {
 
   /** Adds an entry to the list of its log, and removes the oldest entries from theirs. */
   add(list: RingQueue<StoredEntry>, entry: StoredEntry): void {
+    this.bytes += bytesOf(entry, this.entries.peekLast());
     list.push(entry);
     this.entries.push(entry);
     this.lists.push(list);
-    this.bytes += entry.entry.length + ENTRY_OVERHEAD_BYTES;
     while (this.bytes > RECENT_BYTES_MAX) {
       const oldest = this.entries.shift()!;
       const owner = this.lists.shift()!;
       if (owner.peek() === oldest) owner.shift();
-      this.bytes -= oldest.entry.length + ENTRY_OVERHEAD_BYTES;
+      this.bytes -= bytesOf(oldest, this.entries.peek());
     }
   }
+}
+
+/** An entry keeps its whole block in memory, which may be much larger. Neighbours in one block count it once. */
+function bytesOf({ entry }: StoredEntry, neighbour: StoredEntry | null): number {
+  return ENTRY_OVERHEAD_BYTES + (entry.buffer === neighbour?.entry.buffer ? 0 : entry.buffer.byteLength);
 }

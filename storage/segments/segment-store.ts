@@ -203,7 +203,10 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
     slot.isWriting = step !== null;
     if (step === null) {
       if (writer.hasWork) this.ready.add(writer);
-      else if (writer.isUnused) this.writers.delete(writer.state.queueId);
+      else if (writer.isUnused) {
+        this.writers.delete(writer.state.queueId);
+        this.unsaved.delete(writer);
+      }
       return;
     }
     step.run((error) => {

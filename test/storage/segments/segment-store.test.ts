@@ -60,6 +60,16 @@ test('the streams share one limit for entries in memory, and older entries come 
   assert.ok(bench.files.counts.read > 0);
 });
 
+test('a small entry counts with the whole block of memory that it keeps', () => {
+  const bench = new Bench();
+  for (const position of [0, 1]) {
+    const block = Buffer.concat([entryAt(position)], 0.75 * RECENT_BYTES_MAX);
+    bench.log.append(Operation.publish(1, position, true, 0, 0, block.subarray(0, 100)));
+  }
+  const { counts } = bench.drain().files;
+  assert.deepEqual([bench.read(1, 1)?.length, counts.read, bench.read(0, 0)?.length, counts.read], [1, 0, 1, 1]);
+});
+
 for (const bytes of [110, 5000, PART_BYTES]) {
   test(`with entries of ${bytes} bytes, a start reads no segment, a search little, and a replay each byte once`, () => {
     const last = Math.floor(8_000_000 / (bytes + RECORD_HEAD_BYTES));
