@@ -205,6 +205,7 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
       if (writer.hasWork) this.ready.add(writer);
       else if (writer.isUnused) {
         this.writers.delete(writer.state.queueId);
+        this.ready.delete(writer);
         this.unsaved.delete(writer);
       }
       return;

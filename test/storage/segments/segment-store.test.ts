@@ -177,6 +177,20 @@ test('logs that are not kept lose all their files, and foreign files stay', () =
   assert.deepEqual([...next.store.writers.keys()], [STREAM, 9]);
 });
 
+test('a log can begin again at any moment of its removal', () => {
+  for (const eventCount of range(0, 20)) {
+    const bench = new Bench().append(0, 3);
+    bench.log.append(publishAt(4));
+    bench.events.shift()!(); // the write begins
+    bench.log.remove();
+    for (let i = 0; i < eventCount; i++) bench.events.shift()?.();
+    bench.log = bench.store.open(STREAM, new Listener());
+    bench.append(0, 1).log.close();
+    assert.equal(bench.store.open(STREAM, new Listener()).recovered.last, 1, `after ${eventCount} events`);
+    assert.equal(new Bench({ after: bench.files }).readAll().size, 2);
+  }
+});
+
 test('on a full disk, appends wait and reads go on, and the deletion of another stream frees space', () => {
   const written = new Bench().append(0, 9).save(9);
   written.store.open(8, new Listener()).append(publishAt(0, 5000));
