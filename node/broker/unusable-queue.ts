@@ -19,8 +19,8 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from './queue/queue.ts';
+import { unknownStatus } from './queue/queue-status.ts';
 import { Refusal } from './refusal.ts';
-import { unknownStatus } from './remote/remote-status.ts';
 
 export class UnusableQueue implements LiveQueue {
   readonly id: number;

@@ -44,6 +44,28 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   };
 }
 
+/** Returns a status without counts, which only the leader knows. */
+export function unknownStatus(isDown: boolean): QueueStatus {
+  return {
+    ready: 0,
+    unsettled: 0,
+    readyBytes: 0,
+    unsettledBytes: 0,
+    persistent: 0,
+    persistentBytes: 0,
+    inMemory: 0,
+    memoryBytes: 0,
+    consumers: 0,
+    exclusiveConsumerTag: null,
+    singleActiveConsumerTag: null,
+    consumerCapacity: 0,
+    headTimestamp: null,
+    oldestReadyMs: null,
+    state: isDown ? 'down' : 'running',
+    idleSinceMs: null,
+  };
+}
+
 function oldestReadyMs({ lanes }: Contents, messageTimeMs: number): number | null {
   let oldestMs: number | null = null;
   for (const lane of lanes.all()) {

@@ -34,6 +34,7 @@ import {
   type SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
+import { unknownStatus } from '../queue/queue-status.ts';
 import type { StreamQuestion } from '../stream/questions.ts';
 import { ParkedQuestions } from './parked-questions.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
@@ -41,7 +42,7 @@ import type { QueueLane, QueueSession } from './queue-session.ts';
 import { RemoteHolders } from './remote-holders.ts';
 import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RemotePublishes } from './remote-publishes.ts';
-import { countedElsewhere, downRefusal, unknownStatus } from './remote-status.ts';
+import { countedElsewhere, downRefusal } from './remote-status.ts';
 
 export class QueueClient implements LiveQueue {
   readonly id: number;

@@ -29,9 +29,9 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from '../queue/queue.ts';
+import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
 import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
-import { unknownStatus } from '../remote/remote-status.ts';
 import {
   type Answers,
   carrierOf,
