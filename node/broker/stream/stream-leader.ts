@@ -280,10 +280,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
         case 'status':
           return this.answer<'status'>(ask, this.content.status());
         case 'seek':
-          return this.content.seek(question.start, this.context.clock.wallMs()).then(
-            (place) => this.answer<'seek'>(ask, { ...this.content.status(), ...place }),
-            (error) => this.fail(ask, error),
-          );
+          return this.seek(ask, question);
         case 'fetch':
           return this.fetch(ask, question);
         case 'tracked':
@@ -299,6 +296,17 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
           return this.refuse(ask, new Refusal('not-implemented', `${this.name} got a question of a later release`));
       }
     });
+  }
+
+  /** As in RabbitMQ, `next` and `last` include the messages that have arrived but are not yet committed. */
+  private seek(ask: Ask, { start }: Questions['seek']): void {
+    const find = (): void =>
+      void this.content.seek(start, this.context.clock.wallMs()).then(
+        (place) => this.answer<'seek'>(ask, { ...this.content.status(), ...place }),
+        (error) => this.fail(ask, error),
+      );
+    if (start.type === 'next' || start.type === 'last') this.afterCommit(find);
+    else find();
   }
 
   private fetch(ask: Ask, question: Questions['fetch']): void {

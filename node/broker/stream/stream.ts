@@ -37,8 +37,8 @@ export interface StreamConsuming {
 
 /** Maximum size of the name of a publisher or of a stored offset. */
 export const STREAM_NAME_BYTES_MAX = 255;
-/** Maximum number of entries in one `append`. */
-export const APPEND_ENTRIES_MAX = 0xffff;
+/** Maximum number of entries in one `append`, and in a chunk. A chunk is the unit of credit and of `last`. */
+export const APPEND_ENTRIES_MAX = 4096;
 
 /** Entries of the stream protocol: messages or sub-entries, each with its size in front, as in a chunk. */
 export interface Append {
