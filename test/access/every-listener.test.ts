@@ -13,6 +13,7 @@ import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { webSocketStream } from '../plugins/mqtt/support/websocket.ts';
+import { RawStreamClient } from '../plugins/stream/raw-client.ts';
 import { version1 } from '../support/proxy-headers.ts';
 import { RawStompClient } from '../support/stomp/client.ts';
 import { HAS_STOMP, isBuilt } from '../support/stomp/presence.ts';
@@ -53,6 +54,13 @@ async function overStomp(target: number | Duplex, credentials: Credentials | nul
   return client.unread[0]?.command === 'CONNECTED' ? ACCEPTED : client.error();
 }
 
+async function overStream(port: number, [user, password]: Credentials): Promise<string> {
+  const client = new RawStreamClient(port);
+  const code = await client.logIn({ user, password });
+  client.socket.destroy();
+  return code === 1 ? ACCEPTED : `code ${code}`;
+}
+
 function overHttp(method: string, path: string): Login {
   return async (port, credentials) => {
     const client = new HttpPublisher(port, ...credentials);
@@ -73,6 +81,7 @@ const ALL_LISTENERS = [
     'web_stomp.proxy_protocol',
     async (port, who) => overStomp((await openWebSocket(webSocketUrl(port))).stream, who),
   ],
+  ['stream', 'stream.proxy_protocol', overStream],
   ['httpPublish', 'warren.http_publish.proxy_protocol', overHttp('POST', pathOf('amq.direct', 'key'))],
   ['management', 'management.tcp.proxy_protocol', overHttp('GET', '/api/whoami')],
   ['prometheus', 'prometheus.tcp.proxy_protocol', overHttp('GET', '/metrics/detailed')],
@@ -80,7 +89,7 @@ const ALL_LISTENERS = [
 type ListenerName = (typeof ALL_LISTENERS)[number][0];
 const LISTENERS = ALL_LISTENERS.filter(([listener]) => isBuilt(listener));
 
-const PROTOCOLS: StartNodeOptions = { mqtt: true, stomp: true, httpPublish: true };
+const PROTOCOLS: StartNodeOptions = { mqtt: true, stomp: true, stream: true, httpPublish: true };
 const signer = new TestSigner();
 const logged: string[] = [];
 const note = (text: string): void => void logged.push(text);
@@ -164,7 +173,7 @@ test('connection_max counts the clients of all protocols together', async (t) =>
   const small = await startNode({ ...PROTOCOLS, config: { connection_max: 1 } });
   t.after(() => small.stop());
   const listeners = LISTENERS.filter(([listener]) => small.ports[listener] !== null);
-  assert.equal(listeners.length, HAS_STOMP ? 6 : 4);
+  assert.equal(listeners.length, HAS_STOMP ? 7 : 5);
   const isAccepted = ([listener, , logIn]: (typeof listeners)[number]) =>
     logIn(small.ports[listener]!, GUEST).then(
       (answer) => answer === ACCEPTED,

@@ -14,7 +14,7 @@ import { scrape } from './support/scrape.ts';
 const absent: readonly RegExp[] = [
   /_erlang_(?!uptime)|_reductions_/, // the Erlang runtime
   /_(msg_store|queue_index|schema_db|io_read|io_reopen|io_seek|io_sync_time)_/, // RabbitMQ's storage
-  /_stream_error_/, // counters of the stream protocol
+  /_stream_error_/, // appear with the first client of the stream protocol
   /_federation_/, // links have the metrics of tasks
   /_raft_entry_commit_latency_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
 ];

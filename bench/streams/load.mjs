@@ -1,0 +1,130 @@
+// One run against a stream: publishing with confirms, and then replays of all messages. In: the ports and pids of a
+// broker. Out: rate and processor time of both phases. It fails if a replay does not have the confirmed number.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ownCpuSeconds, processFigures } from '../../dist/node/perf/broker-process.js';
+import { Client, method, publish, shortString } from '../support/client.mjs';
+import { number, StreamClient } from './client.mjs';
+
+const batch = 100;
+const unconfirmedMax = 10_000;
+const chunkCredit = 50;
+const prefetch = 2000;
+const stallMs = 60_000;
+let runs = 0;
+
+export async function runLoad(broker, { isAmqp, size }, { warmupMs, measuredMs }) {
+  const stream = `bench-${++runs}`;
+  const admin = await new StreamClient(broker.streamPort).open();
+  await admin.create(stream);
+  const side = await (isAmqp ? amqpSide : streamSide)(broker, stream, size);
+  let [sent, confirmed, isSending] = [0, 0, true];
+  const fill = () => {
+    for (; isSending && sent - confirmed + batch <= unconfirmedMax; sent += batch) side.send();
+  };
+  side.onConfirm((count) => {
+    confirmed += count;
+    fill();
+  });
+  const wait = (work) => Promise.race([work, side.client.failed, failAfter(measuredMs + stallMs)]);
+  fill();
+  await wait(sleep(warmupMs));
+  const published = await measure(broker, async () => {
+    const before = confirmed;
+    await wait(sleep(measuredMs));
+    return confirmed - before;
+  });
+  isSending = false;
+  while (confirmed < sent) await wait(sleep(10));
+  const replayed = await measure(broker, async () => {
+    const untilMs = performance.now() + measuredMs;
+    let count = 0;
+    for (; performance.now() < untilMs; count += sent) {
+      const found = await wait(side.replay(sent));
+      if (found !== sent) throw new Error(`a replay had ${found} messages, expected ${sent}`);
+    }
+    return count;
+  });
+  side.client.close();
+  await admin.delete(stream);
+  admin.close();
+  return { publish: published, replay: replayed };
+}
+
+/** @param work resolves with a number of messages */
+async function measure({ pids }, work) {
+  const read = () => [performance.now() / 1000, processFigures(pids).cpuSeconds, ownCpuSeconds()];
+  const before = read();
+  const count = await work();
+  const [seconds, brokerSeconds, ownSeconds] = read().map((value, i) => value - before[i]);
+  return { rate: count / seconds, cpuUs: (brokerSeconds * 1e6) / count, busyShare: ownSeconds / seconds };
+}
+
+async function failAfter(ms) {
+  await sleep(ms, null, { ref: false });
+  throw new Error(`no result within ${ms} ms`);
+}
+
+async function streamSide({ streamPort }, stream, size) {
+  const client = await new StreamClient(streamPort).open();
+  return {
+    client,
+    send: await client.publisher(stream, batch, size),
+    onConfirm: (listener) => (client.onConfirm = listener),
+    async replay(expected) {
+      let found = 0;
+      const done = new Promise((resolve) => (client.onChunk = (count) => (found += count) >= expected && resolve()));
+      await client.subscribe(stream, chunkCredit);
+      await done;
+      await client.unsubscribe();
+      return found;
+    },
+  };
+}
+
+async function amqpSide({ port }, stream, size) {
+  const client = await new Client(port).open();
+  const basic = (id, ...parts) => method(1, 60, id, parts);
+  const [qosOk, cancelOk, ack] = [11, 31, 80].map((id) => (60 << 16) + id);
+  await client.ask(method(1, 85, 10, [number(1, 0)]), (85 << 16) + 11);
+  await client.ask(basic(10, number(4, 0), number(2, prefetch), number(1, 0)), qosOk);
+  const frames = Buffer.concat(Array(batch).fill(publish(1, stream, Buffer.alloc(size, 'x'))));
+  const first = Buffer.concat([shortString('x-stream-offset'), Buffer.from('S'), number(4, 5), Buffer.from('first')]);
+  let [confirmedTag, deliveryTag] = [0, 0];
+  return {
+    client,
+    send: () => client.write(frames),
+    onConfirm(listener) {
+      client.onMethod = (name, payload) => {
+        // A stream confirms in order. A rejected message is missing in the replay.
+        const tag = name === ack ? payload.readUIntBE(6, 6) : 0;
+        if (tag <= confirmedTag) return;
+        listener(tag - confirmedTag);
+        confirmedTag = tag;
+      };
+    },
+    async replay(expected) {
+      const before = deliveryTag;
+      await new Promise((resolve) => {
+        client.onBody = () => {
+          const isLast = ++deliveryTag - before === expected;
+          if (isLast || deliveryTag % batch === 0)
+            client.write(basic(80, number(2, 0), number(6, deliveryTag), number(1, 1)));
+          if (isLast) resolve();
+        };
+        client.write(
+          basic(
+            20,
+            number(2, 0),
+            shortString(stream),
+            shortString('replay'),
+            number(1, 0),
+            number(4, first.length),
+            first,
+          ),
+        );
+      });
+      await client.ask(basic(30, shortString('replay'), number(1, 0)), cancelOk);
+      return deliveryTag - before;
+    },
+  };
+}
