@@ -14,6 +14,8 @@ import { carrierOf, type Upstream } from './questions.ts';
 import { APPEND_ENTRIES_MAX, type Append } from './stream.ts';
 
 const BATCH_BYTES = 256 * 1024;
+/** An append of this many entries with filter values gets its own chunk, because a filter selects whole chunks. */
+const FILTERED_ENTRIES_MIN = 32;
 /** With this many unanswered batches, only full ones are sent. */
 const EAGER_BATCHES = 4;
 export const UNANSWERED_BYTES_MAX = 8 * 1024 * 1024;
@@ -81,7 +83,8 @@ export class Appender implements PublishSink, Flushable {
   /** Hot path. */
   append({ name, bytes, places, filterValues }: Append, sink: PublishSink, token: number): void {
     // RabbitMQ's JavaScript client reads a sub-entry only if it is alone in its chunk.
-    const isSeparate = bytes[places[1]!]! >= 0x80;
+    const isSubEntry = bytes[places[1]!]! >= 0x80;
+    const isSeparate = isSubEntry || (filterValues !== null && filterValues.length >= FILTERED_ENTRIES_MIN);
     if (isSeparate) this.close(name);
     const batch = this.batchFor(name, places.length / 3);
     const { builder } = batch;

@@ -214,6 +214,15 @@ test('a filter selects the chunks with its values, and on request those without 
   }
 });
 
+test('large frames with different filter values do not share a chunk', async () => {
+  const client = await connect();
+  await client.createWithPublisher('selective');
+  client.socket.write(Buffer.concat(['red', 'blue', 'red'].map((value) => publishFrame(0, 0, texts(32), value))));
+  await client.subscribe(0, 'selective', FIRST, 1, { 'filter.0': 'blue' });
+  const { firstOffset, records } = await client.delivery();
+  assert.deepEqual([firstOffset, records], [32, 32]);
+});
+
 test('the deletion of a stream ends its publishers and subscriptions with one MetadataUpdate', async () => {
   const client = await connect();
   await client.createWithPublisher('deleted');
