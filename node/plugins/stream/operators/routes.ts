@@ -127,7 +127,7 @@ function list(admin: StreamAdmin, kind: string, path: string, which: string): Ro
     );
   };
   const summary = `Lists the ${kind} of the stream protocol ${which}.`;
-  return { method: 'GET', path, tag: 'management', takesVisibleVhost: true, summary, handle };
+  return { method: 'GET', path, tag: 'management', summary, handle };
 }
 
 /** Finds the connection of a request. The user must be its owner or have the tag. @throws ApiError 401, 404 */
@@ -142,7 +142,7 @@ async function ownClient(admin: StreamAdmin, { params, user }: ApiRequest, tag: 
 
 function superStreamOf(body: JsonObject) {
   const { partitions = null, 'binding-keys': keys = null, arguments: table = {} } = body;
-  const count = partitions === null ? null : Number(partitions);
+  const count = partitions === null ? null : typeof partitions === 'object' ? Number.NaN : Number(partitions);
   if (count !== null && !(Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX)) {
     throw badRequest(`partitions: expected a whole number from 1 to ${PARTITIONS_MAX}`);
   }
