@@ -148,10 +148,6 @@ const coreKeys: readonly KnownKeys[] = [
       'aws.**',
     ],
   },
-  {
-    reason: 'this protocol is not built yet',
-    patterns: ['stream.**'],
-  },
   { reason: MANAGEMENT_REASON, patterns: ['management_agent.**', 'collect_statistics'] },
   {
     reason: 'shovels and federation are configured by parameters and by plugins.rabbitmq_shovel.*',

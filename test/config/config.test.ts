@@ -160,11 +160,11 @@ test('error messages never contain passwords', () => {
 
 test("each of RabbitMQ's keys that has no effect here causes one warning with the reason", () => {
   const { warnings } = fromFile(
-    'shovel.topology.predeclared = true\nstream.heartbeat = 60\nvm_memory_calculation_strategy = rss\nssl_options.log_alert = true',
+    'shovel.topology.predeclared = true\nstream.replication.port_range.min = 6000\nvm_memory_calculation_strategy = rss\nssl_options.log_alert = true',
   );
   assert.deepEqual(warnings, [
     'rabbitmq.conf:1: shovel.topology.predeclared has no effect: shovels and federation are configured by parameters and by plugins.rabbitmq_shovel.*',
-    'rabbitmq.conf:2: stream.heartbeat has no effect: this protocol is not built yet',
+    'rabbitmq.conf:2: stream.replication.port_range.min has no effect: streams are replicated over the links between the nodes',
     'rabbitmq.conf:3: vm_memory_calculation_strategy has no effect: it configures the Erlang runtime, which Warren does not use',
     'rabbitmq.conf:4: ssl_options.log_alert has no effect: OpenSSL decides this',
   ]);

@@ -148,17 +148,6 @@ ssl_options.cacerts.: *
 ssl_options.ciphers.: *
 ssl_options.key.: DSAPrivateKey PrivateKeyInfo RSAPrivateKey
 ssl_options.versions.: *
-stream.: advertised_host advertised_port advertised_tls_host advertised_tls_port credits_required_for_unblocking
-stream.: frame_max heartbeat initial_credits ssl_cert_login tcp_listen_options
-stream.listeners.: ssl tcp
-stream.listeners.ssl.: *
-stream.listeners.tcp.: *
-stream.num_acceptors.: ssl tcp
-stream.replication.port_range.: max min
-stream.tcp_listen_options.: backlog buffer delay_send dontroute exit_on_close fd high_msgq_watermark high_watermark
-stream.tcp_listen_options.: keepalive low_msgq_watermark low_watermark nodelay port priority recbuf send_timeout
-stream.tcp_listen_options.: send_timeout_close sndbuf tos
-stream.tcp_listen_options.linger.: on timeout
 sysmon_handler.thresholds.: busy_ports busy_processes
 sysmon_handler.triggers.: distribution_port port
 sysmon_handler.triggers.process.: garbage_collection heap_size long_scheduled_execution

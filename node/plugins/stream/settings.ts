@@ -90,6 +90,11 @@ export const settings: PluginSettings = {
   ignored: [
     { reason: ERLANG_REASON, patterns: ['stream.num_acceptors.*', 'stream.tcp_listen_options.**'] },
     { reason: 'a client logs in with its certificate by the mechanism EXTERNAL', patterns: ['stream.ssl_cert_login'] },
+    { reason: 'streams are replicated over the links between the nodes', patterns: ['stream.replication.**'] },
+    {
+      reason: 'the stream protocol has no such setting here; docs/reference/configuration.md lists those that it has',
+      patterns: ['stream.**'],
+    },
   ],
   tolerated: [
     [keysOf('stream', /(backlog|credits|_unblocking|frame_max|heartbeat)$/), LIMIT],
@@ -102,6 +107,7 @@ stream.listeners.: ssl tcp
 stream.listeners.ssl.: *
 stream.listeners.tcp.: *
 stream.num_acceptors.: ssl tcp
+stream.replication.port_range.: max min
 stream.tcp_listen_options.: backlog buffer delay_send dontroute exit_on_close fd high_msgq_watermark high_watermark
 stream.tcp_listen_options.: keepalive low_msgq_watermark low_watermark nodelay port priority recbuf send_timeout
 stream.tcp_listen_options.: send_timeout_close sndbuf tos
