@@ -74,16 +74,20 @@ export class StreamCodec {
     return bytes.toString('utf8', at + 5, at + 5 + readU32BE(bytes, at + 1));
   }
 
-  /** The same for a stored message, which may be invalid. */
-  storedFilterValue(bytes: Buffer, start: number, end: number): string | null {
+  /**
+   * The same for a stored message, which may be invalid. Undefined if the value is unknown: the stream protocol sends it
+   * outside the message. Only the messages of the other protocols have a routing key.
+   */
+  storedFilterValue(bytes: Buffer, start: number, end: number): string | null | undefined {
     const { layout } = this;
-    if (bytes[start] !== 0) return null;
+    if (bytes[start] !== 0) return undefined;
     try {
       layout.read(bytes, start, end, 0);
-      return this.filterValueIn(layout.annotationsAt) ?? this.filterValueIn(layout.applicationAt);
+      const value = this.textIn(layout.annotationsAt, FILTER_NAME) ?? this.textIn(layout.applicationAt, FILTER_NAME);
+      return value ?? (this.textIn(layout.annotationsAt, REPLACED_NAMES[1]!) === null ? undefined : null);
     } catch (error) {
       // A refusal: the bytes are not AMQP 1.0.
-      if (error instanceof Amqp10Error) return null;
+      if (error instanceof Amqp10Error) return undefined;
       throw error;
     } finally {
       layout.reader.reset();
@@ -121,14 +125,14 @@ export class StreamCodec {
     }
   }
 
-  private filterValueIn(mapAt: number): string | null {
+  private textIn(mapAt: number, name: Buffer): string | null {
     if (mapAt < 0) return null;
     const { reader } = this.layout;
     let value: string | null = null;
     for (let left = this.enter(mapAt); left > 0; left--) {
       const start = this.key();
       const code = reader.bytes[reader.at]!;
-      if (equalsRange(FILTER_NAME, reader.bytes, start, reader.at) && code >= 0xa0 && code < 0xc0) {
+      if (equalsRange(name, reader.bytes, start, reader.at) && code >= 0xa0 && code < 0xc0) {
         value = reader.bytes.toString('utf8', reader.content(reader.code()), reader.at);
       } else reader.skip();
     }

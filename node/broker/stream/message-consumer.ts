@@ -171,7 +171,8 @@ export class MessageConsumer implements ChunkSink, Flushable {
     if (offset < this.from) return;
     if (values !== null) {
       const value = codec.storedFilterValue(bytes, start, end);
-      if (value === null ? !consuming.filter!.matchesUnfiltered : !values.has(value)) return;
+      // If the value is unknown, the filter of the chunk has decided.
+      if (value === null ? !consuming.filter!.matchesUnfiltered : value !== undefined && !values.has(value)) return;
     }
     if (consuming.matches?.(bytes, start, end) === false) return;
     this.deliveredCount++;

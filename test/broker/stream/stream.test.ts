@@ -140,6 +140,20 @@ describe('reading', () => {
     }
   });
 
+  test('a consumer of single messages gets whole chunks if the stream protocol has set the filter values', async () => {
+    const scene = new Scene();
+    await scene.append(scene.on(), '', ['a', 0, 'red'], ['b', 0, 'blue']);
+    await scene.append(scene.on(), '', ['c', 0, 'green']);
+    const client = new Client(scene.two.b);
+    const filter = { values: ['blue'], matchesUnfiltered: false };
+    client.subscribe({ stream: { start: FIRST, filter, matches: null, trackingName: null } }, client.queue('s'));
+    await scene.settle();
+    assert.deepEqual(
+      client.deliveries.map(({ body }) => body),
+      ['a', 'b'],
+    );
+  });
+
   test('the leader knows the lag of a consumer on another node, and the offset follows its acknowledgements', async () => {
     const scene = new Scene();
     const client = new Client(scene.two.b);

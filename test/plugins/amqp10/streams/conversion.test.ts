@@ -134,7 +134,7 @@ test('bytes that cannot be converted become the body of a message that says why'
     assert.match(first[1].v, problem);
     assert.deepEqual(others, [offsetOf(7)]);
     assert.ok(message.body().equals(payload));
-    assert.equal(codec.storedFilterValue(payload, 0, payload.length), null);
+    assert.equal(codec.storedFilterValue(payload, 0, payload.length), undefined);
   }
 });
 
