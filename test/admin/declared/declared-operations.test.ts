@@ -77,7 +77,7 @@ test('warrenctl learns arguments, options and help from the node, and prints the
     [
       'list_operations',
       0,
-      /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n(migration_.*\n)*$/,
+      /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n((migration_|\w*_stream).*\n)*$/,
     ],
     ['echo q', 0, /^vhost\tqueue\tpage_size\tall\twait\tfilter\n\/\tq\t10\tfalse\ttrue\t\n$/],
     [
@@ -199,7 +199,10 @@ test('an invalid declaration or a taken name fails the plugin, and only running 
   for (const [index, [, reason]] of cases.entries()) {
     assert.match(logged.find((line) => line.includes(`plugin wrong_${index} has failed`)) ?? '', reason);
   }
-  assert.match((await control('list_operations -s')).out, /^((?!good_).*\n)*echo\t.*\nact\t.*\n(migration_.*\n)*$/);
+  assert.match(
+    (await control('list_operations -s')).out,
+    /^((?!good_).*\n)*echo\t.*\nact\t.*\n((migration_|\w*_stream).*\n)*$/,
+  );
   await control('plugins disable sample');
   assert.equal((await control('echo q')).code, 64);
   await control('plugins enable sample');

@@ -52,7 +52,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'clients claim their deliveries before the rest is ready (rule 36)',
     file: 'node/broker/led/led-queue.js',
-    from: 'this.queue.claim(claim.holder, item);',
+    from: 'this.queue.claim?.(claim.holder, item);',
     to: ';',
     by: { lives: 'brokers' },
   },
