@@ -6,7 +6,8 @@ import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { NO_PARTS } from '../../proto/entry/message.ts';
 import type { StoredEntry } from '../replicas/replica-store.ts';
 
-export const RECENT_BYTES_MAX = 16 * 1024 * 1024;
+/** Entries that stay longer reach V8's old generation, and cause full garbage collections. */
+export const RECENT_BYTES_MAX = 1024 * 1024;
 /** The memory that the objects of one entry take, roughly. */
 export const ENTRY_OVERHEAD_BYTES = 256;
 
