@@ -40,7 +40,7 @@ const isWindows = process.platform === 'win32';
 
 const { only, folder, isLong, isListing } = readArguments();
 // The upgrade test builds three former releases before it begins.
-const fileTimeoutMs = folder === 'upgrade' ? 600_000 : 300_000;
+const fileTimeoutMs = folder === 'upgrade' ? 850_000 : 300_000;
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];
 const files = names.filter(isSelected).sort();

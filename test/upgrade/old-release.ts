@@ -24,11 +24,16 @@ const RELEASES = {
   level7: { commit: '3c36393c59', variable: 'WARREN_UPGRADE_FROM_LEVEL_7' },
 };
 
+/** The programs that were built. A build takes up to a minute. */
+const programs = new Map<string, string>();
+
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */
 export function oldRelease(name: keyof typeof RELEASES): string {
   const { commit, variable } = RELEASES[name];
   const given = process.env[variable] ?? '';
   if (given !== '') return join(given, 'bin/warren');
+  const built = programs.get(name);
+  if (built !== undefined) return built;
   const folder = temporaryFolder('old-release');
   const archive = join(folder, 'old.tar');
   try {
@@ -42,6 +47,7 @@ export function oldRelease(name: keyof typeof RELEASES): string {
   run(folder, 'tar', '-xf', archive);
   run(folder, 'npm', 'ci', '--no-audit', '--no-fund');
   run(folder, process.execPath, 'deploy/build.mjs');
+  programs.set(name, join(folder, 'bin/warren'));
   return join(folder, 'bin/warren');
 }
 
