@@ -39,7 +39,7 @@ const [longFiles, sampledFiles, isolatedFiles] = [longTests, sampledTests, isola
 const isWindows = process.platform === 'win32';
 
 const { only, folder, isLong, isListing } = readArguments();
-// The upgrade test builds three former releases before it begins.
+// The upgrade test builds seven former releases.
 const fileTimeoutMs = folder === 'upgrade' ? 850_000 : 300_000;
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];

@@ -61,7 +61,7 @@ async function nodePage(context: TestContext, { page, api, open, newPage, nodes:
       await page.getByRole('region', { name }).getByText(String(text), { exact: true }).waitFor();
     }
     await page.getByLabel('Filter settings').fill('heartbeat');
-    await page.getByRole('row', { name: 'heartbeat 60 default' }).waitFor();
+    await page.getByRole('row', { name: 'heartbeat 60 default', exact: true }).waitFor();
   });
 
   await context.test('a chart shows its values on hover and by keyboard, and has five time ranges', async () => {
