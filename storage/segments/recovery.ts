@@ -121,7 +121,7 @@ export class Recovery {
       return this.run(survey({ ...emptyExtent(file, 0, 0), last: Number.MAX_SAFE_INTEGER, end: file.bytes }));
     });
     const lost = new PositionSet();
-    // A later epoch replaces what was truncated for it, and so does a later part of the same epoch.
+    // Where parts overlap, the later epoch wins. Within one epoch, the later part wins.
     for (const { epoch, ...part } of parts.sort((a, b) => a.epoch - b.epoch || a.first - b.first)) {
       const isNewEpoch = epoch > (state.history.at(-1)?.epoch ?? 0);
       if (!isNewEpoch && part.last <= state.last) continue;

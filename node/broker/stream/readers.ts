@@ -27,7 +27,7 @@ interface Member {
 
 export class Readers {
   readonly all = new Map<HolderId, Reader>();
-  /** While true, nobody is activated, because the active members of the former leader may not have reported yet. */
+  /** While true, no member is activated. A member that was active under the former leader may not have reported yet. */
   isGathering = false;
 
   add(request: SubscribeRequest, sink: ConsumerSink): void {

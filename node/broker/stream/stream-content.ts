@@ -1,5 +1,5 @@
 /**
- * The content of a stream on its leader: appends chunks and stored offsets to the log, knows what is committed, and
+ * The content of a stream on its leader: appends chunks and stored offsets to the log, tracks the committed end, and
  * applies the retention. It keeps no message in memory. A new leader restores the state from the last segment.
  *
  * Readers see only committed entries. So an offset never refers to two different messages.

@@ -1,4 +1,4 @@
-/** Streams over AMQP 0-9-1: what they refuse, and where a consumer begins (behaviours 140 and 141). */
+/** Streams over AMQP 0-9-1: refused requests, and the start offsets of consumers (behaviours 140 and 141). */
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker, type TestScope } from '../../support/broker/broker.ts';

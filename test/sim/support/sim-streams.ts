@@ -29,7 +29,7 @@ const SIZES = [...new Array<number>(300).fill(0), ...new Array<number>(100).fill
 /** The beginning of a message: its writer, and its number among the messages of that writer. */
 const LABEL = /<(\w+) (\d+)>/g;
 
-/** What is known about one stream. */
+/** The recorded state of one stream. */
 class Book {
   readonly plan: QueuePlan;
   readonly confirmed = new Set<string>();
