@@ -39,6 +39,7 @@ const FEATURES = {
   repaired_replicas: { level: 3, description: 'A replica with damaged records fetches them from another one' },
   revived_nodes: { level: 3, description: 'A drained node can lead queues again without a restart' },
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
+  sick_nodes: { level: 9, description: 'A slow or full node leaves the in-sync sets and leads no queue' },
   stream_filtering: { level: 8, description: 'Consumers of streams can select messages by a filter value' },
   stream_queue: { level: 8, description: 'Queues of the type stream' },
   stream_single_active_consumer: { level: 8, description: 'Groups of stream consumers with one active member' },

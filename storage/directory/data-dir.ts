@@ -41,7 +41,7 @@ import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
-export const DATA_VERSION = 8;
+export const DATA_VERSION = 9;
 /** The first format with a journal. Only on Linux does a write with O_DSYNC reach the disk for certain. */
 const JOURNAL_VERSION = process.platform === 'linux' ? 7 : Infinity;
 const STREAMS_VERSION = 8;
