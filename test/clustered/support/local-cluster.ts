@@ -12,6 +12,7 @@ import type { TestContext } from 'node:test';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
+import { SlowDisks } from '../../support/sickness/slow-disks.ts';
 import { eventually } from '../../support/wait-for.ts';
 
 /** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
@@ -45,6 +46,7 @@ export class LocalCluster {
   private readonly options: readonly string[];
   private child: ChildProcess | null = null;
   private said = '';
+  private environment = process.env;
 
   /** @param program replaces `bin/warren` */
   constructor(context: { after(cleanUp: () => Promise<void>): void }, program: string | null = null) {
@@ -54,6 +56,13 @@ export class LocalCluster {
       await this.stop();
       rmSync(this.folder, { recursive: true, force: true });
     });
+  }
+
+  /** Call it before `start`. Returns null if this machine cannot slow down disks. */
+  useSlowDisks(): SlowDisks | null {
+    const disks = SlowDisks.create(this.folder);
+    this.environment = { ...process.env, ...disks?.environment };
+    return disks;
   }
 
   /** @param flags further options of the script */
@@ -67,6 +76,7 @@ export class LocalCluster {
       [script, '--data-dir', join(this.folder, 'data'), '--ready-file', readyFile, ...this.options, ...flags],
       {
         stdio: ['ignore', 'pipe', 'pipe'],
+        env: this.environment,
       },
     );
     this.child = child;

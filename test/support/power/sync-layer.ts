@@ -6,9 +6,7 @@
  *
  * Out: the options with which a WarrenProcess must be started to write the journal.
  */
-import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
-import { packageRoot } from '../broker/package-root.ts';
+import { preloadedLibrary } from '../preloaded-library.ts';
 
 /** Duration of a table's sync, like on a slow disk, so that the power can fail while LevelDB writes a table. */
 const TABLE_SYNC_MS = 60;
@@ -23,7 +21,8 @@ export interface SyncLayer {
 
 /** @param folder for the compiled library */
 export function syncLayer(folder: string): SyncLayer {
-  const library = process.env['WARREN_TEST_PLUG_LAYER'] === 'process' ? null : compile(folder);
+  if (process.env['WARREN_TEST_PLUG_LAYER'] === 'process') return insideProcess();
+  const library = preloadedLibrary('test/support/power/sync-journal.c', folder);
   return library === null ? insideProcess() : preloaded(library);
 }
 
@@ -48,13 +47,4 @@ function insideProcess(): SyncLayer {
     environment: {},
     knows: (fileName) => fileName.endsWith('.log'),
   };
-}
-
-/** Returns null if there is no compiler. */
-function compile(folder: string): string | null {
-  if (process.platform !== 'linux') return null;
-  const source = join(packageRoot(), 'test/support/power/sync-journal.c');
-  const library = join(folder, 'sync-journal.so');
-  const { status } = spawnSync('cc', ['-O1', '-shared', '-fPIC', '-o', library, source, '-ldl'], { timeout: 60_000 });
-  return status === 0 ? library : null;
 }
