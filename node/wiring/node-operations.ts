@@ -181,6 +181,7 @@ function statusOf(parts: NodeParts): NodeStatus {
     logFiles: parts.log.locations,
     alarms: alarms.names(),
     warnings: parts.warnings.list(),
+    faults: parts.warnings.faults(),
     memoryUsedBytes: memory.residentBytes,
     memoryLimitBytes: memory.limitBytes,
     heapUsedBytes: memory.heapUsedBytes,

@@ -18,7 +18,7 @@ export type Finding = {
   readonly advice: string;
   /** The recommended fix is first. */
   readonly fixes: readonly Fix[];
-  /** Only in the findings of the cluster. */
+  /** Only in the findings of the cluster, and in those about a faulty node. */
   readonly object?: FoundObject;
 };
 

@@ -6,6 +6,7 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { NodeFault } from '../../alarms/warnings.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
@@ -40,6 +41,7 @@ export interface MemberReport {
   readonly alarms: readonly string[];
   /** Sentences for the operator; see `alarms/warnings`. */
   readonly warnings: readonly string[];
+  readonly faults: readonly NodeFault[];
   readonly listeners: readonly ListenerStatus[];
 }
 
@@ -154,13 +156,14 @@ function runningText(name: string): string {
 
 /** Parses the answer of another node, which is its `NodeStatus`. */
 function reportOf(answer: Report): MemberReport {
-  const { rabbitmqVersion, warrenVersion, runtime, alarms, warnings, listeners } = answer;
+  const { rabbitmqVersion, warrenVersion, runtime, alarms, warnings, faults, listeners } = answer;
   return {
     rabbitmqVersion: String(rabbitmqVersion),
     warrenVersion: String(warrenVersion),
     runtime: String(runtime),
     alarms: Array.isArray(alarms) ? alarms.map(String) : [],
     warnings: Array.isArray(warnings) ? warnings.map(String) : [], // an earlier release sends none
+    faults: Array.isArray(faults) ? (faults as readonly NodeFault[]) : [],
     listeners: Array.isArray(listeners) ? (listeners as readonly ListenerStatus[]) : [],
   };
 }

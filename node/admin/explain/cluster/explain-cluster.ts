@@ -29,7 +29,7 @@ import { availability } from '../queue/explain-queue.ts';
 import { leaderNameOf } from '../queue/queue-facts.ts';
 import { exchangeStateOf } from '../route/exchange-facts.ts';
 import { explainExchange, messageCountOf, storeDown, typeMissing } from '../route/explain-exchange.ts';
-import { explainMajority, explainNode, explainRunning } from './explain-node.ts';
+import { explainFaults, explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
 import { type ExchangeReport, reportExchange, runningIds, type Survey, surveyNode } from './local-survey.ts';
 
@@ -57,7 +57,8 @@ export class ClusterExplainer {
     for (const task of tasks) if (viewer?.vhosts.includes(task.vhost) ?? true) this.addTask(groups, task);
     for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
     const majority = status === null ? null : explainMajority(status.members);
-    const explanation = explanationOf('the cluster', [majority, ...groups.findings(), incomplete]);
+    const faults = explainFaults(status?.members ?? []);
+    const explanation = explanationOf('the cluster', [...faults, majority, ...groups.findings(), incomplete]);
     const facts = {
       ...explanation,
       isHealthy: explanation.findings.every(({ severity }) => severity === 'note'),
@@ -71,7 +72,9 @@ export class ClusterExplainer {
 
   async node(name: string): Promise<Explanation> {
     const { members } = await this.parts.cluster.status();
-    return explanationOf(`node '${name}'`, [...(await this.nodeFindings(name, members)), explainMajority(members)]);
+    const faults = explainFaults(members).filter(({ object }) => object?.name === name);
+    const findings = await this.nodeFindings(name, members);
+    return explanationOf(`node '${name}'`, [...faults, ...findings, explainMajority(members)]);
   }
 
   async exchange(vhost: Vhost, exchange: Exchange, viewer: Viewer | null): Promise<Explanation> {

@@ -1,5 +1,6 @@
 /** Explains a node: whether it runs, what its failure means for the queues, and its alarms and warnings. Pure. */
 
+import { FAULT_CAUSES } from '../../../alarms/warnings.ts';
 import { count, names } from '../../../base/words.ts';
 import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import type { NodeHoldings } from '../../peers/node-removal.ts';
@@ -32,8 +33,27 @@ export function explainRunning({ name, report, isDrained }: MemberStatus): Findi
   return [
     ...(alarm === null ? [] : [problem(alarm.code, alarm.sentence, alarm.evidence, alarm.advice)]),
     ...(isDrained ? [warning('node-drained', drained, [], 'Restart it when the maintenance is complete.')] : []),
-    ...report.warnings.map((text) => warning('node-warning', `The node warns: ${text.replace(/\.$/, '')}.`, [], '')),
+    ...report.warnings
+      .filter((text) => !report.faults.some((fault) => fault.text === text))
+      .map((text) => warning('node-warning', `The node warns: ${text.replace(/\.$/, '')}.`, [], '')),
   ];
+}
+
+/**
+ * Returns one finding for each faulty node and cause that a member warns about. These come before all other findings,
+ * which are often their effects.
+ */
+export function explainFaults(members: readonly MemberStatus[]): Finding[] {
+  const faults = members.flatMap(({ name, report }) => (report?.faults ?? []).map((fault) => ({ ...fault, by: name })));
+  faults.sort((a, b) => FAULT_CAUSES.indexOf(a.cause) - FAULT_CAUSES.indexOf(b.cause) || a.node.localeCompare(b.node));
+  return faults.flatMap((fault) => {
+    const same = faults.filter(({ node, cause }) => node === fault.node && cause === fault.cause);
+    if (same[0] !== fault) return [];
+    const { text, node } = fault;
+    const sentence = text.startsWith(node) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+    const finding = problem(fault.cause, `${sentence}.`, [`reported by ${names(same.map(({ by }) => by))}`]);
+    return [{ ...finding, object: { kind: 'node', vhost: '', name: node } }];
+  });
 }
 
 export function explainMajority(members: readonly MemberStatus[]): Finding | null {

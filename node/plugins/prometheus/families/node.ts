@@ -44,6 +44,11 @@ export function healthMetrics({ status, metadata, operations }: NodeReading): Me
     gauge('rabbitmq_unreachable_cluster_peers_count', 'Members that this node cannot reach', unreachable),
     gauge('warren_build_info', 'Version of Warren', [{ labels: { version: status.warrenVersion }, value: 1 }]),
     gauge('warren_warnings', 'Warnings that warrenctl status shows', status.warnings.length),
+    gauge(
+      'warren_node_fault',
+      '1 for each faulty node that this node warns about',
+      status.faults.map(({ node, cause }) => ({ labels: { node, cause }, value: 1 })),
+    ),
     gauge('process_start_time_seconds', 'Unix time of the process start', Math.floor(performance.timeOrigin / 1000)),
     counter('process_cpu_seconds_total', 'Processor time of all threads', (user + system) / 1e6),
   ];
