@@ -18,7 +18,8 @@ import { ClusterTime } from '../time/cluster-time.ts';
 import type { RunningTime } from '../time/running-time.ts';
 import { Discovery, type Founders } from './discovery.ts';
 import { FeatureUpgrade } from './feature-upgrade.ts';
-import { Liveness, type LivenessEvents } from './liveness.ts';
+import { Health, type HealthLimits } from './health.ts';
+import { Liveness } from './liveness.ts';
 import { MembershipDriver } from './membership-driver.ts';
 import { MetadataDriver, TICK_MS } from './metadata-driver.ts';
 import type { MetadataDriverEvents, Timers } from './metadata-driver-options.ts';
@@ -26,16 +27,15 @@ import { MissingVoters, type VotersEvents } from './missing-voters.ts';
 import type { Founding } from './registration.ts';
 import { StartRefused } from './start-refused.ts';
 
-export interface ClusterMemberEvents
-  extends Pick<MetadataDriverEvents, 'onFatal' | 'onLeader' | 'log'>,
-    LivenessEvents,
-    VotersEvents {
+export interface ClusterMemberEvents extends Pick<MetadataDriverEvents, 'onFatal' | 'onLeader' | 'log'>, VotersEvents {
   /** Called every few seconds while the node has no cluster, with the reason. */
   onWaiting(text: string): void;
 }
 
 /** The maximum number of ticks that `stepDown` waits. A nearby member takes over in a few milliseconds. */
 const STEP_DOWN_TICKS = 500 / TICK_MS;
+/** Ticks between two attempts of a sick controller to step down. The log accepts no command during an attempt. */
+const STEP_DOWN_AGAIN_TICKS = 3000 / TICK_MS;
 /**
  * Ticks that a start waits for links with the other members. This is shorter than raft's shortest time-out. A running
  * member accepts or refuses a link much sooner.
@@ -68,11 +68,13 @@ export interface ClusterMemberOptions {
   readonly random: () => number;
   /** Silence after which a node is considered dead (`cluster.node_timeout`). */
   readonly nodeTimeoutMs: number;
+  readonly healthLimits: HealthLimits;
   readonly events: ClusterMemberEvents;
 }
 
 export class ClusterMember {
   readonly metadata: MetadataDriver;
+  readonly health: Health;
   readonly liveness: Liveness;
   readonly membership: MembershipDriver;
   readonly clusterTime: ClusterTime;
@@ -89,6 +91,7 @@ export class ClusterMember {
   private objection: string | null = null;
   /** Ticks left until this node stops waiting for links and starts the metadata log. 0 if it is not waiting. */
   private linkingTicks = 0;
+  private stayingTicks = 0;
   private readonly linkedNames = new Set<string>();
 
   /** Reads the store and subscribes to the network. Call it before the first link. */
@@ -111,7 +114,8 @@ export class ClusterMember {
       },
     });
     const { metadata } = this;
-    this.liveness = new Liveness(node, metadata, network, clock, turn, options.nodeTimeoutMs, events);
+    this.health = new Health(node.nodeId, options.healthLimits, metadata.view);
+    this.liveness = new Liveness(node, metadata, network, clock, turn, options.nodeTimeoutMs, this.health);
     metadata.catchUp = () => this.liveness.catchUp();
     this.membership = new MembershipDriver(node, metadata, network, (nodeId) => this.liveness.appliedIndexOf(nodeId), {
       onRemoved: (text) => this.onRemoved(text),
@@ -294,9 +298,19 @@ export class ClusterMember {
     this.discovery.tick();
     this.liveness.tick();
     this.membership.tick();
+    this.stepDownIfSick();
     this.clusterTime.tick();
     this.missingVoters.tick();
     this.featureUpgrade.tick();
+  }
+
+  /** Lets a healthier node lead the metadata log, because every change waits for the controller's disk and process. */
+  private stepDownIfSick(): void {
+    const { health, options } = this;
+    if (--this.stayingTicks > 0 || !this.metadata.isController) return;
+    if (health.of(options.node.nodeId).sickness === null) return;
+    this.stayingTicks = STEP_DOWN_AGAIN_TICKS;
+    this.membership.letOthersLead((nodeId) => health.isHealthier(nodeId));
   }
 
   /**

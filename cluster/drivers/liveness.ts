@@ -1,7 +1,7 @@
 /**
  * Tracks which nodes are alive, and whether this node may act on its own (lease) or is behind.
  *
- *   every node  -> every other   alive: its applied index; after each change, and at least every 100 ms
+ *   every node  -> every other   alive: its applied index and its `Health`; after each change, and at least every 100 ms
  *   controller  -> every member  heartbeat, every 50 ms: the last `alive` that it received from this member,
  *                                the last heartbeat that a majority answered, and the applied indexes of all nodes
  *   member      -> controller    answer: how long ago it heard from each other node, unless that node's port is closed
@@ -29,6 +29,7 @@ import {
   type HeartbeatFrame,
 } from '../../proto/peer/member-frames.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
+import { hasFeature } from '../metadata/features.ts';
 import {
   type FrameHandler,
   PeerChannel,
@@ -36,6 +37,7 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
+import type { Health } from './health.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 import { type NodeSigns, NodeStates } from './node-states.ts';
 
@@ -59,16 +61,11 @@ const CATCH_UP_MS_MAX = 2000;
 /** Number of remembered heartbeats, and of remembered `alive` messages. They cover a few seconds. */
 const REMEMBERED = 64;
 
-export interface LivenessEvents {
-  /** Called when a node's disk stalls or recovers. */
-  onDiskStalled(nodeId: string, isStalled: boolean): void;
-}
-
 interface Peer extends NodeSigns {
   appliedIndex: number;
   aliveNumber: number;
+  aliveAtMs: number;
   answeredNumber: number;
-  isDiskStalled: boolean;
 }
 
 interface Behind {
@@ -102,12 +99,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   private readonly clock: Clock;
   private readonly turn: TurnQueue;
   private readonly nodeTimeoutMs: number;
-  private readonly events: LivenessEvents;
+  private readonly health: Health;
   private readonly nodeStates: NodeStates;
   private readonly peers = new Map<string, Peer>();
   private readonly startedAtMs: number;
   private ticks = 0;
-  private isOwnDiskStalled = false;
   private aliveNumber = 0;
   private readonly aliveSentMs: number[] = [];
   private beatNumber = 0;
@@ -130,7 +126,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     clock: Clock,
     turn: TurnQueue,
     nodeTimeoutMs: number,
-    events: LivenessEvents,
+    health: Health,
   ) {
     this.node = node;
     this.driver = driver;
@@ -138,7 +134,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.clock = clock;
     this.turn = turn;
     this.nodeTimeoutMs = nodeTimeoutMs;
-    this.events = events;
+    this.health = health;
     this.startedAtMs = clock.monotonicMs();
     this.nodeStates = new NodeStates(node, driver, network, {
       signsOf: (nodeId) => this.peerOf(nodeId),
@@ -147,6 +143,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     network.subscribe(this);
     for (const kind of [FrameKind.alive, FrameKind.heartbeat, FrameKind.heartbeatAnswer]) network.handle(kind, this);
     driver.onAppliedMoved(() => this.onApplied());
+    health.subscribe((nodeId) => nodeId === node.nodeId && turn.markDirty(this));
   }
 
   /** Call it every 50 ms. */
@@ -159,22 +156,6 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     const nowMs = this.clock.monotonicMs();
     // Without the lease, this node may have been paused and unable to hear the other nodes.
     if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs);
-  }
-
-  /**
-   * Records whether this node's disk is stalled, which means that it has completed no sync for too long while writes
-   * wait.
-   */
-  setDiskStalled(isStalled: boolean): void {
-    if (isStalled === this.isOwnDiskStalled) return;
-    this.isOwnDiskStalled = isStalled;
-    this.events.onDiskStalled(this.node.nodeId, isStalled);
-    this.turn.markDirty(this);
-  }
-
-  /** Returns whether the node reports that its disk is stalled. */
-  isDiskStalled(nodeId: string): boolean {
-    return nodeId === this.node.nodeId ? this.isOwnDiskStalled : this.peers.get(nodeId)?.isDiskStalled === true;
   }
 
   /** Returns whether this node holds the lease. Only then may it commit without another replica (rule 39). */
@@ -241,12 +222,16 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   flush(): void {
     const { incarnation } = this.node;
     const number = ++this.aliveNumber;
-    this.aliveSentMs[number % REMEMBERED] = this.clock.monotonicMs();
-    const { appliedIndex } = this.driver;
-    for (const nodeId of this.peers.keys()) {
+    const nowMs = this.clock.monotonicMs();
+    this.aliveSentMs[number % REMEMBERED] = nowMs;
+    const { appliedIndex, view } = this.driver;
+    const { isDiskStalled, ...own } = this.health.of(this.node.nodeId);
+    for (const [nodeId, { aliveNumber, aliveAtMs }] of this.peers) {
       const link = this.network.linkOf(nodeId);
       if (link === 0) continue;
-      const frame = encodeAlive({ incarnation, appliedIndex, number, isDiskStalled: this.isOwnDiskStalled });
+      const heard = { heardNumber: aliveNumber, heardAgoMs: Math.round(nowMs - aliveAtMs) };
+      const vitals = hasFeature(view, 'sick_nodes') ? { ...own, ...heard } : null;
+      const frame = encodeAlive({ incarnation, appliedIndex, number, isDiskStalled, vitals });
       this.network.send(nodeId, link, PeerChannel.control, frame);
     }
   }
@@ -264,6 +249,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   onLinkDown(nodeId: string, _link: number, isRefused: boolean): void {
+    this.health.onLinkDown(nodeId);
     if (this.driver.view.get('nodes', nodeId) === null) this.peers.delete(nodeId);
     else this.peerOf(nodeId).refusedAtMs = isRefused ? this.clock.monotonicMs() : -1;
   }
@@ -291,16 +277,23 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   private onAlive(nodeId: string, frame: Uint8Array): void {
-    const { incarnation, appliedIndex, number, isDiskStalled } = decodeAlive(frame);
+    const alive = decodeAlive(frame);
+    const { incarnation, appliedIndex, number, vitals } = alive;
     const peer = this.peerOf(nodeId);
     setIncarnation(peer, incarnation);
-    peer.heardAtMs = this.clock.monotonicMs();
+    peer.heardAtMs = peer.aliveAtMs = this.clock.monotonicMs();
     peer.aliveNumber = number;
     peer.appliedIndex = appliedIndex;
+    const sentMs = this.sentMsOf(vitals?.heardNumber ?? 0);
+    const roundTripMs = vitals === null || sentMs === null ? null : peer.aliveAtMs - sentMs - vitals.heardAgoMs;
+    this.health.onAlive(nodeId, alive, roundTripMs);
     this.driver.reportApplied(nodeId, incarnation, appliedIndex);
-    if (isDiskStalled === peer.isDiskStalled) return;
-    peer.isDiskStalled = isDiskStalled;
-    this.events.onDiskStalled(nodeId, isDiskStalled);
+  }
+
+  /** Returns when this node has sent an `alive`. Null if it does not remember that. */
+  private sentMsOf(number: number): number | null {
+    const isRemembered = number > 0 && number <= this.aliveNumber && number > this.aliveNumber - REMEMBERED;
+    return isRemembered ? this.aliveSentMs[number % REMEMBERED]! : null;
   }
 
   private onApplied(): void {
@@ -393,11 +386,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.driver.reportLeaderIndex(committedIndex);
     for (const other of heartbeat.applied)
       this.driver.reportApplied(other.nodeId, other.incarnation, other.appliedIndex);
-    const isRemembered = heardNumber > 0 && heardNumber > this.aliveNumber - REMEMBERED;
-    if (isRemembered) {
-      const sinceMs = this.aliveSentMs[heardNumber % REMEMBERED] ?? Number.NEGATIVE_INFINITY;
-      this.remember({ term, number, sinceMs, index: committedIndex });
-    }
+    const sinceMs = this.sentMsOf(heardNumber);
+    if (sinceMs !== null) this.remember({ term, number, sinceMs, index: committedIndex });
     this.confirm(term, confirmedNumber);
     this.received = { nodeId, link, term, number };
     this.answer(this.received);
@@ -466,8 +456,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
         incarnation: 0,
         appliedIndex: 0,
         aliveNumber: 0,
+        aliveAtMs: 0,
         answeredNumber: 0,
-        isDiskStalled: false,
         isProposing: false,
         endedIncarnation: 0,
       };

@@ -157,9 +157,9 @@ export class MemberReconciler {
   }
 
   /** Asks the linked voter with the longest log to become the leader. */
-  letOthersLead({ voters }: RaftStatus['membership']): void {
+  letOthersLead({ voters }: RaftStatus['membership'], isFit = (_nodeId: string) => true): void {
     let best = '';
-    for (const voter of voters) {
+    for (const voter of voters.filter(isFit)) {
       if (voter === this.nodeId || this.network.linkOf(voter) === 0 || this.leaving.has(voter)) continue;
       if (best === '' || this.driver.matchOf(voter) > this.driver.matchOf(best)) best = voter;
     }

@@ -134,9 +134,9 @@ export class MembershipDriver implements PeerListener, FrameHandler {
   }
 
   /** Hands the role of the controller to a linked member before this node stops. */
-  letOthersLead(): void {
+  letOthersLead(isFit?: (nodeId: string) => boolean): void {
     const { status } = this.driver;
-    if (status !== null) this.reconciler.letOthersLead(status.membership);
+    if (status !== null) this.reconciler.letOthersLead(status.membership, isFit);
   }
 
   /** Call it every 50 ms. */

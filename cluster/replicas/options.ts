@@ -5,6 +5,7 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
+import type { Health } from '../drivers/health.ts';
 import type { ProposalSink } from '../drivers/proposals.ts';
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition, QueueDefinition } from '../metadata/definitions.ts';
@@ -28,8 +29,6 @@ export interface ReplicationLiveness {
   isLeaseHeld(nowMs: number): boolean;
   /** Returns true if that node has been silent for so long that its lease has expired. For the controller only. */
   isSilent(nodeId: string, nowMs: number): boolean;
-  /** Whether the disk of that node completes no writes, as the node itself reports. Also works for this node. */
-  isDiskStalled(nodeId: string): boolean;
 }
 
 /** Implemented by MetadataPolicySource. */
@@ -56,6 +55,7 @@ export interface ReplicationOptions {
   /** Calls `run` once after the given time. */
   readonly after: (ms: number, run: () => void) => void;
   readonly liveness: ReplicationLiveness;
+  readonly health: Pick<Health, 'severityOf' | 'subscribe'>;
   readonly policies: QueuePolicies;
   /** Must subscribe to the metadata before the replication driver does. */
   readonly placement: QueuePlacement;

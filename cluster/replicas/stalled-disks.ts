@@ -69,13 +69,13 @@ export class StalledDisks implements PeerListener {
 
   /** Returns the ids and names of nodes that cannot confirm. */
   private stalledNodes(nowMs: number): ReadonlyMap<string, string> {
-    const { metadata, liveness, network, node } = this.options;
+    const { metadata, health, network, node } = this.options;
     const rows = [...metadata.view.rows('nodes')];
     const linked = rows.filter(({ nodeId }) => nodeId === node.nodeId || network.linkOf(nodeId) !== 0);
     // If this node has no links to a majority, it is probably the one that is cut off.
     const isConnected = linked.length > rows.length / 2;
     const isCutOff = (nodeId: string): boolean => nowMs - (this.lossyAtMs.get(nodeId) ?? nowMs) >= RELAY_MS;
-    const stalled = rows.filter(({ nodeId }) => liveness.isDiskStalled(nodeId) || (isConnected && isCutOff(nodeId)));
+    const stalled = rows.filter(({ nodeId }) => health.severityOf(nodeId) === 3 || (isConnected && isCutOff(nodeId)));
     return new Map(stalled.map(({ nodeId, name }) => [nodeId, name]));
   }
 

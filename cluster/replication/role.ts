@@ -37,6 +37,18 @@ export interface QueueRole {
   readonly metadataIndex: number;
 }
 
+/** How sick a node is. A higher number is worse. */
+export const Severity = {
+  none: 0,
+  /** Much slower than its peers, or on probation after any sickness. */
+  slow: 1,
+  /** Its disk alarm is raised. */
+  full: 2,
+  /** Its disk completes no write. */
+  stalled: 3,
+} as const;
+export type Severity = (typeof Severity)[keyof typeof Severity];
+
 export function replicaOf(role: QueueRole, nodeId: string): ReplicaRole | null {
   for (const replica of role.replicas) if (replica.nodeId === nodeId) return replica;
   return null;

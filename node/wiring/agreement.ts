@@ -1,5 +1,6 @@
 /** Opens the metadata of a node, alone or as a member of a cluster. */
 import { randomBytes } from 'node:crypto';
+import type { Health } from '../../cluster/drivers/health.ts';
 import { type Founding, MetadataDriver } from '../../cluster/drivers/metadata-driver.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { featureLevelOf } from '../../cluster/metadata/features.ts';
@@ -17,6 +18,7 @@ import { ClockWarning } from '../alarms/clock-warning.ts';
 import { referencedTimers } from '../base/repeaters.ts';
 import type { Stops } from '../base/stops.ts';
 import { warrenVersion } from '../base/version.ts';
+import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import { RemotePeers } from '../broker/remote/remote-peers.ts';
 import { clusterSettingsOf } from '../discovery/cluster-settings.ts';
 import { inCategory } from '../logging/category.ts';
@@ -34,6 +36,8 @@ interface AgreementParts extends Pick<NodeParts, 'name' | 'stores' | 'warnings' 
 interface Agreement {
   readonly metadata: MetadataDriver;
   readonly network: PeerNetwork | null;
+  /** The alarms and sicknesses of all nodes. Null on a single node. */
+  readonly health: Health | null;
   /** The certificates of the links to other nodes, or null without TLS. */
   readonly tls: WatchedTls | null;
   /** Receives metadata changes before the broker does. */
@@ -45,7 +49,7 @@ interface Agreement {
   /** Resolves when this node is registered. No frame from another node arrives before this call. */
   begin(): Promise<void>;
   /** Starts the replication of queues. `listener` is told which queues this node leads. */
-  replicate(listener: LeadershipListener): void;
+  replicate(listener: LeadershipListener, alarms: BrokerAlarmBoard): void;
   /** Returns the nodes whose clocks differ from those of the majority. */
   clockDifferences(): readonly ClockDifference[];
   /** Transfers the leadership of queues and of the metadata log to other nodes, if possible. Called before a stop. */
@@ -74,8 +78,9 @@ export async function joinAgreement(parts: AgreementParts, stops: Stops) {
     const clockWarning = new ClockWarning(warnings, (id) => metadata.view.get('nodes', id)?.name ?? id);
     stops.add(referencedTimers.every(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));
   }
-  const { policies, placement, replicate, handOver } = agreement;
-  return { metadata, policies, placement, remote, peers, questions: peers?.questions ?? null, replicate, handOver };
+  const { health, policies, placement, replicate, handOver } = agreement;
+  const questions = peers?.questions ?? null;
+  return { metadata, health, policies, placement, remote, peers, questions, replicate, handOver };
 }
 
 async function openAgreement(parts: AgreementParts): Promise<Agreement> {
@@ -98,12 +103,13 @@ async function openAgreement(parts: AgreementParts): Promise<Agreement> {
     return {
       metadata,
       network: cluster.network,
+      health: cluster.member.health,
       tls: cluster.tls,
       policies: cluster.replication.policies,
       placement: cluster.replication.placement,
       peers: () => cluster.peers(),
       begin: () => cluster.begin(),
-      replicate: (listener) => cluster.replication.begin(listener),
+      replicate: (listener, alarms) => cluster.replication.begin(listener, alarms),
       clockDifferences: () => cluster.member.clusterTime.differences(),
       handOver: () => cluster.handOver(),
       stop: () => cluster.stop(),
@@ -130,6 +136,7 @@ async function openAgreement(parts: AgreementParts): Promise<Agreement> {
   return {
     metadata,
     network: null,
+    health: null,
     tls: null,
     policies,
     placement: null,

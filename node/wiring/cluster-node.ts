@@ -84,7 +84,7 @@ export class ClusterNode {
   static async open(parts: ClusterNodeParts): Promise<ClusterNode> {
     const { options, settings, stores, turn, time, node, warnings } = parts;
     const { log, clock } = options;
-    const { clusterNodeTimeoutMs } = options.config.values;
+    const { clusterNodeTimeoutMs, clusterSlowNodeDelayMs, clusterSickNodeProbationMs } = options.config.values;
     const { cookie, secondaryCookie, tls } = await readLinkFiles(options.config.values);
     const patience = patienceOf(clusterNodeTimeoutMs);
     let member: ClusterMember | null = null;
@@ -132,15 +132,12 @@ export class ClusterNode {
       time,
       random: Math.random,
       nodeTimeoutMs: clusterNodeTimeoutMs,
+      healthLimits: { slowDelayMs: clusterSlowNodeDelayMs, probationMs: clusterSickNodeProbationMs },
       events: {
         onFatal: (error) => options.onFatal(error),
         onLeader: (leader, term) => log.debug('metadata leader', inCategory('ra', { leader, term })),
         log: (line) => log.debug(line.text, inCategory('ra', { raft: line.level })),
         onWaiting: (text) => log.info(text),
-        onDiskStalled: (nodeId, isStalled) => {
-          const name = member?.metadata.view.get('nodes', nodeId)?.name ?? nodeId;
-          log.warn(`the disk of ${name} ${isStalled ? 'takes no writes' : 'takes writes again'}`);
-        },
         onVotersMissing: (names, voterCount) => {
           const text = votersMissingText(names.length, voterCount);
           if (names.length === 0) log.info(text);

@@ -13,6 +13,7 @@ import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts'
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
+import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
 import type { NodeStores } from '../stores/stores.ts';
@@ -44,7 +45,7 @@ export class NodeReplication {
     this.parts = parts;
     const { options, stores, turn, node, member, network } = parts;
     const { log, clock, config } = options;
-    const { metadata, liveness } = member;
+    const { metadata, liveness, health } = member;
     this.policies = new MetadataPolicySource(metadata.view, (text) => log.info(text));
     metadata.subscribe(this.policies);
     const { values, isSet } = config;
@@ -62,6 +63,7 @@ export class NodeReplication {
       clock,
       after: (ms, run) => void setTimeout(run, ms),
       liveness,
+      health,
       policies,
       placement: this.placement,
       replicaLagMaxMs: config.values.clusterReplicaLagMaxMs,
@@ -75,13 +77,13 @@ export class NodeReplication {
   }
 
   /** Starts to lead and follow queues. Call it when the broker has loaded. */
-  begin(listener: LeadershipListener): void {
+  begin(listener: LeadershipListener, alarms: BrokerAlarmBoard): void {
     this.driver.begin(listener);
     const { warnings, member, options } = this.parts;
     const replicaWarnings = new ReplicaWarnings(warnings, member.metadata.view);
     let ticks = 0;
     const timer = setInterval(() => {
-      this.watchDisk();
+      this.examine(alarms);
       this.driver.tick();
       if (++ticks % WARNING_TICKS !== 0) return;
       const vacant = this.driver.promotions.late(options.clock.monotonicMs());
@@ -92,10 +94,12 @@ export class NodeReplication {
     this.stopTicks = () => clearInterval(timer);
   }
 
-  private watchDisk(): void {
+  private examine(board: BrokerAlarmBoard): void {
     const { options, stores, member } = this.parts;
-    const stalledMs = stores.stalls.look(options.clock.monotonicMs());
-    member.liveness.setDiskStalled(stalledMs > options.config.values.clusterDiskStallMaxMs);
+    const nowMs = options.clock.monotonicMs();
+    const isDiskStalled = stores.stalls.look(nowMs) > options.config.values.clusterDiskStallMaxMs;
+    const alarms = { memory: board.isRaised('memory'), disk: board.isRaised('disk') };
+    member.health.examine({ alarms, isDiskStalled, diskDelayMs: stores.stalls.delayMs }, nowMs);
   }
 
   /** Transfers the leadership of this node's queues where possible, within a time limit. */

@@ -95,7 +95,7 @@ export async function loadBroker(
   metadata.subscribe(metadataWarnings);
   stops.add(exchangeTypes.subscribe((type) => metadataWarnings.checkAgain(type === null ? 'policies' : 'exchanges')));
   for (const _ of metadataWarnings.load()) await new Promise<void>((resolve) => setImmediate(resolve));
-  if (broker.leaderships !== null) node.replicate(broker.leaderships);
+  if (broker.leaderships !== null) node.replicate(broker.leaderships, broker.alarms);
   stops.own(brokerClock).start(broker);
   return { broker, permissions };
 }

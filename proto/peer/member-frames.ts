@@ -5,7 +5,8 @@
  *
  *   proposal          term, number, incarnation, text of the command
  *   proposal refused  number, outcome (u8), reason
- *   alive             incarnation, applied index, number, flags (u8: 1 its disk stalls)
+ *   alive             incarnation, applied index, number, flags (u8: 1 its disk stalls, 2 vitals follow), vitals:
+ *                     memory alarm (u8), disk alarm (u8), sickness (u8, 0: none), delay, heard number, heard ago
  *   heartbeat         term, number, number of the last `alive` received from this member, confirmed number, committed index,
  *                     list of (node id, incarnation, applied index)
  *   heartbeat answer  term, number, list of (node id, milliseconds since the node was heard)
@@ -56,6 +57,22 @@ export interface AliveFrame {
   /** Rises with each `alive` frame, to any node. */
   readonly number: number;
   readonly isDiskStalled: boolean;
+  /** Null without the feature `sick_nodes`. */
+  readonly vitals: Vitals | null;
+}
+
+export const SICKNESSES = ['stalled-disk', 'full-disk', 'slow-disk', 'slow-process', 'slow-network'] as const;
+export type Sickness = (typeof SICKNESSES)[number];
+
+export interface Vitals {
+  readonly alarms: { readonly memory: boolean; readonly disk: boolean };
+  /** The sender's verdict about itself. */
+  readonly sickness: Sickness | null;
+  /** How long the sender makes work wait. */
+  readonly delayMs: number;
+  /** The receiver's last `alive` that the sender has got (0: none), and when. They give the round-trip time. */
+  readonly heardNumber: number;
+  readonly heardAgoMs: number;
 }
 
 export interface HeartbeatFrame {
@@ -161,12 +178,19 @@ export function decodeProposalRefused(frame: Uint8Array): ProposalRefusedFrame {
   });
 }
 
-export function encodeAlive({ incarnation, appliedIndex, number, isDiskStalled }: AliveFrame): Buffer {
-  const writer = begin(FrameKind.alive, 32);
+export function encodeAlive({ incarnation, appliedIndex, number, isDiskStalled, vitals }: AliveFrame): Buffer {
+  const writer = begin(FrameKind.alive, 64);
   writer.u64(incarnation);
   writer.u64(appliedIndex);
   writer.u64(number);
-  writer.u8(isDiskStalled ? 1 : 0);
+  writer.u8((isDiskStalled ? 1 : 0) | (vitals === null ? 0 : 2));
+  if (vitals !== null) {
+    const { alarms, sickness, delayMs, heardNumber, heardAgoMs } = vitals;
+    writer.u8(alarms.memory ? 1 : 0);
+    writer.u8(alarms.disk ? 1 : 0);
+    writer.u8(sickness === null ? 0 : 1 + SICKNESSES.indexOf(sickness));
+    for (const value of [delayMs, heardNumber, heardAgoMs]) writer.u64(value);
+  }
   return writer.finish();
 }
 
@@ -174,8 +198,17 @@ export function decodeAlive(frame: Uint8Array): AliveFrame {
   return decode('sign of life', frame, (reader) => {
     const incarnation = whole(reader);
     const appliedIndex = whole(reader);
-    return { incarnation, appliedIndex, number: whole(reader), isDiskStalled: flag(reader) };
+    const number = whole(reader);
+    const flags = atMost('flag', reader.u8(), 3);
+    const vitals = (flags & 2) === 0 ? null : readVitals(reader);
+    return { incarnation, appliedIndex, number, isDiskStalled: (flags & 1) !== 0, vitals };
   });
+}
+
+function readVitals(reader: ByteReader): Vitals {
+  const alarms = { memory: flag(reader), disk: flag(reader) };
+  const sickness = SICKNESSES[atMost('sickness', reader.u8(), SICKNESSES.length) - 1] ?? null;
+  return { alarms, sickness, delayMs: whole(reader), heardNumber: whole(reader), heardAgoMs: whole(reader) };
 }
 
 export function encodeHeartbeat(heartbeat: HeartbeatFrame): Buffer {

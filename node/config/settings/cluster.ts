@@ -113,6 +113,20 @@ export const clusterSettings = {
     unit: 'milliseconds',
     doc: "Longest time that a node's disk may complete no write while writes are pending. After that, other nodes take over the queues that this node leads, if they have a replica in sync.",
   }),
+  clusterSlowNodeDelayMs: scalar({
+    key: 'cluster.slow_node_delay',
+    type: integer(10, 600_000),
+    default: 50,
+    unit: 'milliseconds',
+    doc: 'Smallest delay of disk, process or network at which a node counts as [sick](../operating/cluster-failures.md#a-node-is-sick), if its peers are five times as fast.',
+  }),
+  clusterSickNodeProbationMs: scalar({
+    key: 'cluster.sick_node_probation',
+    type: integer(100, 600_000),
+    default: 10_000,
+    unit: 'milliseconds',
+    doc: 'Time for which a sick node must be healthy before it returns. It doubles with each relapse, at most five times.',
+  }),
   clusterSpreadLeaders: scalar({
     key: 'cluster.spread_leaders',
     type: boolean,

@@ -18,7 +18,7 @@ test('leaderships move from a node with a stalled disk to members with working d
     metadata,
     node: { nodeId: 'C' },
     network: { subscribe() {}, linkOf: () => 1 },
-    liveness: { isDiskStalled: (nodeId: string) => stalled.has(nodeId) },
+    health: { severityOf: (nodeId: string) => (stalled.has(nodeId) ? 3 : 0) },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
   const disks = new StalledDisks(options);
@@ -47,7 +47,7 @@ test('leaderships move from a node whose links lose data, unless another node re
     node: { nodeId: 'C' },
     network: { subscribe() {}, linkOf: (nodeId: string) => Number(linked.has(nodeId)) },
     clock: { monotonicMs: () => nowMs },
-    liveness: { isDiskStalled: () => false },
+    health: { severityOf: () => 0 },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
   const disks = new StalledDisks(options);

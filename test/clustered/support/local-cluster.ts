@@ -16,7 +16,7 @@ import { SlowDisks } from '../../support/sickness/slow-disks.ts';
 import { eventually } from '../../support/wait-for.ts';
 
 /** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
-export const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max'].map(
+export const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max', 'slow_node_delay'].map(
   (key) => `--set=cluster.${key}=10000`,
 );
 

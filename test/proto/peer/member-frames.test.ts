@@ -92,7 +92,21 @@ const CODECS: readonly Codec<unknown>[] = [
   ),
   codec(
     'alive',
-    fc.record({ incarnation: whole, appliedIndex: whole, number: whole, isDiskStalled: fc.boolean() }),
+    fc.record({
+      incarnation: whole,
+      appliedIndex: whole,
+      number: whole,
+      isDiskStalled: fc.boolean(),
+      vitals: fc.option(
+        fc.record({
+          alarms: fc.record({ memory: fc.boolean(), disk: fc.boolean() }),
+          sickness: fc.constantFrom(null, ...members.SICKNESSES),
+          delayMs: whole,
+          heardNumber: whole,
+          heardAgoMs: whole,
+        }),
+      ),
+    }),
     members.encodeAlive,
     members.decodeAlive,
   ),
@@ -213,7 +227,7 @@ test('the parts of a snapshot add up to the snapshot, and parts with an excessiv
 });
 
 test('errors name a later version, an impossible list length, and trailing bytes', () => {
-  const frame = members.encodeAlive({ incarnation: 1, appliedIndex: 2, number: 3, isDiskStalled: false });
+  const frame = members.encodeAlive({ incarnation: 1, appliedIndex: 2, number: 3, isDiskStalled: false, vitals: null });
   const later = Buffer.from(frame);
   later[1] = 2;
   assert.throws(() => members.decodeAlive(later), /^RangeError: sign of life: format version 2, expected 1$/);

@@ -97,6 +97,7 @@ export class BrokerPart implements NodePart {
       clock,
       after: (ms, run) => machine.post(ms, run),
       liveness: member.liveness,
+      health: member.health,
       policies: this.policies,
       placement: this.placement,
       replicaLagMaxMs: options.replicaLagMaxMs,
@@ -165,8 +166,11 @@ export class BrokerPart implements NodePart {
     driver.begin(this.seenLeaderships(broker.leaderships!));
     const watches = [this.stores!.stalls, new StallWatch(this.streams.slots)];
     process.timers.every(REPLICATION_TICK_MS, () => {
-      const isStalled = Math.max(...watches.map((watch) => watch.look(clock.monotonicMs()))) > DISK_STALL_MAX_MS;
-      metadata.member.liveness.setDiskStalled(isStalled);
+      const nowMs = clock.monotonicMs();
+      const isDiskStalled = Math.max(...watches.map((watch) => watch.look(nowMs))) > DISK_STALL_MAX_MS;
+      const diskDelayMs = Math.max(...watches.map(({ delayMs }) => delayMs));
+      const alarms = { memory: false, disk: broker.alarms.isRaised('disk') };
+      metadata.member.health.examine({ alarms, isDiskStalled, diskDelayMs }, nowMs);
       driver.tick();
     });
     this.advance();

@@ -55,12 +55,12 @@ export class MetadataPart implements NodePart {
       time,
       random,
       nodeTimeoutMs: NODE_TIMEOUT_MS,
+      healthLimits: { slowDelayMs: 50, probationMs: 1000 },
       events: {
         onFatal: (error) => this.fail(error),
         onLeader: (leader, term) => {
           if (leader === nodeId) events.onLeading(this, term);
         },
-        onDiskStalled() {},
         onVotersMissing() {},
         onWaiting: (text) => events.onWaiting(this, text),
         log: ({ level, text }) => {

@@ -49,6 +49,7 @@ export class ReplicationPart implements NodePart, LeadershipListener {
       clock,
       after: (ms, run) => machine.post(ms, run),
       liveness: member.liveness,
+      health: member.health,
       policies,
       placement: this.placement,
       replicaLagMaxMs: REPLICA_LAG_MAX_MS,

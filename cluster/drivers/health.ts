@@ -1,0 +1,179 @@
+/**
+ * Decides whether this node is sick, and keeps what the other nodes say about themselves in their `alive` frames.
+ *
+ *   healthy ── its disk stalls, its disk alarm is raised, or it is much slower than its peers ──> sick
+ *      ^                                                                                            │
+ *      └────────────── none of this for the probation, which doubles with each relapse ─────────────┘
+ *
+ * Each node judges only itself, so all nodes agree without the metadata log, which a sick node may be unable to write.
+ * A wrong verdict costs no message: it only makes leaders and the controller propose changes of records (rules 48, 49).
+ *
+ * Source: docs/decisions/0049-sick-nodes.md.
+ */
+import type { AliveFrame, Sickness, Vitals } from '../../proto/peer/member-frames.ts';
+import { hasFeature } from '../metadata/features.ts';
+import type { MetadataView } from '../metadata-client.ts';
+import { Severity } from '../replication/role.ts';
+import { DelayMeter } from './delay-meter.ts';
+
+/** A slow node has at least this many times the delay of its peers. */
+const SLOW_FACTOR = 5;
+/** Time for which a node must seem slow. Meanwhile, peers that have become slow together with it say so. */
+const SUSPECT_MS = 600;
+/** The probation doubles at most this often. A node that stays healthy for the longest one starts again at the first. */
+const DOUBLINGS_MAX = 5;
+/** Time between two calls of `examine`. */
+const EXAMINE_MS = 50;
+
+export interface HealthLimits {
+  /** Smallest delay at which a node can count as slow. Setting `cluster.slow_node_delay`. */
+  readonly slowDelayMs: number;
+  /** The first probation. Setting `cluster.sick_node_probation`. */
+  readonly probationMs: number;
+}
+
+export interface NodeAlarms {
+  readonly memory: boolean;
+  readonly disk: boolean;
+}
+
+/** What this node knows about its own disk and memory. */
+export interface Symptoms {
+  readonly alarms: NodeAlarms;
+  /** True if the disk has completed no write for `cluster.disk_stall_max`, although writes wait. */
+  readonly isDiskStalled: boolean;
+  /** The time that a synced write takes at present. */
+  readonly diskDelayMs: number;
+}
+
+interface Condition extends Pick<Vitals, 'alarms' | 'sickness' | 'delayMs'> {
+  readonly isDiskStalled: boolean;
+}
+
+const WELL: Condition = { alarms: { memory: false, disk: false }, isDiskStalled: false, sickness: null, delayMs: 0 };
+
+export class Health {
+  private readonly nodeId: string;
+  private readonly limits: HealthLimits;
+  private readonly view: MetadataView;
+  /** This node and the linked ones. */
+  private readonly conditions = new Map<string, Condition>();
+  private readonly roundTripsMs = new Map<string, number>();
+  private readonly listeners: ((nodeId: string) => void)[] = [];
+  private readonly meters = {
+    'slow-process': new DelayMeter(),
+    'slow-disk': new DelayMeter(),
+    'slow-network': new DelayMeter(),
+  } as const;
+  private examinedAtMs = Number.POSITIVE_INFINITY;
+  private suspectSinceMs = Number.POSITIVE_INFINITY;
+  private lastSickAtMs = Number.NEGATIVE_INFINITY;
+  private relapses = 0;
+
+  constructor(nodeId: string, limits: HealthLimits, view: MetadataView) {
+    this.nodeId = nodeId;
+    this.limits = limits;
+    this.view = view;
+  }
+
+  /** Calls `listener` when the alarms, the sickness or the severity of a node have changed. */
+  subscribe(listener: (nodeId: string) => void): void {
+    this.listeners.push(listener);
+  }
+
+  /** Returns the condition of any node. A node without a link counts as well. */
+  of(nodeId: string): Condition {
+    return this.conditions.get(nodeId) ?? WELL;
+  }
+
+  severityOf(nodeId: string): Severity {
+    const { isDiskStalled, sickness, alarms } = this.of(nodeId);
+    if (isDiskStalled) return Severity.stalled;
+    if (sickness === null) return Severity.none;
+    return alarms.disk ? Severity.full : Severity.slow;
+  }
+
+  /** Returns true if enough other nodes to form a majority are linked and can write. */
+  get canOthersServe(): boolean {
+    const able = [...this.conditions].filter(([nodeId, { isDiskStalled }]) => nodeId !== this.nodeId && !isDiskStalled);
+    return able.length > this.view.size('nodes') / 2;
+  }
+
+  /** Returns true if `nodeId` is less sick than this node. */
+  isHealthier(nodeId: string): boolean {
+    return this.severityOf(nodeId) < this.severityOf(this.nodeId);
+  }
+
+  /** @param roundTripMs null if the frame does not tell it */
+  onAlive(nodeId: string, { isDiskStalled, vitals }: AliveFrame, roundTripMs: number | null): void {
+    if (roundTripMs !== null) this.roundTripsMs.set(nodeId, Math.max(0, Math.floor(roundTripMs)));
+    // A release without vitals reports only a stalled disk.
+    const { alarms, sickness, delayMs } = vitals ?? { ...WELL, sickness: isDiskStalled ? 'stalled-disk' : null };
+    this.update(nodeId, { alarms, sickness, delayMs, isDiskStalled });
+  }
+
+  onLinkDown(nodeId: string): void {
+    this.roundTripsMs.delete(nodeId);
+    this.update(nodeId, null);
+  }
+
+  /** Judges this node. Call it every 50 ms: a late call shows that the process was busy or did not run. */
+  examine({ alarms, isDiskStalled, diskDelayMs }: Symptoms, nowMs: number): void {
+    const coveredMs = Math.max(0, nowMs - this.examinedAtMs);
+    this.examinedAtMs = nowMs;
+    const { meters, roundTripsMs } = this;
+    meters['slow-process'].add(Math.floor(Math.max(0, coveredMs - EXAMINE_MS)), coveredMs);
+    meters['slow-disk'].add(diskDelayMs, coveredMs);
+    // The fastest link counts, because the others may be slow at their far end. A single link does not tell which end is.
+    meters['slow-network'].add(roundTripsMs.size < 2 ? 0 : Math.min(...roundTripsMs.values()), coveredMs);
+    const hasVitals = hasFeature(this.view, 'sick_nodes');
+    const slowness = this.slowness(nowMs);
+    const found = isDiskStalled ? 'stalled-disk' : !hasVitals ? null : alarms.disk ? 'full-disk' : slowness;
+    const sickness = hasVitals ? this.withProbation(found, nowMs) : found;
+    const delayMs = Math.max(...Object.values(meters).map((meter) => Math.max(meter.currentMs, meter.persistentMs)));
+    this.update(this.nodeId, { alarms, isDiskStalled, sickness, delayMs: Math.round(delayMs) });
+  }
+
+  /** Returns the cause if this node is much slower than half of the members. The process delays the other two. */
+  private slowness(nowMs: number): Sickness | null {
+    for (const cause of ['slow-process', 'slow-disk', 'slow-network'] as const) {
+      if (!this.isMuchSlower(this.meters[cause].persistentMs)) continue;
+      this.suspectSinceMs = Math.min(this.suspectSinceMs, nowMs);
+      return nowMs - this.suspectSinceMs >= SUSPECT_MS ? cause : null;
+    }
+    this.suspectSinceMs = Number.POSITIVE_INFINITY;
+    return null;
+  }
+
+  private isMuchSlower(ownMs: number): boolean {
+    if (ownMs < this.limits.slowDelayMs) return false;
+    const faster = [...this.conditions].filter(
+      ([id, { delayMs }]) => id !== this.nodeId && delayMs * SLOW_FACTOR <= ownMs,
+    );
+    return faster.length >= Math.max(1, this.view.size('nodes') / 2);
+  }
+
+  private withProbation(found: Sickness | null, nowMs: number): Sickness | null {
+    const { sickness } = this.of(this.nodeId);
+    const { probationMs } = this.limits;
+    const healthyMs = nowMs - this.lastSickAtMs;
+    if (found === null) return healthyMs < probationMs * 2 ** this.relapses ? sickness : null;
+    if (sickness === null) {
+      const isRelapse = healthyMs < probationMs * (2 ** this.relapses + 2 ** DOUBLINGS_MAX);
+      this.relapses = isRelapse ? Math.min(this.relapses + 1, DOUBLINGS_MAX) : 0;
+    }
+    this.lastSickAtMs = nowMs;
+    // A disk that stalls is also slow for the next seconds, and one kind of slowness causes another. Keep the first name.
+    return sickness !== null && found.startsWith('slow') && sickness !== 'full-disk' ? sickness : found;
+  }
+
+  private update(nodeId: string, after: Condition | null): void {
+    const before = this.of(nodeId);
+    if (after === null) this.conditions.delete(nodeId);
+    else this.conditions.set(nodeId, after);
+    const { alarms, sickness, isDiskStalled } = after ?? WELL;
+    const isSameAlarms = alarms.memory === before.alarms.memory && alarms.disk === before.alarms.disk;
+    if (isSameAlarms && sickness === before.sickness && isDiskStalled === before.isDiskStalled) return;
+    for (const listener of this.listeners) listener(nodeId);
+  }
+}
