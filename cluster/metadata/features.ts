@@ -25,6 +25,7 @@ const FEATURES = {
   cluster_time: { level: 2, description: 'Message TTLs do not depend on the clock of the leader' },
   compared_logs: { level: 2, description: 'Replicas compare their logs when no leader is left' },
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
+  delivery_windows: { level: 9, description: 'A leader limits the deliveries that wait for a client of another node' },
   idempotency_keys: { level: 3, description: 'Queues store a repeated HTTP publish with an Idempotency-Key once' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
   journaled_commits: { level: 7, description: 'Messages that are settled soon are written to disk only once' },

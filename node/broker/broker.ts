@@ -39,6 +39,7 @@ import type { MessageStamp } from './message-stamp.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
 import { Policies, type PolicySource } from './policies.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
+import { DeliveryBudget } from './queue/delivery-budget.ts';
 import { FirstReads } from './queue/first-reads.ts';
 import type { EffectivePolicy, LiveQueue } from './queue/live-queue.ts';
 import { LocalQueue } from './queue/local-queue.ts';
@@ -83,6 +84,8 @@ export interface BrokerParts {
   /** Applies in vhosts that have no default of their own. Absent: classic. */
   readonly defaultQueueType?: string;
   readonly limits: QueueMemoryLimits;
+  /** The limit of `DeliveryBudget`. Absent: none. */
+  readonly unsettledMax?: number;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
   /** Adds headers to what clients publish. Absent: none. */
@@ -151,6 +154,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),
+      deliveries: new DeliveryBudget(parts.unsettledMax),
       meters: this.meters,
       limits: parts.limits,
     };

@@ -8,9 +8,12 @@ import { InternalPermissions } from '../access/internal-permissions.ts';
 import { openAccess } from '../access/open-access.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
+import { HeapLimit } from '../alarms/heap-limit.ts';
+import { memoryLimits } from '../alarms/memory-monitor.ts';
 import { MetadataWarnings } from '../alarms/metadata-warnings.ts';
 import { NodeAlarms } from '../alarms/node-alarms.ts';
 import { SCRUB_TICK_MS, Scrubber } from '../alarms/scrubber.ts';
+import { totalMemoryBytes } from '../alarms/total-memory.ts';
 import { UserWarnings } from '../alarms/user-warnings.ts';
 import { Warnings } from '../alarms/warnings.ts';
 import { BrokerClock } from '../base/broker-clock.ts';
@@ -19,6 +22,7 @@ import type { Stops } from '../base/stops.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { Broker } from '../broker/broker.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
+import { unsettledMaxOf } from '../broker/queue/delivery-budget.ts';
 import { createQueue, type QueueFactory } from '../broker/queue/registry.ts';
 import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
@@ -67,6 +71,7 @@ export async function loadBroker(
   const permissions = new InternalPermissions(metadata.view, (text) => log.info(text));
   metadata.subscribe(permissions);
   const brokerClock = new BrokerClock(clock);
+  const { limitBytes } = memoryLimits(values.memoryWatermark, totalMemoryBytes());
   const broker = new Broker({
     clock,
     messageTime: node.time,
@@ -84,6 +89,7 @@ export async function loadBroker(
     remote,
     stamp: stampOf(values, name, () => clock.wallMs()),
     limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
+    unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),
     defaultQueueType: values.defaultQueueType,
     channelsMax: values.nodeChannelsMax,
     random: pooledRandom(randomBytes),

@@ -143,6 +143,12 @@ export class QueueRequestWriter extends QueueFramePacker {
     if (question !== null) out.u8(question.isDrain ? 1 : 0);
   }
 
+  mark(holder: number, mark: number): void {
+    const out = this.record(RequestType.mark);
+    out.u64(holder);
+    out.u64(mark);
+  }
+
   get(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
     const out = this.record(RequestType.get);
     out.u64(request);
@@ -327,6 +333,12 @@ export class QueueAnswerWriter extends QueueFramePacker {
     out.u64(holder);
     out.u64(token);
     out.u64(available);
+  }
+
+  mark(holder: number, mark: number): void {
+    const out = this.record(AnswerType.mark);
+    out.u64(holder);
+    out.u64(mark);
   }
 
   ackTimeout(holder: number, timeoutMs: number): void {

@@ -9,6 +9,7 @@
  *   part       a part of the last entry's body, if that is stored outside (see `hasParts`). Parts follow directly,
  *              in frames of their own, until the body is complete
  *   modify     the fields of a settle, followed by a Modification
+ *   mark       a number among the deliveries to a holder, which the other node returns. Needs `delivery_windows`
  *   copy       a publish of the link's last published message to another queue, without the content
  *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
  *
@@ -50,6 +51,7 @@ export const RequestType = {
   credit: 14,
   modify: 15,
   ask: 16,
+  mark: 17,
 } as const;
 
 export const AnswerType = {
@@ -62,6 +64,7 @@ export const AnswerType = {
   ackTimeout: 7,
   settled: 8,
   credit: 9,
+  mark: 10,
 } as const;
 
 /**
@@ -136,6 +139,8 @@ export interface QueueRequestHandler {
   onFlow(queueId: number, holder: number, isOpen: boolean): void;
   /** `limit` counts the deliveries since the holder's last record `subscribe`. */
   onCredit(holder: number, limit: number, question: CreditQuestion | null): void;
+  /** Returns a mark: the holder's client has taken the deliveries before it. */
+  onMark(holder: number, mark: number): void;
   onGet(request: number, queueId: number, holder: number, isAutoAck: boolean): void;
   /**
    * Handles settles.
@@ -176,6 +181,7 @@ export interface QueueAnswerHandler {
   onFlow(queueId: number, isOpen: boolean): void;
   onCancelled(holder: number, reason: string): void;
   onCreditAnswer(holder: number, token: number, available: number): void;
+  onMark(holder: number, mark: number): void;
   onAckTimeout(holder: number, timeoutMs: number): void;
   /** Reports that all settles up to this number are safe. */
   onSettled(queueId: number, through: number): void;

@@ -6,8 +6,10 @@
  * the hot path of consuming: it allocates nothing per delivery.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { Refusal } from '../refusal.ts';
 import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
+import type { BudgetWaiter } from './delivery-budget.ts';
 import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
 import type { Returning } from './returning.ts';
 import type { ReturnRule } from './returns.ts';
@@ -30,7 +32,7 @@ export interface DispatchedQueue extends Queue {
   wake(): void;
 }
 
-export class Dispatcher {
+export class Dispatcher implements BudgetWaiter {
   private readonly queue: DispatchedQueue;
   private readonly contents: Contents;
   private readonly scheduler: Scheduler;
@@ -55,6 +57,12 @@ export class Dispatcher {
 
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
     if (this.queue.returning.isBusy) return false;
+    const heldCount = this.unsettled.holder(holder)?.items.size ?? 0;
+    if (!isAutoAck && !this.unsettled.budget.allows(heldCount)) {
+      const text = `${heldCount} deliveries are not acknowledged, and the queue's node has no memory for more`;
+      sink.onQueueReply(this.queue, token, { type: 'refused', refusal: new Refusal('precondition-failed', text) });
+      return true;
+    }
     const item = this.takeForGet();
     if (item === null) {
       if (this.queue.readyCount > 0) return false;
@@ -120,6 +128,10 @@ export class Dispatcher {
       if (contents.lanes.count === 0) break; // checked first, because `peek` changes the order of consumers
       const consumer = scheduler.peek();
       if (consumer === null) break;
+      if (!this.unsettled.budget.allows(consumer.unsettledCount)) {
+        this.limit(consumer);
+        continue;
+      }
       const item = contents.eviction.nextReady();
       if (item === null) break;
       contents.lanes.shift();
@@ -129,6 +141,20 @@ export class Dispatcher {
     this.handOverMs = 0;
     if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
     return count < DELIVERIES_PER_TURN_MAX;
+  }
+
+  private limit(consumer: QueueConsumer): void {
+    const { budget } = this.unsettled;
+    consumer.unsettledMax = budget.holderMax;
+    this.scheduler.update(consumer);
+    budget.wait(this);
+  }
+
+  onDeliveryRoom(): void {
+    for (const consumer of this.scheduler.all()) {
+      consumer.unsettledMax = consumer.prefetchMax;
+      if (this.scheduler.update(consumer)) this.queue.wake();
+    }
   }
 
   /**

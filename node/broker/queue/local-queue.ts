@@ -9,6 +9,7 @@
  * number of ready messages delivers first, so clients cannot observe this delay.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -19,6 +20,7 @@ import { ConsumerCapacity } from './capacity.ts';
 import { Contents, type ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import { CreditQuestions } from './credit-questions.ts';
+import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
 import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
@@ -56,7 +58,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   deadlineAtMs = Number.POSITIVE_INFINITY;
 
   readonly contents: Contents;
-  readonly unsettled = new Unsettled();
+  readonly unsettled: Unsettled;
   readonly scheduler: Scheduler;
   readonly lifetime: Lifetime;
   lastActiveMs = 0;
@@ -83,6 +85,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.definition = definition;
     this.context = context;
     this.returns = returns;
+    // The user of an internal queue has its own limits, and may need all messages at once.
+    this.unsettled = new Unsettled(isInternalQueue(definition) ? new DeliveryBudget() : context.deliveries);
     this.contents = new Contents(this, definition, policy, context, returns);
     this.scheduler = new Scheduler(this.contents.settings.isSingleActive);
     this.lifetime = new Lifetime(this, context);
@@ -137,6 +141,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.browser?.end();
     this.waiters.endAll('gone');
     this.contents.remove();
+    this.unsettled.budget.forget(this.dispatcher);
     this.unsettled.clear();
     this.returning.clear();
     for (const consumer of [...this.scheduler.all()]) {
@@ -191,6 +196,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.browser?.end();
     this.waiters.stopLeading();
     this.contents.stopLeading();
+    this.unsettled.budget.forget(this.dispatcher);
     this.unsettled.clear();
     this.returning.clear();
   }
@@ -218,7 +224,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       sink.onQueueReply(this, token, { type: 'refused', refusal });
       return;
     }
-    const subscription = new QueueConsumer(request, consumer);
+    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.returns.implicitPrefetch;
+    const subscription = new QueueConsumer(request, consumer, implicitPrefetch);
     subscription.hadCreditAtMs = this.context.clock.monotonicMs();
     const timeoutMs = this.settings.consumerTimeoutMs ?? request.ackTimeoutMs;
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, timeoutMs);

@@ -93,7 +93,7 @@ export function consumersOf(queue: QueueParts, nowMs: number): readonly Consumer
       isExclusive,
       isActive: queue.scheduler.isActive(consumer),
       priority,
-      prefetch,
+      prefetch: consumer.unsettledCount >= consumer.unsettledMax ? consumer.unsettledMax : prefetch,
       credit: consumer.credit,
       noCreditMs: consumer.credit === 0 ? Math.max(0, Math.round(nowMs - consumer.hadCreditAtMs)) : null,
       unsettled: consumer.unsettledCount,

@@ -60,7 +60,7 @@ export interface SubscribeRequest {
   readonly isExclusive: boolean;
   /** Consumers with a higher priority are served first, as long as they can take messages. Default 0. */
   readonly priority: number;
-  /** Maximum number of unsettled deliveries, 0 for no limit. Ignored with `isAutoAck`. */
+  /** Maximum number of unsettled deliveries, 0 to leave the limit to the queue. Ignored with `isAutoAck`. */
   readonly prefetch: number;
   /** The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. */
   readonly hasCredit?: boolean;
@@ -226,6 +226,7 @@ export interface ConsumerStatus {
   readonly isExclusive: boolean;
   readonly isActive: boolean;
   readonly priority: number;
+  /** That of the request, or a lower limit of the broker while that stops the consumer. */
   readonly prefetch: number;
   /** The remaining credit; null if the consumer does not use credit. */
   readonly credit: number | null;

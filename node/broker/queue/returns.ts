@@ -5,6 +5,7 @@
  * counts and limits its requeues, and appends it at the tail if a client requeues it (behaviours 137 and 138).
  */
 import type { QueueSettings } from './arguments.ts';
+import { IMPLICIT_PREFETCH } from './delivery-budget.ts';
 
 export interface ReturnRule {
   readonly showsDeliveryCount: boolean;
@@ -14,6 +15,8 @@ export interface ReturnRule {
   readonly waitsForCommit: boolean;
   /** Whether nack, reject and recover requeue a message at the tail, with a new position. */
   readonly requeuesToTail: boolean;
+  /** The prefetch of a consumer that has set none; 0 for no limit. */
+  readonly implicitPrefetch: number;
   /**
    * Returns whether a message has exceeded the delivery limit.
    * @param deliveryCount how often the message has been returned, including this time
@@ -26,6 +29,7 @@ export const classicReturns: ReturnRule = {
   persistsAll: false,
   waitsForCommit: false,
   requeuesToTail: false,
+  implicitPrefetch: 0,
   isOverLimit: () => false,
 };
 
@@ -34,5 +38,6 @@ export const quorumReturns: ReturnRule = {
   persistsAll: true,
   waitsForCommit: true,
   requeuesToTail: true,
+  implicitPrefetch: IMPLICIT_PREFETCH,
   isOverLimit: (deliveryCount, settings) => settings.deliveryLimit !== null && deliveryCount > settings.deliveryLimit,
 };

@@ -18,7 +18,10 @@ export class QueueConsumer {
   /** Its neighbours in the ring; null while it is in none. */
   next: QueueConsumer | null = null;
   previous: QueueConsumer | null = null;
-  readonly unsettledMax: number;
+  /** The limit of unsettled deliveries that follows from the request and the type of the queue. */
+  readonly prefetchMax: number;
+  /** Lower than `prefetchMax` while the node's `DeliveryBudget` limits this consumer. */
+  unsettledMax: number;
   /** The remaining credit; null if the consumer does not use credit. */
   credit: number | null;
   /** When the consumer subscribed or last had credit (monotonic clock). Valid while `credit` is 0. */
@@ -28,11 +31,14 @@ export class QueueConsumer {
   /** Whether the consumer could take a message at the last `update`. */
   isFree = false;
 
-  constructor(request: SubscribeRequest, sink: ConsumerSink) {
+  /** @param implicitPrefetch applies if the request has neither a prefetch nor credit; 0 for no limit */
+  constructor(request: SubscribeRequest, sink: ConsumerSink, implicitPrefetch = 0) {
     this.request = request;
     this.sink = sink;
     this.credit = request.hasCredit === true ? 0 : null;
-    this.unsettledMax = request.isAutoAck || request.prefetch === 0 ? Number.POSITIVE_INFINITY : request.prefetch;
+    const prefetch = request.prefetch === 0 && this.credit === null ? implicitPrefetch : request.prefetch;
+    this.prefetchMax = request.isAutoAck || prefetch === 0 ? Number.POSITIVE_INFINITY : prefetch;
+    this.unsettledMax = this.prefetchMax;
   }
 
   get canTake(): boolean {

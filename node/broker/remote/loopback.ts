@@ -66,6 +66,10 @@ class LoopbackRequests implements QueueRequests {
     this.queues.onCredit(holder, limit, question);
   }
 
+  mark(holder: number, mark: number): void {
+    this.queues.onMark(holder, mark);
+  }
+
   get(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
     this.queues.onGet(request, queueId, holder, isAutoAck);
   }
@@ -156,6 +160,10 @@ class LoopbackAnswers implements QueueAnswers, Flushable {
 
   credit(holder: number, token: number, available: number): void {
     this.clients.onCreditAnswer(holder, token, available);
+  }
+
+  mark(holder: number, mark: number): void {
+    this.clients.onMark(holder, mark);
   }
 
   ackTimeout(holder: number, timeoutMs: number): void {

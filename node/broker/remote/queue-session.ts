@@ -10,6 +10,7 @@ export type QueueRequests = Pick<
   | 'cancel'
   | 'flow'
   | 'credit'
+  | 'mark'
   | 'get'
   | 'settle'
   | 'release'
@@ -21,7 +22,7 @@ export type QueueRequests = Pick<
 /** The answers that the leader's node sends. */
 export type QueueAnswers = Pick<
   QueueAnswerWriter,
-  'delivery' | 'published' | 'reply' | 'flow' | 'cancelled' | 'credit' | 'ackTimeout' | 'settled'
+  'delivery' | 'published' | 'reply' | 'flow' | 'cancelled' | 'credit' | 'mark' | 'ackTimeout' | 'settled'
 >;
 
 /** The records of one queue arrive in order. Those of different queues may overtake each other. */

@@ -38,6 +38,7 @@ export class RemoteHolders {
       asker.onAnswer({ type: 'moved' });
       return;
     }
+    holder.mark = 0; // the leader begins a new window
     session.requests.subscribe({
       request: this.queue.leader.ask(this.queue, asker),
       queueId: this.queue.id,
@@ -60,6 +61,15 @@ export class RemoteHolders {
     if (known === undefined || known.isFlowOpen === isOpen) return;
     known.isFlowOpen = isOpen;
     this.queue.session?.requests.flow(this.queue.id, holder, isOpen);
+    if (known.mark !== 0) this.onMark(holder, known.mark);
+  }
+
+  /** Returns a mark to the leader, as soon as the consumer can take more. */
+  onMark(id: HolderId, mark: number): void {
+    const holder = this.holders.get(id);
+    if (holder === undefined) return;
+    holder.mark = holder.isFlowOpen ? 0 : mark;
+    if (holder.isFlowOpen) this.queue.session?.requests.mark(id, mark);
   }
 
   /** Handles a delivery from the leader. */

@@ -5,7 +5,6 @@
  * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
  * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
  */
-import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import type { PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -36,7 +35,6 @@ export interface RemotePeersContext extends ServedPeerContext {
   nameOf(nodeId: string): string;
   /** Returns whether the metadata considers the node dead. */
   isDown(nodeId: string): boolean;
-  hasFeature(name: FeatureName): boolean;
 }
 
 /** A node that leads queues. */
@@ -183,6 +181,10 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
 
   onCreditAnswer(holder: HolderId, token: number, available: number): void {
     this.holders.get(holder)?.holders.get(holder)?.sink?.onCreditAnswer?.(holder, token, available);
+  }
+
+  onMark(holder: HolderId, mark: number): void {
+    this.holders.get(holder)?.holders.onMark(holder, mark);
   }
 
   onAckTimeout(holder: HolderId, timeoutMs: number): void {

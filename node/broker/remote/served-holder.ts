@@ -15,11 +15,13 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../queue/queue.ts';
-import type { QueueSession } from './queue-session.ts';
+import { DeliveryWindow, type SharedWindow } from './delivery-window.ts';
+import type { QueueLane, QueueSession } from './queue-session.ts';
 
 /** The client's node. */
-export interface ServedClients {
+export interface ServedClients extends SharedWindow {
   readonly session: QueueSession | null;
+  readonly readsMarks: boolean;
   reply(queueId: number, request: number, reply: QueueReply): void;
   /** Pauses all consumers of the node whose lane is full. */
   updateFlow(): void;
@@ -40,6 +42,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   isAttached = true;
   /** Delivered and not settled: position -> epoch. */
   readonly held = new RunMap();
+  readonly window: DeliveryWindow;
   private readonly clients: ServedClients;
   /** Whether the queue has been told that it may deliver. */
   private isQueueOpen = true;
@@ -49,6 +52,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
 
   constructor(clients: ServedClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
     this.clients = clients;
+    this.window = new DeliveryWindow(clients);
     this.remoteId = remoteId;
     this.localId = localId;
     this.queue = queue;
@@ -56,7 +60,8 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
 
   updateFlow(): void {
     const { session } = this.clients;
-    const isOpen = this.isAttached && this.isFlowOpen && session?.laneOf(this.queue.id).isOpen === true;
+    const isWanted = this.isAttached && this.isFlowOpen && this.window.isOpen;
+    const isOpen = isWanted && session?.laneOf(this.queue.id).isOpen === true;
     if (isOpen === this.isQueueOpen) return;
     this.isQueueOpen = isOpen;
     if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
@@ -110,7 +115,20 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     const item = placed(epoch, position, message, isRedelivered, deliveryCount);
     item.failedCount = failedCount;
     lane.answers.delivery(this.remoteId, item, message);
+    if (this.window.add(message.memoryBytes)) this.sendMark(lane);
     if (!lane.isOpen) this.clients.updateFlow();
+  }
+
+  private sendMark(lane: QueueLane): void {
+    const { readsMarks } = this.clients;
+    const mark = this.window.mark(readsMarks);
+    if (readsMarks) lane.answers.mark(this.remoteId, mark);
+    this.updateFlow();
+  }
+
+  onMark(mark: number): void {
+    this.window.release(mark);
+    this.updateFlow();
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {

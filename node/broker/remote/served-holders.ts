@@ -33,6 +33,7 @@ export class ServedHolders {
   }
 
   remove(holder: ServedHolder): void {
+    holder.window.release();
     this.byRemoteId.delete(holder.remoteId);
     const others = this.byQueue.get(holder.queue.id);
     if (others?.delete(holder) === true && others.size === 0) this.byQueue.delete(holder.queue.id);

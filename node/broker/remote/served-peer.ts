@@ -9,6 +9,7 @@
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
  */
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import {
@@ -55,6 +56,7 @@ export interface ServedPeerContext {
   onReply(message: Message): void;
   readonly deadlines: Deadlines;
   monotonicMs(): number;
+  hasFeature(name: FeatureName): boolean;
 }
 
 /**
@@ -81,6 +83,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   readonly nodeId: string;
   readonly incarnation: number;
   session: QueueSession | null = null;
+  unreadBytes = 0;
   /** Null until the broker serves. */
   private readonly context: () => ServedPeerContext | null;
   private readonly publishers = new Map<number, ServedPublisher>();
@@ -97,6 +100,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   get holderCount(): number {
     return this.holders.size;
+  }
+
+  get readsMarks(): boolean {
+    return this.context()?.hasFeature('delivery_windows') === true;
   }
 
   /** Starts to use a new link. The node then reports its holders again, see `QueueQuestion.resumed`. */
@@ -223,6 +230,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     holder.isAttached = true;
     holder.isFlowOpen = fields.isFlowOpen;
     holder.isAutoAck = fields.isAutoAck;
+    holder.window.release(); // marks may have been lost with a link
     this.compareHeld(holder, fields.held);
     if (holder.isSubscribed) {
       if (fields.hasCredit) holder.resetCredit();
@@ -301,6 +309,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   onCredit(holderId: number, limit: number, question: CreditQuestion | null): void {
     this.holders.get(holderId)?.setCredit(limit, question);
+  }
+
+  onMark(holderId: number, mark: number): void {
+    this.holders.get(holderId)?.onMark(mark);
   }
 
   onGet(request: number, queueId: number, holderId: number, isAutoAck: boolean): void {

@@ -137,6 +137,8 @@ export interface WorldOptions {
   readonly network?: PeerNetwork;
   /** The memory of a queue above which it pages; default 1 MB. */
   readonly windowBytesMax?: number;
+  /** The limit of the node's unsettled deliveries; none by default. */
+  readonly unsettledMax?: number;
 }
 
 export class World {
@@ -184,6 +186,7 @@ export class World {
       incarnation: options.incarnation ?? 3,
       remote: options.network === undefined ? null : new RemotePeers(options.network, turn),
       limits: { windowBytesMax: options.windowBytesMax ?? 1_000_000, unwrittenBytesMax: 1_000_000 },
+      unsettledMax: options.unsettledMax ?? Number.POSITIVE_INFINITY,
       random: (bytes) => Buffer.alloc(bytes, ++this.randomCalls),
       wake: (atMs) => this.wakes.push(atMs),
       onNote: (text) => this.notes.push(text),

@@ -98,7 +98,7 @@ test('every request is read as it was written, with consecutive publishes to one
     fc.tuple(fc.constant('settle' as const), id, id, id, fc.nat({ max: 2 ** 32 - 1 }), id, fc.nat({ max: 2 }), count),
     fc.tuple(fc.constant('subscribe' as const), id, fc.boolean(), fc.string(), held),
     fc.tuple(fc.constant('attach' as const), id, id, held),
-    fc.tuple(fc.constantFrom('cancel' as const, 'release' as const), id, id, id),
+    fc.tuple(fc.constantFrom('cancel' as const, 'release' as const, 'mark' as const), id, id, id),
     fc.tuple(fc.constantFrom('flow' as const, 'get' as const), id, id, fc.boolean()),
     fc.tuple(
       fc.constant('question' as const),
@@ -159,6 +159,10 @@ test('every request is read as it was written, with consecutive publishes to one
           case 'release':
             writer.release(r[1], r[2]);
             expected.push(['onRelease', r[1], r[2]]);
+            break;
+          case 'mark':
+            writer.mark(r[1], r[2]);
+            expected.push(['onMark', r[1], r[2]]);
             break;
           case 'flow':
             writer.flow(r[1], r[2], r[3]);

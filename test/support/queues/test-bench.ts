@@ -15,6 +15,7 @@ import type {
   QueueMemoryLimits,
   QueueOwner,
 } from '../../../node/broker/queue/context.ts';
+import { DeliveryBudget } from '../../../node/broker/queue/delivery-budget.ts';
 import { FirstReads } from '../../../node/broker/queue/first-reads.ts';
 import type { EffectivePolicy, LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type {
@@ -253,6 +254,7 @@ export class TestBench {
       deadlines: this.deadlines,
       meters: new BrokerMeters(),
       firstReads,
+      deliveries: new DeliveryBudget(),
       limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000, ...this.options.limits },
     };
   }

@@ -1,0 +1,78 @@
+/**
+ * Limits the unsettled deliveries of all queues that a node leads. Each of them takes heap memory, even if its content
+ * is on disk, and an alarm does not stop consumers.
+ *
+ * The more deliveries are unsettled, the fewer one holder may have. So the holders that acknowledge go on, while those
+ * that caused the shortage wait.
+ */
+
+/** What RabbitMQ gives a consumer of a quorum queue that has no prefetch. */
+export const IMPLICIT_PREFETCH = 2000;
+
+/** Heap memory of one unsettled delivery without its content. */
+const DELIVERY_BYTES = 300;
+/** The part of the node's memory that deliveries may take before holders are limited. */
+const MEMORY_SHARE = 1 / 4;
+/** Applies if the memory limit is tiny, as when an operator sets it to 0 to block publishers. */
+const COUNT_MAX_MIN = 100_000;
+/** At this multiple of the limit, a holder gets only one delivery at a time. */
+const EXHAUSTED = 1.5;
+/** Waiting queues continue below this share of the level that stopped them. */
+const RESUME_SHARE = 0.9;
+
+export interface BudgetWaiter {
+  /** Called when holders may have more deliveries again. Must not deliver within the call. */
+  onDeliveryRoom(): void;
+}
+
+/** Returns the limit of a node with this much memory. */
+export function unsettledMaxOf(memoryBytes: number): number {
+  return Math.max(COUNT_MAX_MIN, Math.floor((memoryBytes * MEMORY_SHARE) / DELIVERY_BYTES));
+}
+
+export class DeliveryBudget {
+  private readonly countMax: number;
+  private readonly waiters = new Set<BudgetWaiter>();
+  private count = 0;
+  private resumeBelow = 0;
+
+  constructor(countMax = Number.POSITIVE_INFINITY) {
+    this.countMax = countMax;
+  }
+
+  /** Returns whether a holder with this many unsettled deliveries may get another one. Hot path. */
+  allows(heldCount: number): boolean {
+    return this.count < this.countMax || heldCount < this.holderMax;
+  }
+
+  /** The most deliveries that one holder may have while the limit is exceeded. */
+  get holderMax(): number {
+    return this.count < this.countMax * EXHAUSTED ? IMPLICIT_PREFETCH : 1;
+  }
+
+  /** Hot path. */
+  take(): void {
+    this.count++;
+  }
+
+  /** Hot path. */
+  release(count: number): void {
+    this.count -= count;
+    if (this.count >= this.resumeBelow) return;
+    const waiters = [...this.waiters];
+    this.waiters.clear();
+    this.resumeBelow = 0;
+    for (const waiter of waiters) waiter.onDeliveryRoom();
+  }
+
+  /** Notifies the waiter once. Call it when `allows` has returned false. */
+  wait(waiter: BudgetWaiter): void {
+    const level = this.countMax * (this.holderMax === 1 ? EXHAUSTED : 1);
+    this.resumeBelow = Math.max(this.resumeBelow, level * RESUME_SHARE);
+    this.waiters.add(waiter);
+  }
+
+  forget(waiter: BudgetWaiter): void {
+    this.waiters.delete(waiter);
+  }
+}

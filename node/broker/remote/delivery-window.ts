@@ -1,0 +1,62 @@
+/**
+ * Bounds the deliveries of one consumer that are on the link or wait for its socket on the other node. A pause alone
+ * cannot do that, because the leader keeps sending until the pause has arrived.
+ *
+ *   leader            deliveries, mark(bytes so far), deliveries, mark ...
+ *   consumer's node   returns the last mark as soon as the consumer can take more
+ *
+ * Every consumer may have a small window. Beyond that, it may take as much of its node's limit as remains free, so a
+ * fast consumer is not slowed by round trips, and stalled ones leave room for the others.
+ *
+ * Source: Choudhury and Hahne, dynamic queue length thresholds.
+ */
+
+/** Bytes of deliveries between two marks. */
+const MARK_BYTES = 256 * 1024;
+export const WINDOW_BYTES_MIN = 2 * MARK_BYTES;
+/** Limit of the larger windows of one node's consumers. One consumer can use half of it. */
+export const SHARED_BYTES_MAX = 32 * 1024 * 1024;
+
+/** The sum of the windows of one node's consumers. */
+export interface SharedWindow {
+  unreadBytes: number;
+}
+
+export class DeliveryWindow {
+  private readonly shared: SharedWindow;
+  private unmarkedBytes = 0;
+  /** The last mark that was sent, and the last one that was returned. */
+  private sent = 0;
+  private returned = 0;
+
+  constructor(shared: SharedWindow) {
+    this.shared = shared;
+  }
+
+  get isOpen(): boolean {
+    const bytes = this.sent - this.returned;
+    return bytes < WINDOW_BYTES_MIN || bytes < SHARED_BYTES_MAX - this.shared.unreadBytes;
+  }
+
+  /** Counts a delivery. Returns true if a mark is due. Hot path. */
+  add(bytes: number): boolean {
+    this.unmarkedBytes += bytes;
+    return this.unmarkedBytes >= MARK_BYTES;
+  }
+
+  /** Returns the next mark. @param isSent false if the other node cannot read marks; the window then stays open */
+  mark(isSent: boolean): number {
+    const bytes = isSent ? this.unmarkedBytes : 0;
+    this.unmarkedBytes = 0;
+    this.shared.unreadBytes += bytes;
+    this.sent += bytes;
+    return this.sent;
+  }
+
+  /** Frees the bytes up to a mark; without an argument, all of them. */
+  release(mark = this.sent): void {
+    const bytes = Math.max(0, Math.min(mark, this.sent) - this.returned);
+    this.returned += bytes;
+    this.shared.unreadBytes -= bytes;
+  }
+}
