@@ -53,7 +53,7 @@ async function write(path: string): Promise<void> {
       const entry = Buffer.alloc(chunkBytes, 'm');
       const kind = position % Math.ceil(SEGMENT_BYTES / chunkBytes) === 0 ? EntryKind.snapshot : EntryKind.chunk;
       const keys = { endOffset: position + 1, timeMs: position, endBytes: position * chunkBytes };
-      writeEntryHead(entry, { kind, hasMore: false, part: 0, snapshotAt: 0, ...keys });
+      writeEntryHead(entry, { kind, hasMore: false, hasMessageTime: true, part: 0, snapshotAt: 0, ...keys });
       log.append(Operation.publish(1, position, true, 0, 0, entry));
     }
     await new Promise<void>((resolve) => {

@@ -41,7 +41,12 @@ const FEATURES = {
   revived_nodes: { level: 3, description: 'A drained node can lead queues again without a restart' },
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   sick_nodes: { level: 9, description: 'A slow or full node leaves the in-sync sets and leads no queue' },
+  steady_expiry: { level: 9, description: 'Streams and MQTT messages expire independently of the clocks' },
   stream_filtering: { level: 8, description: 'Consumers of streams can select messages by a filter value' },
+  stream_group_leases: {
+    level: 9,
+    description: 'An active stream consumer that is cut off stops before the next begins',
+  },
   stream_queue: { level: 8, description: 'Queues of the type stream' },
   stream_single_active_consumer: { level: 8, description: 'Groups of stream consumers with one active member' },
   web_sessions: { level: 3, description: 'A login to the web UI is valid on every node' },

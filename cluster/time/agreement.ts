@@ -41,14 +41,17 @@ export interface ClockDifference {
 }
 
 /**
- * Returns the clocks that differ from the majority. If no majority agrees, it returns all clocks with their difference
- * from the earliest one.
+ * Returns the Unix time of the cluster: that of a majority of the known clocks, or else the clock that is closest to the
+ * message time, which does not change when a clock is set.
  */
-export function clockDifferences(clockByNode: ReadonlyMap<string, number>): readonly ClockDifference[] {
-  const clocks = [...clockByNode.values()];
-  const agreedMs = agreedTime(clocks, clocks.length);
-  const all = [...clockByNode].map(([nodeId, clockMs]) => {
-    return { nodeId, aheadMs: Math.round(clockMs - (agreedMs ?? Math.min(...clocks))) };
-  });
-  return agreedMs === null ? all : all.filter(({ aheadMs }) => Math.abs(aheadMs) > AGREEMENT_MS);
+export function sharedTime(clocks: readonly number[], messageTimeMs: number): number {
+  const distanceOf = (clockMs: number): number => Math.abs(clockMs - messageTimeMs);
+  return agreedTime(clocks, clocks.length) ?? clocks.reduce((a, b) => (distanceOf(b) < distanceOf(a) ? b : a));
+}
+
+/** Returns the clocks that differ from the `sharedTime`. */
+export function clockDifferences(clockByNode: ReadonlyMap<string, number>, messageTimeMs: number): ClockDifference[] {
+  const sharedMs = sharedTime([...clockByNode.values()], messageTimeMs);
+  const all = [...clockByNode].map(([nodeId, clockMs]) => ({ nodeId, aheadMs: Math.round(clockMs - sharedMs) }));
+  return all.filter(({ aheadMs }) => Math.abs(aheadMs) > AGREEMENT_MS);
 }

@@ -11,7 +11,7 @@
  *                               may be late, and a time that jumps makes messages expire early
  *
  * A node serves clients only after its time is agreed. From then on the wall
- * clocks are only compared, to warn about differences.
+ * clocks are only compared, for the `SharedClock` and to warn about differences.
  *
  * Source: docs/decisions/0029-one-time-for-message-ttl.md.
  */
@@ -28,7 +28,7 @@ import {
   type PeerNetwork,
 } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
-import { agreedTime, type ClockDifference, clockDifferences, resumedTime } from './agreement.ts';
+import { agreedTime, type ClockDifference, clockDifferences, resumedTime, sharedTime } from './agreement.ts';
 import { ClockReading } from './clock-reading.ts';
 import type { RunningTime } from './running-time.ts';
 
@@ -94,6 +94,7 @@ export class ClusterTime implements PeerListener, FrameHandler {
     if (isUsed) {
       const nowMs = this.clock.monotonicMs();
       this.update(nowMs);
+      this.time.sharedClock.offsetMs = sharedTime([...this.wallClocks().values()], this.time.nowMs()) - nowMs;
       if (nowMs - this.toldAtMs >= (this.time.isAgreed ? TELL_EVERY_MS : ASK_EVERY_MS)) this.tellAll();
     }
     if (isUsed && !this.time.isAgreed) return;
@@ -103,12 +104,16 @@ export class ClusterTime implements PeerListener, FrameHandler {
 
   /** Compares the wall clocks of all nodes that have a link with this one, and its own. */
   differences(): readonly ClockDifference[] {
+    return clockDifferences(this.wallClocks(), this.time.nowMs());
+  }
+
+  private wallClocks(): ReadonlyMap<string, number> {
     const monotonicMs = this.clock.monotonicMs();
     const clocks = new Map([[this.nodeId, this.clock.wallMs()]]);
     for (const [nodeId, { wall }] of this.peers) {
       if (wall.count >= RELIABLE_READINGS) clocks.set(nodeId, wall.offsetMs + monotonicMs);
     }
-    return clockDifferences(clocks);
+    return clocks;
   }
 
   onLinkUp({ nodeId }: PeerIdentity, _link: number): void {

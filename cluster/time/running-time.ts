@@ -8,6 +8,7 @@
  */
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import type { TimeNote, TimeNotes } from '../../storage/directory/time-notes.ts';
+import { SharedClock } from './shared-clock.ts';
 
 /** Interval of `tick`. */
 export const TIME_TICK_MS = 1000;
@@ -28,6 +29,7 @@ const BACK_MS = 0.05;
 export class RunningTime implements MessageTime {
   /** The message time at the last note before this start; 0: unknown. */
   readonly reachedMs: number;
+  readonly sharedClock: SharedClock;
   private readonly clock: Clock;
   private readonly notes: TimeNotes;
   private saved: TimeNote | null = null;
@@ -37,6 +39,7 @@ export class RunningTime implements MessageTime {
 
   constructor(clock: Clock, notes: TimeNotes) {
     this.clock = clock;
+    this.sharedClock = new SharedClock(clock);
     this.notes = notes;
     const { last } = notes;
     const wallMs = clock.wallMs();

@@ -88,6 +88,9 @@ export interface BrokerParts {
   readonly unsettledMax?: number;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
+  readonly nodeTimeoutMs: number;
+  /** See `Liveness.isLeaseCurrent`. */
+  readonly isLeaseCurrent: () => boolean;
   /** Adds headers to what clients publish. Absent: none. */
   readonly stamp?: MessageStamp | null;
   /** Returns cryptographically strong random bytes. */
@@ -144,6 +147,12 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const topology = this.topology;
     const ended = new EndedConnections(clock, deadlines, metadata, nodeId);
     const queueContext: QueueContext = {
+      cluster: {
+        nodeTimeoutMs: parts.nodeTimeoutMs,
+        hasFeature: (name) => hasFeature(metadata.view, name),
+        isLeaseCurrent: parts.isLeaseCurrent,
+        nodeIds: () => Array.from(metadata.view.rows('nodes'), (node) => node.nodeId),
+      },
       clock,
       messageTime: parts.messageTime,
       turn,

@@ -51,7 +51,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
 
   const founding = foundingOf(config.values, data.name, randomBytes, definitions.users.length > 0);
   const member = { ...data, founding, options: { ...basics, adminEndpoint, giveUp, onFatal } };
-  const agreed = { ...basics, ...data, ...(await joinAgreement(member, stops)) };
+  const agreed = { ...basics, ...data, ...(await joinAgreement(member, stops)), clock: data.time.sharedClock };
   const loaded = { ...agreed, ...(await loadBroker(agreed, pluginHost.exchangeTypes, stops, testing?.createQueue)) };
   const core = { ...loaded, ...(await startGuards(loaded, pluginHost.backends, stops)), configFiles, plugins };
   const frontEnds = stops.own(new FrontEnds(core.warnings, (watch) => contextOf(core, watch)));

@@ -87,6 +87,8 @@ export async function loadBroker(
     nodeName: name,
     incarnation,
     remote,
+    nodeTimeoutMs: values.clusterNodeTimeoutMs,
+    isLeaseCurrent: () => node.peers?.isLeaseCurrent() ?? true,
     stamp: stampOf(values, name, () => clock.wallMs()),
     limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
     unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),

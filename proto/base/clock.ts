@@ -5,11 +5,11 @@
 export interface Clock {
   /** Milliseconds that never go back, with fractions. For heartbeats, leases, time-outs and x-expires. */
   monotonicMs(): number;
-  /** Unix time in whole milliseconds, which may jump and may differ between nodes. Only for timestamps shown to people. */
+  /** Unix time in whole milliseconds, which may jump. For timestamps and logins; never delete a message by it. */
   wallMs(): number;
 }
 
-/** The time that decides when messages expire (TTL). */
+/** The time that decides when messages expire: by TTL, MQTT's expiry interval, or the age limit of a stream. */
 export interface MessageTime {
   /**
    * Whole milliseconds, close to Unix time. All nodes of a cluster have the same time, and setting a machine's clock does

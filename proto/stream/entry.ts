@@ -1,8 +1,10 @@
 /**
  * The entries in the log of a stream. Each one is the content of one `publish` operation, on disk and between nodes.
  *
- *   [kind u8][hasMore u8][part u16][endOffset u48][timeMs u48][endBytes u48][snapshotAt u48] payload
+ *   [kind u8][flags u8][part u16][endOffset u48][timeMs u48][endBytes u48][snapshotAt u48] payload
  *
+ *   flags           1: hasMore, 2: hasMessageTime
+ *   timeMs          the time for the retention: the message time, or without that flag the timestamp of the chunk
  *   part, hasMore   a payload above PART_BYTES is split over consecutive entries. Parts without a last one are ignored
  *   endOffset       the offset of the first message after this entry
  *   endBytes        the size of the payloads of all chunks up to this entry, since the stream was declared
@@ -27,6 +29,7 @@ export type EntryKey = (typeof EntryKey)[keyof typeof EntryKey];
 export interface EntryHead {
   readonly kind: EntryKind;
   readonly hasMore: boolean;
+  readonly hasMessageTime: boolean;
   readonly part: number;
   readonly endOffset: number;
   readonly timeMs: number;
@@ -38,7 +41,7 @@ const SNAPSHOT_AT = 22;
 
 export function writeEntryHead(entry: Buffer, head: EntryHead): void {
   entry[0] = head.kind;
-  entry[1] = head.hasMore ? 1 : 0;
+  entry[1] = (head.hasMore ? 1 : 0) | (head.hasMessageTime ? 2 : 0);
   entry.writeUInt16BE(head.part, 2);
   entry.writeUIntBE(head.endOffset, EntryKey.endOffset, 6);
   entry.writeUIntBE(head.timeMs, EntryKey.timeMs, 6);
@@ -50,7 +53,8 @@ export function writeEntryHead(entry: Buffer, head: EntryHead): void {
 export function readEntryHead(entry: Buffer): EntryHead {
   return {
     kind: entry[0] as EntryKind,
-    hasMore: entry[1] === 1,
+    hasMore: (entry[1]! & 1) !== 0,
+    hasMessageTime: (entry[1]! & 2) !== 0,
     part: entry.readUInt16BE(2),
     endOffset: keyOf(entry, EntryKey.endOffset),
     timeMs: keyOf(entry, EntryKey.timeMs),

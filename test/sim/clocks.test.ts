@@ -7,6 +7,8 @@ import { test } from 'node:test';
 import { hasFeature } from '../../cluster/metadata/features.ts';
 import type { QueueReply } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
+import type { Stream } from '../../node/broker/stream/stream.ts';
+import { appendOf } from '../broker/stream/scene.ts';
 import { message } from '../broker/support/messages.ts';
 import { policy } from '../cluster/builders.ts';
 import { BrokerWorld } from './support/broker-world.ts';
@@ -27,6 +29,8 @@ const PLAN: QueuePlan = {
   purgedUntilMs: -1,
 };
 
+const STREAM: QueuePlan = { ...PLAN, type: 'stream', policy: null, arguments: [['x-max-age', '10s']] };
+
 class Life {
   readonly world: BrokerWorld;
   readonly nodes: readonly SimNode[];
@@ -42,14 +46,14 @@ class Life {
   }
 
   /** Starts the nodes and declares a queue on all of them. */
-  async begin(): Promise<void> {
+  async begin(plan = PLAN): Promise<void> {
     await this.startAll();
     await this.enabled();
-    this.world.plans.push(PLAN);
-    this.world.setPolicy(PLAN);
+    (plan === STREAM ? this.world.streams : this.world.plans).push(plan);
+    if (plan === PLAN) this.world.setPolicy(plan);
     await this.world.live(100);
     let isDeclared = false;
-    void this.world.declare(PLAN, this.world.connect()!).then(() => (isDeclared = true));
+    void this.world.declare(plan, this.world.connect()!).then(() => (isDeclared = true));
     await this.world.liveUntil(() => isDeclared, 5000, 'a queue');
     await this.inSync();
   }
@@ -63,7 +67,7 @@ class Life {
   /** Resolves when the controller of a new cluster has seen all members and has enabled the features. */
   private async enabled(): Promise<void> {
     const isEnabled = (): boolean =>
-      this.world.serving.every(({ member }) => hasFeature(member.metadata.view, 'cluster_time'));
+      this.world.serving.every(({ member }) => hasFeature(member.metadata.view, 'steady_expiry'));
     await this.world.liveUntil(isEnabled, 5000, 'features are enabled');
     await this.world.live(500);
   }
@@ -86,6 +90,16 @@ class Life {
       publisher.publish(route, message('', PLAN.name, { deliveryMode: 2, expiration: String(ttlMs) }), token);
     }
     await this.world.liveUntil(() => done === COUNT, 5000, 'all confirmed');
+  }
+
+  /** Appends one chunk to the stream, and returns the timestamp of the last chunk. */
+  async append(): Promise<number> {
+    const stream = this.world.connect()!.find(STREAM.name) as Stream;
+    let timestampMs = 0;
+    stream.append(appendOf('', [['text']]), { onPublished() {}, onFlow() {} }, 0);
+    void stream.browse({ type: 'last' }, 1).then(([chunk]) => (timestampMs = chunk!.timeMs));
+    await this.world.liveUntil(() => timestampMs > 0, 5000, 'a chunk');
+    return timestampMs;
   }
 
   /** Returns the number of messages that a client sees. */
@@ -135,6 +149,29 @@ test('messages live as long as their TTL, whatever clock the next leader has', a
     assert.equal(await life.count(), 0, 'after it');
   }
 });
+
+for (const offsetMs of [2 * HOUR_MS, -2 * HOUR_MS]) {
+  for (const count of [3, 1]) {
+    test(`a stream on ${count} node(s) keeps messages for its max-age if its leader's clock is off by ${offsetMs} ms`, async () => {
+      const life = new Life(count);
+      await life.begin(STREAM);
+      const beforeMs = await life.append();
+      const first = life.leader;
+      if (count > 1) first.kill();
+      await life.world.liveUntil(() => count === 1 || life.leader !== first, 5000, 'a failover');
+      life.leader.wallOffsetMs = offsetMs;
+      await life.world.live(5000);
+      assert.equal(await life.count(), 1, 'the next leader, or the same one after the jump, keeps the message');
+      const afterMs = await life.append();
+      if (count > 1) assert.ok(afterMs - beforeMs >= 5000 && afterMs - beforeMs < 8000, 'the timestamp is right');
+      life.leader.wallOffsetMs = 0;
+      await life.world.live(8000);
+      assert.equal(await life.count(), 1, 'with the right clock, only the first message is too old');
+      await life.world.live(4000);
+      assert.equal(await life.count(), 0);
+    });
+  }
+}
 
 test('151: waiting messages expire one TTL after a policy was set, also with a new leader', async () => {
   const life = new Life(3);

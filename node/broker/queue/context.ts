@@ -1,6 +1,7 @@
 /** The services that the broker gives to a queue, which has no socket, timer or metadata log of its own. */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -75,7 +76,17 @@ export interface DeadlineItem {
   advance(monotonicMs: number): void;
 }
 
+export interface ClusterFacts {
+  readonly nodeTimeoutMs: number;
+  hasFeature(name: FeatureName): boolean;
+  /** Returns whether this node would know of a change of leader that is older than half the node time-out (rule 39). */
+  isLeaseCurrent(): boolean;
+  /** Returns the ids of all members, including those that are down. */
+  nodeIds(): readonly string[];
+}
+
 export interface QueueContext {
+  readonly cluster: ClusterFacts;
   readonly clock: Clock;
   /** The clock that decides when messages expire. */
   readonly messageTime: MessageTime;

@@ -3,6 +3,9 @@
  * applies the retention. It keeps no message in memory. A new leader restores the state from the last segment.
  *
  * Readers see only committed entries. So an offset never refers to two different messages.
+ *
+ * A chunk has two times. Clients see and search its timestamp. The retention uses the message time in the head of its
+ * entry, which no wall clock changes (docs/decisions/0029-one-time-for-message-ttl.md).
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { payloadOf, stampChunk, writerOf } from '../../../proto/stream/batch.ts';
@@ -30,7 +33,9 @@ interface End extends StreamEnd {
 /** The oldest chunk. */
 interface Oldest {
   readonly offset: number;
+  readonly timestampMs: number;
   readonly timeMs: number;
+  readonly hasMessageTime: boolean;
   readonly startBytes: number;
   readonly endBytes: number;
 }
@@ -47,7 +52,10 @@ export class StreamContent {
   private oldest: Oldest | null = null;
   /** The positions below this one were removed, possibly by an operation that is not committed yet. */
   private first = 0;
+  /** The times of the last entry. Neither ever decreases. */
+  private timestampMs = 0;
   private timeMs = 0;
+  private hasMessageTime = false;
   private snapshot = { position: 0, bytes: 0 };
   private bytesSinceSnapshot = 0;
 
@@ -73,13 +81,17 @@ export class StreamContent {
     const lastChunkId = lastChunk === null ? -1 : readChunk(lastChunk.payload).firstOffset;
     this.oldest = await this.oldestFrom(this.log.first, last);
     this.first = this.log.first;
+    this.timestampMs = lastChunk === null ? 0 : readChunk(lastChunk.payload).timeMs;
     this.timeMs = head?.timeMs ?? 0;
     this.committed = { position: last, nextOffset, lastChunkId, bytes: head?.endBytes ?? 0 };
     this.appended = this.committed;
   }
 
-  /** Appends a batch of a client's node, without its duplicates. Returns the number of new messages. Hot path. */
-  append(batch: Buffer, publisherId: number, sequence: number, nowMs: number): number {
+  /**
+   * Appends a batch of a client's node, without its duplicates. Returns the number of new messages. Hot path.
+   * @param timeMs the message time, or null while a later leader may not understand it
+   */
+  append(batch: Buffer, publisherId: number, sequence: number, wallMs: number, timeMs: number | null): number {
     const kind = batch[0] as EntryKind;
     const isNamed = kind === EntryKind.chunk && batch[1] !== 0;
     const payload = isNamed
@@ -88,7 +100,9 @@ export class StreamContent {
     if (payload === null) return 0;
     const segmentBytes = Math.min(this.settings.segmentBytes ?? SEGMENT_BYTES_MAX, SEGMENT_BYTES_MAX);
     if (this.bytesSinceSnapshot >= Math.max(segmentBytes, SEGMENT_BYTES_MIN, this.snapshot.bytes)) this.beginSegment();
-    this.timeMs = Math.max(this.timeMs, Math.floor(nowMs));
+    this.timestampMs = Math.max(this.timestampMs, Math.floor(wallMs));
+    this.timeMs = Math.max(this.timeMs, timeMs ?? this.timestampMs);
+    this.hasMessageTime = timeMs !== null;
     const before = this.appended.nextOffset;
     this.write(kind, payload, publisherId, sequence);
     return this.appended.nextOffset - before;
@@ -99,7 +113,7 @@ export class StreamContent {
   }
 
   private write(kind: EntryKind, payload: Buffer, publisherId: number, sequence: number): void {
-    const { writer, timeMs } = this;
+    const { writer, timestampMs, timeMs, hasMessageTime } = this;
     const before = this.appended;
     const position = writer.nextPosition;
     const parts = Math.max(1, Math.ceil(payload.length / PART_BYTES));
@@ -115,14 +129,19 @@ export class StreamContent {
       const piece = payload.subarray(part * PART_BYTES, (part + 1) * PART_BYTES);
       const entry = writer.entryRoom(ENTRY_HEAD_BYTES + piece.length);
       entry.set(piece, ENTRY_HEAD_BYTES);
-      if (isChunk && part === 0) stampChunk(entry.subarray(ENTRY_HEAD_BYTES), before.nextOffset, timeMs, writer.epoch);
+      if (isChunk && part === 0)
+        stampChunk(entry.subarray(ENTRY_HEAD_BYTES), before.nextOffset, timestampMs, writer.epoch);
       // Only the last part changes the stream, because the leader may fail before it.
       if (!hasMore) this.note(kind, payload, position);
       const { nextOffset: endOffset, bytes: endBytes } = hasMore ? before : after;
-      writeEntryHead(entry, { kind, hasMore, part, endOffset, timeMs, endBytes, snapshotAt: this.snapshot.position });
+      const snapshotAt = this.snapshot.position;
+      writeEntryHead(entry, { kind, hasMore, hasMessageTime, part, endOffset, timeMs, endBytes, snapshotAt });
       writer.publish(true, hasMore ? 0 : publisherId, hasMore ? 0 : sequence, entry);
     }
-    if (isChunk) this.oldest ??= { offset: before.nextOffset, timeMs, startBytes: before.bytes, endBytes: after.bytes };
+    if (isChunk && this.oldest === null) {
+      const { nextOffset: offset, bytes: startBytes } = before;
+      this.oldest = { offset, timestampMs, timeMs, hasMessageTime, startBytes, endBytes: after.bytes };
+    }
     this.appended = after;
     this.uncommitted.push(after);
   }
@@ -143,14 +162,13 @@ export class StreamContent {
   // Reading
 
   /** Returns the place at which a reader begins. @throws Refusal */
-  async seek(start: StreamStart, nowMs: number): Promise<Place> {
+  async seek(start: StreamStart, wallMs: number): Promise<Place> {
     const { position: last, nextOffset, lastChunkId } = this.committed;
     const { firstOffset } = this.status();
     if (start.type === 'next') return { position: last + 1, offset: nextOffset };
     if (start.type === 'time' || start.type === 'age') {
-      const timeMs = start.type === 'time' ? start.timeMs : nowMs - start.ageMs;
-      const position = await this.reader.find(EntryKey.timeMs, timeMs, last);
-      return { position, offset: Math.max(firstOffset, (await this.oldestFrom(position, last))?.offset ?? nextOffset) };
+      const offset = await this.offsetAt(start.type === 'time' ? start.timeMs : wallMs - start.ageMs, last);
+      return this.seek({ type: 'offset', offset: offset ?? nextOffset }, wallMs);
     }
     const asked = start.type === 'offset' ? start.offset : start.type === 'last' ? lastChunkId : 0;
     const offset = Math.min(Math.max(asked, firstOffset), nextOffset);
@@ -163,6 +181,18 @@ export class StreamContent {
     const { entries, next } = await this.reader.read(Math.max(position, this.first), last, bytesMax);
     const offset = next > last ? nextOffset : (entries.at(-1)?.head.endOffset ?? 0);
     return { entries, place: { position: Math.min(next, last + 1), offset } };
+  }
+
+  /** Returns the offset of the first chunk with at least this timestamp, or null. A binary search over the positions. */
+  private async offsetAt(timestampMs: number, last: number): Promise<number | null> {
+    let offset: number | null = null;
+    for (let low = this.first, high = last; low <= high; ) {
+      const middle = Math.floor((low + high) / 2);
+      const chunk = await this.oldestFrom(middle, last);
+      if (chunk !== null && chunk.timestampMs < timestampMs) low = middle + 1;
+      else [high, offset] = [middle - 1, chunk?.offset ?? offset];
+    }
+    return offset;
   }
 
   private async chunkWith(offset: number, last: number): Promise<WholeEntry | null> {
@@ -178,13 +208,9 @@ export class StreamContent {
       entry = await this.reader.firstFrom(found, last);
     }
     if (entry === null) return null;
-    const { timeMs, endBytes } = entry.head;
-    return {
-      offset: readChunk(entry.payload).firstOffset,
-      timeMs,
-      startBytes: endBytes - entry.payload.length,
-      endBytes,
-    };
+    const { timeMs, hasMessageTime, endBytes } = entry.head;
+    const { firstOffset: offset, timeMs: timestampMs } = readChunk(entry.payload);
+    return { offset, timestampMs, timeMs, hasMessageTime, startBytes: endBytes - entry.payload.length, endBytes };
   }
 
   /** The size of the committed chunks that are retained. */
@@ -199,7 +225,7 @@ export class StreamContent {
       firstOffset: oldest?.offset ?? nextOffset,
       nextOffset,
       lastChunkId: oldest === null ? -1 : lastChunkId,
-      firstTimeMs: oldest?.timeMs ?? null,
+      firstTimeMs: oldest?.timestampMs ?? null,
       diskBytes: this.log.diskBytes,
       segments: this.log.segmentCount,
     };
@@ -212,9 +238,11 @@ export class StreamContent {
    * when nothing of it is left. One call at a time.
    * @throws Refusal
    */
-  async retain(nowMs: number): Promise<void> {
+  async retain(wallMs: number, messageTimeMs: number): Promise<void> {
     const { maxAgeMs, maxBytes } = this.settings;
     const { position: last, bytes } = this.committed;
+    // Chunks with only a timestamp may be followed by others, so both clocks must find them too old.
+    const nowMs = this.oldest?.hasMessageTime === true ? messageTimeMs : Math.min(wallMs, messageTimeMs);
     const timeMs = nowMs - (maxAgeMs ?? Infinity);
     const endBytes = bytes + 1 - Math.max(1, maxBytes ?? Infinity);
     const { oldest } = this;

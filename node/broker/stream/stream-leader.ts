@@ -122,8 +122,9 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
       if (ask.sink.isAway === true) this.forget(ask);
       else if (nowMs >= ask.untilMs) this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
     }
-    if (!this.isBusy)
-      this.work(this.isOpen ? this.content.retain(this.context.clock.wallMs()) : this.content.recover());
+    if (this.isBusy) return;
+    const { clock, messageTime } = this.context;
+    this.work(this.isOpen ? this.content.retain(clock.wallMs(), messageTime.nowMs()) : this.content.recover());
   }
 
   /** Waits for the recovery or the retention. After a failure, which the store reports, the next tick tries again. */
@@ -193,7 +194,9 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     this.whenOpen((failure) => {
       if (failure !== null) return sink.onPublished(this, token, PublishOutcome.rejected);
       const isRepeated = isIdempotent && this.writer.admit(publisherId, sequence) >= 0;
-      const count = isRepeated ? 0 : this.content.append(batch, publisherId, sequence, this.context.clock.wallMs());
+      const { clock, cluster, messageTime } = this.context;
+      const timeMs = cluster.hasFeature('steady_expiry') ? messageTime.nowMs() : null;
+      const count = isRepeated ? 0 : this.content.append(batch, publisherId, sequence, clock.wallMs(), timeMs);
       this.counters.publish += count;
       this.afterCommit(() => {
         this.counters.confirm += count;

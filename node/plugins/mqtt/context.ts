@@ -19,6 +19,8 @@ export interface MqttContext {
   readonly sessions: MqttSessions;
   readonly exactlyOnce: ExactlyOnce;
   readonly retained: RetainedMessages;
+  /** See `mapping/expiry-time.ts`. */
+  expiryTimeMs(): number;
   /** Returns the value of a global runtime parameter as plain JSON. */
   globalParameter(name: string): unknown;
 }

@@ -221,6 +221,39 @@ describe('retention', () => {
     assert.deepEqual([await scene.all(), await scene.result(stream.queryOffset('reader'))], [['2:c'], 0n]);
   });
 
+  for (const wallAheadMs of [-60_000, 60_000]) {
+    test(`readers seek by Unix time, also if the message time differs from it by ${wallAheadMs} ms`, async () => {
+      const scene = new Scene();
+      const { a } = scene.two;
+      Object.assign(a, { wallAheadMs }).clock.wallNowMs += 100_000;
+      const times: number[] = [];
+      for (let i = 0; i < 7; i++) {
+        times.push(a.clock.wallNowMs);
+        await scene.append(scene.on(), '', [i === 3 ? 'x'.repeat(2 * PART_BYTES) : 'x']);
+        scene.on().storeOffset('reader', 0n);
+        await scene.pass(1);
+      }
+      for (const [i, timeMs] of times.entries()) {
+        const [chunk] = await scene.result(scene.on().browse({ type: 'time', timeMs }, 1));
+        const [next] = await scene.result(scene.on().browse({ type: 'time', timeMs: timeMs + 1 }, 1));
+        assert.deepEqual([chunk?.firstOffset, chunk?.timeMs, next?.timeMs], [i, timeMs, times[i + 1]]);
+      }
+      assert.deepEqual(await scene.all({ type: 'age', ageMs: 2000 }), ['5:x', '6:x']);
+    });
+
+    test(`an upgrade deletes no chunk early if the message time differs by ${wallAheadMs} ms`, async () => {
+      const scene = new Scene([['x-max-age', { t: 'S', v: '5s' }]], 8);
+      Object.assign(scene.two.a, { wallAheadMs }).clock.wallNowMs += 100_000;
+      await scene.append(scene.on(), '', ['old']);
+      scene.setFeatureLevel(9);
+      await scene.append(scene.on(), '', ['new']);
+      await scene.pass(5);
+      assert.equal(scene.on().readyCount, 2);
+      await scene.pass(61);
+      assert.equal(scene.on().readyCount, 0);
+    });
+  }
+
   test('the newest bytes stay, and a reader that was overtaken continues with the oldest message', async () => {
     const scene = new Scene([['x-max-length-bytes', { t: 'I', v: 250_000 }]]);
     const { reader } = await scene.reader(scene.two.b, FIRST);
@@ -314,11 +347,11 @@ for (let seed = 1; seed <= 5; seed++) {
       const choice = random.below(20);
       if (choice < 12) {
         const text = `${step}`.padEnd(choice === 0 ? 2 * PART_BYTES : random.below(3000), '.');
-        content.append(batchOf(`p${random.below(3)}`, step, text), 0, 0, step);
+        content.append(batchOf(`p${random.below(3)}`, step, text), 0, 0, step, step);
         texts.push(`${texts.length}:${text}`);
       } else if (choice < 15)
-        content.append(offsetsBatch(new Map([[`r${random.below(3)}`, BigInt(step)]])), 0, 0, step);
-      else if (choice < 17) await leaders.run(content.retain(step));
+        content.append(offsetsBatch(new Map([[`r${random.below(3)}`, BigInt(step)]])), 0, 0, step, step);
+      else if (choice < 17) await leaders.run(content.retain(step, step));
       else {
         await leaders.run(Promise.resolve());
         const before = stateOf(content);
@@ -330,7 +363,7 @@ for (let seed = 1; seed <= 5; seed++) {
             return publish.apply(log, operation);
           };
           content.settings = { ...content.settings, segmentBytes: null };
-          content.append(batchOf('p0', step, 'lost'.repeat(PART_BYTES)), 0, 0, step);
+          content.append(batchOf('p0', step, 'lost'.repeat(PART_BYTES)), 0, 0, step, step);
           log.publish = publish;
           log.onCommitted = () => {};
         }
@@ -355,7 +388,7 @@ for (let seed = 1; seed <= 5; seed++) {
 test('the chunks that only one replica has are appended to the stream, although their ids are old', async () => {
   const leaders = new Leaders();
   await leaders.elect(null);
-  for (const [i, text] of ['common', 'a', 'b'].entries()) leaders.content.append(batchOf('p', i, text), 0, 0, 5);
+  for (const [i, text] of ['common', 'a', 'b'].entries()) leaders.content.append(batchOf('p', i, text), 0, 0, 5, 5);
   await leaders.run(Promise.resolve());
   const scene = new Scene();
   await scene.append(scene.on(), 'p', ['newer', 9]);

@@ -154,6 +154,9 @@ export class World {
   /** The context that the broker passes to each queue. */
   context: QueueContext | null = null;
   knownToStore: ReadonlySet<number> | null = null;
+  /** How far the wall clock is ahead of the message time. */
+  wallAheadMs = 0;
+  isLeaseCurrent = true;
   private readonly scheduled: (() => void)[] = [];
   private randomCalls = 0;
 
@@ -167,7 +170,9 @@ export class World {
     this.metadata.subscribe(policies);
     this.broker = new Broker({
       clock: this.clock,
-      messageTime: { nowMs: () => this.clock.wallMs() },
+      messageTime: { nowMs: () => this.clock.wallMs() - this.wallAheadMs },
+      nodeTimeoutMs: 1500,
+      isLeaseCurrent: () => this.isLeaseCurrent,
       turn,
       store: options.hasRealQueues === true ? new MemoryMessageStore(turn) : this.store(),
       streams: memoryStreamStore(turn),

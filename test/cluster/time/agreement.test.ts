@@ -54,13 +54,13 @@ const DIFFERENCES: readonly (readonly [
   ['clocks within a second', { a: T, b: T + 999, c: T + 500 }, {}],
   ['one that is ahead', { a: T, b: T + HOUR_MS, c: T }, { b: HOUR_MS }],
   ['one that is behind', { a: T, b: T, c: T - 2500.4 }, { c: -2500 }],
-  ['two nodes that disagree are both reported', { a: T, b: T + 2000 }, { a: 0, b: 2000 }],
-  ['three nodes that all differ', { a: T + HOUR_MS, b: T, c: T + 2000 }, { a: HOUR_MS, b: 0, c: 2000 }],
+  ['of two nodes, the one further from the message time', { a: T - 3000, b: T + 500 }, { a: -3500 }],
+  ['three nodes that all differ', { a: T + HOUR_MS, b: T, c: T + 2000 }, { a: HOUR_MS, c: 2000 }],
 ];
 
 for (const [what, clocks, expected] of DIFFERENCES) {
   test(`clocks that differ from the majority: ${what}`, () => {
-    const found = clockDifferences(new Map(Object.entries(clocks)));
+    const found = clockDifferences(new Map(Object.entries(clocks)), T);
     assert.deepEqual(Object.fromEntries(found.map(({ nodeId, aheadMs }) => [nodeId, aheadMs])), expected);
   });
 }

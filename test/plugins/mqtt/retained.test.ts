@@ -74,6 +74,29 @@ test('Retain Handling and shared subscriptions decide whether retained messages 
   }
 });
 
+test('a clock that jumps expires neither a retained nor a queued message', async (t) => {
+  const { client, newClient, api, port } = await start(t);
+  const session = {
+    protocolVersion: 5,
+    clientId: 'away',
+    clean: false,
+    properties: { sessionExpiryInterval: 60 },
+  } as const;
+  const away = await RawMqttClient.connect(port, session);
+  await away.subscribe('t', 1);
+  await away.disconnect();
+  await client.publish('t', 'x', { ...RETAIN, properties: { messageExpiryInterval: 3600 } });
+  const { now } = Date;
+  t.mock.method(Date, 'now', () => now() + 7_200_000);
+  const late = await newClient();
+  await late.subscribe('t', 1);
+  for (const subscriber of [late, await RawMqttClient.connect(port, session)]) {
+    assert.ok(((await subscriber.receive()).properties?.messageExpiryInterval ?? 0) > 3500);
+  }
+  const [{ expires_at: expiresAtMs }] = await api.ok('GET', PATH);
+  assert.ok(Math.abs(expiresAtMs - Date.now() - 3_600_000) < 100_000, 'operators see the expiry by the present clock');
+});
+
 test('an expired message is removed, and the message that it replaced does not return', async (t) => {
   const { client, topics, total } = await start(t);
   await retain(client, { short: 'old' });

@@ -17,7 +17,7 @@ import { StallWatch } from '../../../storage/database/stall-watch.ts';
 import { SegmentStore, STORE_TICK_MS } from '../../../storage/segments/segment-store.ts';
 import type { SimDisk } from '../../cluster/sim-raft-store.ts';
 import { SimFiles } from '../../support/storage/sim-files.ts';
-import type { MetadataPart } from './metadata-part.ts';
+import { type MetadataPart, NODE_TIMEOUT_MS } from './metadata-part.ts';
 import { openSimStores, type SimStores } from './sim-broker-stores.ts';
 import type { NodePart, Process } from './sim-node.ts';
 
@@ -143,8 +143,10 @@ export class BrokerPart implements NodePart {
     const { turn, clock, time, nodeId, incarnation, machine } = process;
     const broker = new Broker({
       exchangeTypes: new ExchangeTypes(),
-      clock,
+      clock: time.sharedClock,
       messageTime: time,
+      nodeTimeoutMs: NODE_TIMEOUT_MS,
+      isLeaseCurrent: () => metadata.member.liveness.isLeaseCurrent(clock.monotonicMs()),
       turn,
       store: this.stores!.messages,
       streams: this.streams,

@@ -244,6 +244,7 @@ export class TestBench {
     for (let i = 0; i < this.otherQueues; i++) firstReads.plan(this.clock.nowMs);
     return {
       clock: this.clock,
+      cluster: { nodeTimeoutMs: 1500, hasFeature: () => true, isLeaseCurrent: () => true, nodeIds: () => [] },
       messageTime: { nowMs: () => this.clock.wallMs() },
       turn: new TurnQueue((run) => this.endOfTurn.push(run)),
       store: this.store,

@@ -78,7 +78,7 @@ export class Envelopes {
   private create(message: Message): Envelope | null {
     const { context } = this;
     const { exchange, routingKey } = message.address;
-    const publication = publicationOf(message, context.topics, context.node.broker.clock.wallMs());
+    const publication = publicationOf(message, context.topics, context.expiryTimeMs());
     const topic = publication.exactTopic ?? context.topics.topicOf(routingKey);
     const match = this.source.match(exchange, routingKey, topic, publication.origin === this.clientId);
     return match === null ? null : envelopeOf(context, routingKey, publication, match);
@@ -107,7 +107,7 @@ export function retainedEnvelope(
   message: Message,
   { qos, identifier }: SubscriptionRequest,
 ): Envelope {
-  const publication = publicationOf(message, context.topics, context.node.broker.clock.wallMs());
+  const publication = publicationOf(message, context.topics, context.expiryTimeMs());
   const match = { qos, isRetainAsPublished: true, identifiers: identifier === 0 ? [] : [identifier] };
   return envelopeOf(context, message.address.routingKey, { ...publication, isRetain: true }, match);
 }

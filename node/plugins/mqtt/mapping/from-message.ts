@@ -59,7 +59,7 @@ export function plainQosOf(message: Message): Qos | -1 {
   return 2;
 }
 
-/** @param nowMs the wall clock. */
+/** @param nowMs the `expiryTimeMs`. */
 export function publicationOf(message: Message, mapping: TopicMapping, nowMs: number): Publication {
   const amqp = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   const headers = amqp.headers ?? EMPTY_TABLE;

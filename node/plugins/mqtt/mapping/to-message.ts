@@ -36,7 +36,7 @@ const RESPONSE_TOPICS = new TopicMapping(false);
  *
  * @param exactTopic the result of `TopicMapping.exactTopicOf`.
  * @param origin the client identifier, if the publisher has a subscription with "no local".
- * @param nowMs the wall clock; only used if the message expires.
+ * @param nowMs the `expiryTimeMs`; like `wallMs`, only used if the message expires.
  * @throws MqttError if the properties exceed PROPERTIES_BYTES_MAX.
  */
 export function messageOfPublish(
@@ -45,9 +45,10 @@ export function messageOfPublish(
   exactTopic: string | null,
   origin: string | null,
   nowMs: number,
+  wallMs = nowMs,
 ): Message {
   const { bytes, payloadStart: start, payloadEnd: end } = view;
-  const properties = propertiesOf(view, exactTopic, origin, nowMs);
+  const properties = propertiesOf(view, exactTopic, origin, nowMs, wallMs);
   const isPersistent = view.qos > 0;
   const expirationMs = expirationOf(view.properties);
   const at = start - properties.length;
@@ -65,9 +66,10 @@ export function messageOf(
   exactTopic: string | null,
   origin: string | null,
   nowMs: number,
+  wallMs = nowMs,
 ): Message {
   const { qos, payload } = source;
-  const properties = propertiesOf(source, exactTopic, origin, nowMs);
+  const properties = propertiesOf(source, exactTopic, origin, nowMs, wallMs);
   return assemble(address, qos > 0, expirationOf(source.properties), properties, payload, 0, payload.length);
 }
 
@@ -101,13 +103,25 @@ function expiryHeader(intervalMs: number, nowMs: number): Field {
   return [Header.expiresAt, { t: 'l', v: Math.floor(nowMs) + Math.max(intervalMs, 1000) }];
 }
 
-function propertiesOf(source: Envelope, exactTopic: string | null, origin: string | null, nowMs: number): Buffer {
+function propertiesOf(
+  source: Envelope,
+  exactTopic: string | null,
+  origin: string | null,
+  nowMs: number,
+  wallMs: number,
+): Buffer {
   const isPlain =
     source.properties === NO_MQTT_PROPERTIES && !source.isRetain && exactTopic === null && origin === null;
-  return isPlain ? PLAIN_PROPERTIES[source.qos] : encode(source, exactTopic, origin, nowMs);
+  return isPlain ? PLAIN_PROPERTIES[source.qos] : encode(source, exactTopic, origin, nowMs, wallMs);
 }
 
-function encode(source: Envelope, exactTopic: string | null, origin: string | null, nowMs: number): Buffer {
+function encode(
+  source: Envelope,
+  exactTopic: string | null,
+  origin: string | null,
+  nowMs: number,
+  wallMs: number,
+): Buffer {
   const { headers, contentType, correlationId, replyTo } = convert(source.properties);
   const { messageExpirySeconds } = source.properties;
   if (source.qos === 2) headers.push(QOS_2_HEADER);
@@ -122,7 +136,7 @@ function encode(source: Envelope, exactTopic: string | null, origin: string | nu
     headers: headers.length === 0 ? null : headers,
     deliveryMode: source.qos === 0 ? 1 : 2,
     expiration: messageExpirySeconds === undefined ? null : String(expirationOf(source.properties)),
-    timestamp: messageExpirySeconds === undefined ? null : Math.floor(nowMs / 1000),
+    timestamp: messageExpirySeconds === undefined ? null : Math.floor(wallMs / 1000),
   });
   if (bytes.length <= PROPERTIES_BYTES_MAX) return bytes;
   const problem = `the properties of the message need ${bytes.length} bytes, the limit is ${PROPERTIES_BYTES_MAX}`;

@@ -77,8 +77,13 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
     this.checkSize(view.payloadEnd - view.payloadStart);
     const { route, exactTopic } = this.routes.ofPublish(view);
     const origin = client.session.hasNoLocal ? client.terms.clientId : null;
-    const nowMs = view.properties.messageExpirySeconds === undefined ? 0 : client.context.node.broker.clock.wallMs();
-    const message = stamped(messageOfPublish(route.address, view, exactTopic, origin, nowMs), client.broker.stamp);
+    const expires = view.properties.messageExpirySeconds !== undefined;
+    const nowMs = expires ? client.context.expiryTimeMs() : 0;
+    const wallMs = expires ? client.context.node.broker.clock.wallMs() : 0;
+    const message = stamped(
+      messageOfPublish(route.address, view, exactTopic, origin, nowMs, wallMs),
+      client.broker.stamp,
+    );
     this.counters.publish++;
     if (qos > 0) this.countIncomplete(qos, packetId);
     if (qos === 2) {

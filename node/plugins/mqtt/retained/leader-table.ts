@@ -6,13 +6,13 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { ReplicatedQueueLog } from '../../../../cluster/replicas/replicated-queue-log.ts';
-import type { Clock } from '../../../../proto/base/clock.ts';
 import { hasParts } from '../../../../proto/entry/entry-codec.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { DeadlineHeap } from '../../../broker/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { ConsumerSink, HolderId } from '../../../broker/queue/queue.ts';
+import { type ExpiryClocks, expiryTimeMs } from '../mapping/expiry-time.ts';
 import { Compaction, type RecordId } from './compaction.ts';
 import { Quota, type RetainedLimits } from './quota.ts';
 import { copyRecord, summaryOf } from './record.ts';
@@ -48,11 +48,11 @@ interface Entry extends RecordId {
 export class LeaderTable implements ConsumerSink {
   readonly queue: LocalQueue;
   readonly quota: Quota;
-  private readonly clock: Clock;
+  private readonly clocks: ExpiryClocks;
   private readonly owner: TableOwner;
   private readonly entries = new Map<string, Entry>();
   private readonly index = new TopicIndex();
-  /** By wall clock. */
+  /** By `expiryTimeMs`. */
   private readonly expiries = new DeadlineHeap(() => {});
   private readonly compaction: Compaction;
   private timer: NodeJS.Timeout;
@@ -64,8 +64,8 @@ export class LeaderTable implements ConsumerSink {
   private readonly adopted = new Set<string>();
   private isStopped = false;
 
-  constructor(clock: Clock, limits: RetainedLimits, queue: LocalQueue, holder: HolderId, owner: TableOwner) {
-    this.clock = clock;
+  constructor(clocks: ExpiryClocks, limits: RetainedLimits, queue: LocalQueue, holder: HolderId, owner: TableOwner) {
+    this.clocks = clocks;
     this.queue = queue;
     this.owner = owner;
     this.quota = new Quota(limits);
@@ -93,7 +93,7 @@ export class LeaderTable implements ConsumerSink {
    */
   async page(filter: string | null, from: string): Promise<Page | null> {
     if (!(await this.catchUp())) return null;
-    const nowMs = this.clock.wallMs();
+    const nowMs = expiryTimeMs(this.clocks);
     const records: Buffer[] = [];
     let bytes = 0;
     const next = this.index.search(filter, from, PAGE_STEPS_MAX, (topic) => {
@@ -176,7 +176,7 @@ export class LeaderTable implements ConsumerSink {
       this.stop();
       return;
     }
-    const nowMs = this.clock.wallMs();
+    const nowMs = expiryTimeMs(this.clocks);
     const isMoreDue = this.expiries.advance(nowMs) <= nowMs;
     this.timer = setTimeout(() => this.upkeep(), isMoreDue ? 0 : UPKEEP_MS).unref();
   }
@@ -208,7 +208,8 @@ export class LeaderTable implements ConsumerSink {
   }
 
   private async catchUp(): Promise<boolean> {
-    const { queue, clock } = this;
+    const { queue } = this;
+    const { clock } = this.clocks.broker;
     const end = queue.contents.nextPosition;
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
     while (this.isLeading && clock.monotonicMs() < untilMs) {

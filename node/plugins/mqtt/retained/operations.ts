@@ -4,7 +4,7 @@ import { ANSWER_MS } from '../../../admin/messages/waiting.ts';
 import { AdminRefusal } from '../../../base/admin-refusal.ts';
 import { within } from '../../../base/within.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { type RecordSummary, summaryOf } from './record.ts';
+import type { RecordSummary } from './record.ts';
 import type { RetainedStore } from './retained-store.ts';
 
 export interface RetainedTotals {
@@ -58,7 +58,7 @@ async function* summaryPages(
   const problem = filter === null ? null : filterProblem(filter);
   if (problem !== null) throw new AdminRefusal('invalid', `invalid topic filter: ${problem}`);
   try {
-    for await (const records of store.pages(vhost, filter)) yield records.map(summaryOf);
+    for await (const records of store.pages(vhost, filter)) yield records.map((record) => store.describe(record));
   } catch (error) {
     throw error instanceof Refusal ? new AdminRefusal('unavailable', error.message) : error;
   }

@@ -41,7 +41,7 @@ export function copyRecord(record: Buffer): Message {
 export interface RecordSummary {
   readonly topic: string;
   readonly payloadBytes: number;
-  /** Wall clock; null if the message does not expire. */
+  /** An `expiryTimeMs`; null if the message does not expire. */
   readonly expiresAtMs: number | null;
 }
 

@@ -14,20 +14,21 @@ import { within } from '../../../base/within.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { RetainedMessages, RetainedReader, RetainSink } from '../interfaces/retained.ts';
 import { RETAINED_QUEUE } from '../interfaces/retained.ts';
+import { expiryTimeMs } from '../mapping/expiry-time.ts';
 import { publicationOf } from '../mapping/from-message.ts';
 import { TopicMapping } from '../mapping/topic-mapping.ts';
 import { mqttSettings } from '../settings.ts';
 import { LeaderTable, type Page, type TableOwner } from './leader-table.ts';
 import type { RetainedTotals } from './operations.ts';
 import type { RetainedLimits } from './quota.ts';
-import { encodeDeletion, encodeRecord, messageOfRecord } from './record.ts';
+import { encodeDeletion, encodeRecord, messageOfRecord, type RecordSummary, summaryOf } from './record.ts';
 import { RecordWriter } from './record-writer.ts';
 import { RemotePages } from './remote-pages.ts';
 
 /** The warning about refused messages ends this long after the last refusal. */
 const WARNING_MS = 60_000;
 
-type RetainedParts = Pick<NodeParts, 'config' | 'broker' | 'metadata' | 'warnings' | 'questions'>;
+type RetainedParts = Pick<NodeParts, 'config' | 'broker' | 'metadata' | 'time' | 'warnings' | 'questions'>;
 
 export class RetainedStore implements RetainedMessages, TableOwner {
   private readonly mapping: TopicMapping;
@@ -75,7 +76,7 @@ export class RetainedStore implements RetainedMessages, TableOwner {
       return;
     }
     const { mapping } = this;
-    const nowMs = this.parts.broker.clock.wallMs();
+    const nowMs = expiryTimeMs(this.parts);
     const topic = publicationOf(message, mapping, nowMs).exactTopic ?? mapping.topicOf(message.address.routingKey);
     this.writerOf(vhost).write(encodeRecord(topic, message, nowMs), sink, token);
   }
@@ -116,10 +117,18 @@ export class RetainedStore implements RetainedMessages, TableOwner {
     return {
       next: async () => {
         const page = await pages.next();
-        const nowMs = this.parts.broker.clock.wallMs();
+        const nowMs = expiryTimeMs(this.parts);
         return page.done === true ? null : page.value.map((record) => messageOfRecord(record, nowMs));
       },
     };
+  }
+
+  /** Returns the summary of a record for operators, who expect its expiry in Unix time. */
+  describe(record: Buffer): RecordSummary {
+    const summary = summaryOf(record);
+    if (summary.expiresAtMs === null) return summary;
+    const leftMs = summary.expiresAtMs - expiryTimeMs(this.parts);
+    return { ...summary, expiresAtMs: this.parts.broker.clock.wallMs() + leftMs };
   }
 
   /** Yields the matching records, at most one page per turn. @throws Refusal unavailable */
@@ -157,7 +166,7 @@ export class RetainedStore implements RetainedMessages, TableOwner {
   lead(queue: LocalQueue): void {
     if (this.isStopped || queue.isDeleted) return;
     const { broker } = this.parts;
-    this.tables.set(queue.id, new LeaderTable(broker.clock, this.limits, queue, broker.nextHolderId(), this));
+    this.tables.set(queue.id, new LeaderTable(this.parts, this.limits, queue, broker.nextHolderId(), this));
   }
 
   /** Answers the question of another node with JSON. */

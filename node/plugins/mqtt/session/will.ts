@@ -9,6 +9,7 @@ import { decodeWillProperties, encodeMqttProperties } from '../../../../proto/mq
 import { noRights, type Rights, whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type Identity, PublishResult } from '../../../broker/session.ts';
+import { expiryTimeMs } from '../mapping/expiry-time.ts';
 import { messageOf } from '../mapping/to-message.ts';
 import { stamped } from '../publishing/stamped.ts';
 import { type SessionsContext, waitAtMost } from './context.ts';
@@ -75,7 +76,10 @@ async function publish(context: SessionsContext, identity: Identity, will: Store
     if (route instanceof Refusal) throw route;
     const exactTopic = mapping.exactTopicOf(will.topic);
     const create = () =>
-      stamped(messageOf(route.address, willOf(will), exactTopic, null, broker.clock.wallMs()), session.stamp);
+      stamped(
+        messageOf(route.address, willOf(will), exactTopic, null, expiryTimeMs(context), broker.clock.wallMs()),
+        session.stamp,
+      );
     const stored = new Promise<boolean>((resolve) => {
       if (will.isRetain)
         retained.store(identity.vhost, create(), { onRetained: (_, isStored) => resolve(isStored) }, 1);
