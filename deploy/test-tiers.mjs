@@ -29,6 +29,7 @@ export const longTests = [
   'crash/damaged-tables',
   'crash/disk-full',
   'crash/disk-full-consumers',
+  'crash/lost-files',
   'crash/repaired',
   'crash/streams',
   'limits/backlog',

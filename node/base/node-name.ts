@@ -51,7 +51,7 @@ export function hasStoredName(dataDir: string): boolean {
 function readKept(path: string): string | null {
   if (!existsSync(path)) return null;
   const name = readFileSync(path, 'utf8').trim();
-  return name === '' ? null : name;
+  return name === '' || name.includes('\0') ? null : name;
 }
 
 function warningOf(name: string, wanted: string | null, kept: string | null, host: string): string | null {

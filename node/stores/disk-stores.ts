@@ -62,6 +62,7 @@ async function openIn(
     options.log.error(`damage accepted: ${text}${name === undefined ? '' : ` (queue ${name})`}`);
   };
   for (const text of dataDir.accepted) onLoss(text, null);
+  for (const text of dataDir.warnings) options.log.warn(text);
   const reserve = setTimeout(() => void dataDir.messagesSpace.prepare(), RESERVE_AFTER_MS);
   const space = new FullDisk();
   const messageEvents: MessageStoreEvents = {
@@ -76,14 +77,14 @@ async function openIn(
     onSpaceBack: () => space.end('raft'),
   };
   const damage = { writeBufferBytes, acceptDamage, onLoss };
-  const raftOptions = { ...damage, name: 'raft' };
+  const raftOptions = { ...damage, name: 'raft', witness: dataDir.witnesses.raft };
   const raft = await LevelRaftStore.open(dataDir.raft, turn, raftEvents, dataDir.raftSpace, raftOptions, canBeLost);
   if (acceptDamage) {
     dropLeftBehind(raft, onLoss);
     names = queueNames(raft.loadedRows);
   }
   const database = options.wrapDatabase?.(dataDir.messages) ?? dataDir.messages;
-  const messageOptions = { ...damage, name: 'messages', patience };
+  const messageOptions = { ...damage, name: 'messages', patience, witness: dataDir.witnesses.messages };
   const messages = await LevelMessageStore.open(
     database,
     turn,

@@ -31,7 +31,17 @@ const TRACES_MAX = 8192;
 /** Maximum number of traces that one commit deletes. A commit adds only one trace, so any number above 1 is enough. */
 const FORGOTTEN_PER_COMMIT_MAX = 64;
 
+/** Keeps the number of the latest synced commit outside of the database, which reveals the loss of its end. */
+export interface CommitWitness {
+  /** The number from the previous run. */
+  readonly lastSynced: number;
+  /** Names the files whose damage removes the latest commits. */
+  readonly cause: string;
+  onSynced(number: number): void;
+}
+
 export interface CommitHistoryOptions extends DamagePolicy {
+  readonly witness?: CommitWitness;
   readonly name: string;
   readonly writeBufferBytes: number;
 }
@@ -118,7 +128,7 @@ export class CommitHistory {
  * @throws DamageError that names missing synced commits, unless the loss is accepted
  */
 export async function loadCommits(kv: KeyValueDatabase, options: CommitHistoryOptions): Promise<CommitHistory> {
-  const { name, writeBufferBytes } = options;
+  const { name, writeBufferBytes, witness } = options;
   const pairs = await readAll(kv, Buffer.from([COMMIT_PREFIX]), Buffer.from([COMMIT_PREFIX + 1]));
   const records: CommitRecord[] = [];
   /** Also contains commits whose trace is damaged. */
@@ -144,6 +154,10 @@ export async function loadCommits(kv: KeyValueDatabase, options: CommitHistoryOp
     reportDamage(options, `${name}: commits ${runsText(missing)} were synced and are gone (have up to ${have})`);
   }
   const next = (records.at(-1)?.number ?? 0) + 1;
+  if (witness !== undefined && witness.lastSynced > (known.at(-1)?.number ?? 0)) {
+    const lost = runsText([[next, witness.lastSynced]]);
+    reportDamage(options, `${name}: commits ${lost} were synced and are gone: ${witness.cause}`);
+  }
   const oldestKept = continuousFrom(records, next);
   const history = new CommitHistory(records[0]?.number ?? oldestKept, oldestKept, next, writeBufferBytes);
   history.counted = counted;

@@ -11,7 +11,6 @@
  *
  * Source: docs/decisions/0045-journal.md.
  */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invariant } from '../../proto/base/invariant.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
@@ -29,7 +28,7 @@ import {
 } from './key-value.ts';
 import { Prefix } from './message-keys.ts';
 import { firstKey, keyAfter, readAll } from './read-all.ts';
-import { writeFileSynced } from './synced-file.ts';
+import { readOrNull, writeFileSynced } from './synced-file.ts';
 
 const STAMP_KEY = Buffer.from([Prefix.info, 3]);
 const NO_VALUE = Buffer.alloc(0);
@@ -84,10 +83,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   private async recover(policy: DamagePolicy): Promise<void> {
     const [pair] = await readAll(this.level, STAMP_KEY, keyAfter(STAMP_KEY));
     if (pair !== undefined && isSealed(pair.key, pair.value)) this.stamp = pair.value.subarray(VALUE_HEADER_BYTES);
-    const file = await readFile(this.path).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return null; // expected before the first use
-      throw error;
-    });
+    const file = await readOrNull(this.path);
     if (file === null) {
       if (this.stamp !== null) reportDamage(policy, `${this.path} is missing: the latest commits may be gone`);
       this.stamp = null;

@@ -29,8 +29,13 @@ export async function writeFileSynced(path: string, content: string | Buffer): P
 
 /** Returns null if the file does not exist. */
 export async function readText(path: string): Promise<string | null> {
+  return (await readOrNull(path))?.toString().trim() ?? null;
+}
+
+/** Returns null if the file does not exist. */
+export async function readOrNull(path: string): Promise<Buffer | null> {
   try {
-    return (await readFile(path, 'utf8')).trim();
+    return await readFile(path);
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return null; // expected: not written yet
     throw error;

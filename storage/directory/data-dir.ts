@@ -5,6 +5,7 @@
  *                  cluster's feature level (cluster/metadata/features.ts), so that older releases refuse the directory
  *   disk-id        128 random bits. Both databases contain them too, so that mixed-up directories are noticed
  *   incarnation    number of starts. Synced before anything else happens
+ *   last-commits   the latest synced commit of each database, see last-commits.ts
  *   node-name      the node's name, written by node/base/node-name. Members are identified by disk id, so a name may change
  *   membership     the cluster that the node joins at its next start, see reset-data-dir.ts. Not part of the data
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
@@ -20,6 +21,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findBackgroundThread } from '../database/background-thread.ts';
+import type { CommitWitness } from '../database/commit-history.ts';
 import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
 import { JournaledDatabase } from '../database/journaled-database.ts';
 import { DamageError, WriteBatch } from '../database/key-value.ts';
@@ -36,6 +38,7 @@ import { unusedAfter } from '../reclaim/key-runs.ts';
 import { type DataLayout, readLayout, STREAMS_FOLDER } from './data-layout.ts';
 import { type Closable, closeDatabase, lockDataDir } from './data-lock.ts';
 import { DISK_ID_KEY, settleDiskId } from './disk-id.ts';
+import { type CommitNote, changedMinorFiles, LAST_COMMITS_FILE, LastCommits, readCommitNote } from './last-commits.ts';
 import { finishReset } from './reset-data-dir.ts';
 import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
@@ -45,6 +48,8 @@ export const DATA_VERSION = 9;
 /** The first format with a journal. Only on Linux does a write with O_DSYNC reach the disk for certain. */
 const JOURNAL_VERSION = process.platform === 'linux' ? 7 : Infinity;
 const STREAMS_VERSION = 8;
+/** The first format that must have the file `last-commits`. Before it, an older release may have run since its last write. */
+const LAST_COMMITS_VERSION = 9;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
@@ -52,6 +57,7 @@ const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
  * meanwhile. A larger buffer makes these waits longer (decision 0026).
  */
 const WRITE_BUFFER_BYTES = 8 * 1024 * 1024;
+const NO_COMMITS = { raft: 0, messages: 0 };
 const AFTER_ALL = Buffer.alloc(32, 0xff);
 
 type DamagedLayout = Extract<DataLayout, { type: 'damaged' }>;
@@ -84,6 +90,9 @@ export interface DataDir {
   /** Each database has its own watch, and stops it when it closes. */
   readonly messagesSpace: DiskSpaceWatch;
   readonly raftSpace: DiskSpaceWatch;
+  readonly witnesses: Readonly<Record<'raft' | 'messages', CommitWitness>>;
+  /** Names the changed files that the node can start without. */
+  readonly warnings: readonly string[];
   /** The damage that was accepted. Empty without `acceptDamage`. */
   readonly accepted: readonly string[];
   /**
@@ -91,7 +100,7 @@ export interface DataDir {
    * lowered.
    */
   raiseVersion(version: number): Promise<void>;
-  /** Releases the lock for other processes. Call it after both databases were closed. */
+  /** Notes the last commits, and releases the lock. Call it after both databases were closed. */
   unlock(): Promise<void>;
 }
 
@@ -131,8 +140,9 @@ async function openLocked(
   const missing = layout.type === 'damaged' ? layout.missing : [];
   if (layout.type === 'damaged') reportMissing(path, layout, policy);
   let version = isNew ? FIRST_DATA_VERSION : await readVersion(path, policy);
+  const knownVersion = missing.includes('version') ? FIRST_DATA_VERSION : version;
   const streams = join(path, STREAMS_FOLDER);
-  if (version >= STREAMS_VERSION && !missing.includes('version') && !existsSync(streams)) {
+  if (knownVersion >= STREAMS_VERSION && !existsSync(streams)) {
     reportDamage(policy, `${streams} is missing: the messages of all streams are gone`);
   }
   const raft = await openDatabase(join(path, 'raft'), isNew, RAFT_WRITE_BUFFER_BYTES, true, policy);
@@ -146,7 +156,8 @@ async function openLocked(
   const messages = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
   messages.isEnabled = version >= JOURNAL_VERSION;
   await mkdir(streams, { recursive: true, mode: 0o700 }); // the next write syncs its name
-  const incarnation = await raiseIncarnation(path, isNew, policy);
+  const { lastCommits, ...run } = await raiseIncarnation(path, diskId, isNew, knownVersion, policy);
+  opened.push({ close: (done) => void lastCommits.close().then(() => done(null), done) });
   const versionFile = join(path, 'version');
   if (isNew || missing.includes('version')) await writeFileSynced(versionFile, `${version}\n`);
   const messagesSpace = new DiskSpaceWatch(path, join(path, 'messages'), options.spaceBackBytes);
@@ -160,11 +171,12 @@ async function openLocked(
   };
   await beginRun(path, Date.now());
   const unlock = async (): Promise<void> => {
+    await lastCommits.close();
     await endRun(path);
     await closeDatabase(opened[0]!);
   };
   const databases = { messages, raft, messagesSpace, raftSpace };
-  return { path, diskId, incarnation, isNew, ...databases, accepted, raiseVersion, unlock };
+  return { path, diskId, isNew, ...run, ...databases, accepted, raiseVersion, unlock };
 }
 
 /**
@@ -269,19 +281,36 @@ async function readThrough(database: LevelDatabase): Promise<void> {
   }
 }
 
-/**
- * Returns the number of this start, and saves it. If the former number is lost, it continues from the seconds
- * since 1970, which exceed any real number of starts.
- */
-async function raiseIncarnation(path: string, isNew: boolean, policy: DamagePolicy): Promise<number> {
-  const file = join(path, 'incarnation');
-  const text = await readText(file);
-  let before = isNew && text === null ? 0 : Number(text ?? Number.NaN);
-  if (!Number.isSafeInteger(before) || before < 0) {
-    before = Math.floor(Date.now() / 1000);
-    const what = text === null ? 'is missing' : `says "${text}", not a number`;
-    reportDamage(policy, `${file} ${what}; starts are counted from ${before} on`);
+/** Saves the number of this start, after comparing the files `incarnation` and `last-commits`. */
+async function raiseIncarnation(path: string, diskId: string, isNew: boolean, version: number, policy: DamagePolicy) {
+  const [file, noteFile] = [join(path, 'incarnation'), join(path, LAST_COMMITS_FILE)];
+  const found = await readCommitNote(path);
+  const note = found?.diskId === diskId ? found : null;
+  const counted = isNew ? 0 : await readIncarnation(file, note, policy);
+  const before = counted ?? Math.max(Math.floor(Date.now() / 1000), note?.incarnationMax ?? 0);
+  if (counted === null) policy.onLoss(`starts are counted from ${before} on`, null);
+  if (version >= LAST_COMMITS_VERSION && (note === null || (counted ?? 0) > note.incarnationMax)) {
+    const what = note === null ? 'is missing or damaged' : `is an older copy, from start ${note.incarnationMax}`;
+    reportDamage(policy, `${noteFile} ${what}: the latest commits may be gone too`);
   }
-  await writeFileSynced(file, `${before + 1}\n`);
-  return before + 1;
+  const { raft, messages } = note ?? NO_COMMITS;
+  const warnings = note === null ? [] : await changedMinorFiles(path, note);
+  const incarnation = before + 1;
+  const kept = policy.acceptDamage ? NO_COMMITS : { raft, messages };
+  const incarnations = { incarnationMin: before, incarnationMax: incarnation };
+  const lastCommits = await LastCommits.begin(path, { diskId, ...incarnations, ...kept, sums: {} }, () =>
+    writeFileSynced(file, `${incarnation}\n`),
+  );
+  const witnesses = { raft: lastCommits.witness('raft', raft), messages: lastCommits.witness('messages', messages) };
+  return { incarnation, lastCommits, witnesses, warnings };
+}
+
+/** Returns null if the number is lost. The seconds since 1970 replace it, because they exceed any real number of starts. */
+async function readIncarnation(file: string, note: CommitNote | null, policy: DamagePolicy): Promise<number | null> {
+  const text = await readText(file);
+  const least = note?.incarnationMin ?? 0;
+  if (text !== null && /^\d{1,15}$/.test(text) && Number(text) >= least) return Number(text);
+  const what = text === null ? 'is missing' : `says ${JSON.stringify(text)}, not a number of at least ${least}`;
+  reportDamage(policy, `${file} ${what}`);
+  return null;
 }

@@ -5,9 +5,10 @@
  * Returns one sentence for each problem, with the file and the place. The list is empty if all confirmed data is there.
  * The check cannot detect damage to the last write of a file, which looks like a write interrupted by a power failure.
  */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Prefix } from '../database/message-keys.ts';
+import { readOrNull } from '../database/synced-file.ts';
 import { suspectedBytes } from './info-log.ts';
 import { scanLog } from './log-scan.ts';
 import { checkLostCommits } from './lost-commits.ts';
@@ -111,14 +112,4 @@ const SELF_CHECKED: readonly number[] = [Prefix.records, Prefix.parts, Prefix.tr
 function hasOtherKeys(after: Buffer | null, last: Buffer): boolean {
   if (after === null || after.length === 0 || last.length === 0) return true;
   return after[0] !== last[0] || !SELF_CHECKED.includes(last[0]!);
-}
-
-async function readOrNull(path: string): Promise<Buffer | null> {
-  try {
-    return await readFile(path);
-  } catch (error) {
-    // expected: the caller reports it
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return null;
-    throw error;
-  }
 }
