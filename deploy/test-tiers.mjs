@@ -90,6 +90,7 @@ export const longTests = [
   'clustered/queues-that-end',
   'clustered/replicated',
   'clustered/scale-down',
+  'clustered/sick-node',
   'clustered/starved',
   'clustered/stateful-exchanges',
   'clustered/streams',

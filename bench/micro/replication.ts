@@ -104,6 +104,7 @@ const leader = new LeaderLog(
   {
     send: (nodeId, frame) => toFollowers.get(nodeId)!.push(frame),
     canSend: () => true,
+    severityOf: () => 0,
     propose: () => {},
     isLeaseValid: () => true,
     onCommitted: (watermark) => {

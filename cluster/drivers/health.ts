@@ -93,6 +93,10 @@ export class Health {
     return alarms.disk ? Severity.full : Severity.slow;
   }
 
+  get isDiskStalled(): boolean {
+    return this.of(this.nodeId).isDiskStalled;
+  }
+
   /** Returns true if enough other nodes to form a majority are linked and can write. */
   get canOthersServe(): boolean {
     const able = [...this.conditions].filter(([nodeId, { isDiskStalled }]) => nodeId !== this.nodeId && !isDiskStalled);

@@ -31,7 +31,7 @@ export class LeaderMoves implements FrameHandler {
   private readonly copies: ReadonlyMap<number, QueueCopy>;
   private handOvers: HandOver[] = [];
   private balancing: Balancing[] = [];
-  private isStopping = false;
+  isStopping = false;
 
   constructor(options: ReplicationOptions, copies: ReadonlyMap<number, QueueCopy>) {
     this.options = options;

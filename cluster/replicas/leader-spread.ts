@@ -1,5 +1,5 @@
 /**
- * Balances the leaders after nodes were restarted one after the other. The controller waits until all nodes are up, no
+ * Balances the leaders after nodes were restarted one after the other. The controller waits until all nodes are well, no
  * replica is fetching messages, and this state has lasted for `CALM_MS`.
  *
  *   a node starts, or a replica is in sync again -> wait -> is it worthwhile? -> move some leaders, then the next ones
@@ -10,6 +10,7 @@
 import type { Change, QueueDefinition } from '../metadata/definitions.ts';
 import type { ReplicatedDefinition } from '../metadata/election.ts';
 import type { MetadataListener } from '../metadata-client.ts';
+import { Severity } from '../replication/role.ts';
 import { type BalancingMove, isShared, movesToBalance, type PlannedMove } from './leader-balance.ts';
 import type { ReplicationOptions } from './options.ts';
 import { fetchModeOf, type SyncOrders } from './sync-orders.ts';
@@ -51,7 +52,14 @@ export class LeaderSpread implements MetadataListener {
     this.askToMove = askToMove;
     this.cameAt = options.metadata.appliedIndex;
     this.calmSinceMs = this.nowMs();
-    if (options.isSpreadingLeaders) options.metadata.subscribe(this);
+    if (!options.isSpreadingLeaders) return;
+    options.metadata.subscribe(this);
+    options.health.subscribe((nodeId) => {
+      // A sick node loses its leaders like one that restarts.
+      if (options.health.severityOf(nodeId) === Severity.none) return;
+      this.cameAt = options.metadata.appliedIndex;
+      this.beginAgain();
+    });
   }
 
   onChanges(changes: readonly Change[], index: number): void {
@@ -102,7 +110,9 @@ export class LeaderSpread implements MetadataListener {
   private look(nowMs: number): void {
     this.calmSinceMs = nowMs; // if something prevents the moves now, check again after the same time
     const { view } = this.options.metadata;
-    for (const { isUp } of view.rows('nodes')) if (isUp === false) return;
+    for (const { nodeId, isUp } of view.rows('nodes')) {
+      if (isUp === false || this.options.health.severityOf(nodeId) !== Severity.none) return;
+    }
     let count = 0;
     for (const queue of view.rows('queues')) {
       if (!this.isSelected(queue)) continue;

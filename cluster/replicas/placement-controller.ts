@@ -13,7 +13,7 @@ import type { MetadataListener } from '../metadata-client.ts';
 import type { PlannedMove } from './leader-balance.ts';
 import type { ReplicationMetadata, ReplicationOptions } from './options.ts';
 import type { QueuePlacement } from './queue-placement.ts';
-import { StalledDisks } from './stalled-disks.ts';
+import { SickLeaders } from './sick-leaders.ts';
 
 /** Maximum number of queues that are checked in one tick of 50 ms. */
 const PER_TICK = 250;
@@ -35,7 +35,7 @@ export class PlacementController implements MetadataListener {
   private readonly placement: QueuePlacement;
   private readonly clock: Clock;
   private readonly askToMove: (moves: readonly PlannedMove[]) => void;
-  private readonly stalledDisks: StalledDisks;
+  private readonly sickLeaders: SickLeaders;
   /** Keys of queues to check. */
   private readonly waiting = new Set<string>();
   /** Iterates over all queues. Null if no such check is in progress. */
@@ -55,7 +55,7 @@ export class PlacementController implements MetadataListener {
     this.placement = options.placement;
     this.clock = options.clock;
     this.askToMove = askToMove;
-    this.stalledDisks = new StalledDisks(options);
+    this.sickLeaders = new SickLeaders(options);
     this.placement.isLost = (nodeId) => this.lost.has(nodeId);
   }
 
@@ -85,7 +85,7 @@ export class PlacementController implements MetadataListener {
       this.walk = null;
       return;
     }
-    this.stalledDisks.tick(this.clock.monotonicMs());
+    this.sickLeaders.tick(this.clock.monotonicMs());
     this.noteLost();
     if (this.commands >= COMMANDS_MAX || this.isFailover) return;
     this.walkOn();

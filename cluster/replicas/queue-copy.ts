@@ -15,7 +15,7 @@ import type { InSyncChange } from '../replication/in-sync-set.ts';
 import { LeaderLog } from '../replication/leader-log.ts';
 import type { LeaderOptions, LeaderOutput } from '../replication/leader-output.ts';
 import type { Replica } from '../replication/replica.ts';
-import type { QueueRole } from '../replication/role.ts';
+import type { QueueRole, Severity } from '../replication/role.ts';
 import type { DamagedCopies } from './damaged-copies.ts';
 import type { Disputes } from './disputes.ts';
 import { Gathering } from './gathering.ts';
@@ -31,8 +31,9 @@ export interface CopyHost {
   readonly damaged: DamagedCopies;
   nowMs(): number;
   roleOf(copy: QueueCopy): QueueRole;
-  /** Returns whether that node can take over a leadership: there is a link to it, and it is not about to stop. */
+  /** Returns whether that node can take over a leadership: it is linked, not about to stop, and no worse a leader. */
   mayLead(nodeId: string): boolean;
+  severityOf(nodeId: string): Severity;
   fetchModeOf(queue: QueueDefinition): FetchMode;
   /**
    * Returns whether that node will not answer: its link broke since this node started, its disk is stalled,
@@ -305,6 +306,10 @@ export class QueueCopy implements LeaderOutput {
 
   canSend(nodeId: string): boolean {
     return this.host.canSend(nodeId, this);
+  }
+
+  severityOf(nodeId: string): Severity {
+    return this.host.severityOf(nodeId);
   }
 
   propose(change: InSyncChange): void {

@@ -120,8 +120,8 @@ class Transfer implements WindowUser, LogReader {
   }
 
   onRoom(): void {
-    const { nodeId, fetches } = this.session;
-    if (this.isOver || !this.source.output.canSend(nodeId)) return;
+    const { nodeId, fetches, isWithheld } = this.session;
+    if (this.isOver || isWithheld || !this.source.output.canSend(nodeId)) return;
     this.isReading = true;
     this.count(this.readBytes);
     this.source.reads.add(this, fetches[0]!, fetches[1]!, this.readBytes, null);

@@ -32,6 +32,9 @@ export class FollowerSession implements FrameHead {
    * messages are discarded (rule 43).
    */
   isDisputing = false;
+  /** True while the follower gets no messages, because its disk is full (rule 49). */
+  isWithheld = false;
+  openedAtMs = 0;
   /** Position up to which the follower's requests for missing messages were answered. */
   fetched = UNKNOWN;
   /** Ranges that the follower has requested, as pairs of first and last position. */
@@ -79,7 +82,7 @@ export class FollowerSession implements FrameHead {
    */
   feed({ tail, watermark, last }: Replica, output: LeaderOutput, nowMs: number, isWatermarkDue: boolean): void {
     if (!isWatermarkDue && this.isStoring(last)) return;
-    for (let batch = tail.at(this.next); batch !== null; batch = tail.at(this.next)) {
+    for (let batch = tail.at(this.next); batch !== null && !this.isWithheld; batch = tail.at(this.next)) {
       if (!output.canSend(this.nodeId)) return;
       const { epoch, first, count, bytes } = batch;
       output.send(this.nodeId, encodeBatch(this, watermark, epoch, first, count, bytes));

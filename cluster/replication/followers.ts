@@ -2,19 +2,20 @@
  * The followers of one leader during one epoch. Opens and ends their sessions, sends them new batches, and judges their
  * health. `LeaderLog` derives the watermark and the in-sync set from this.
  *
- * Source: rules 7, 9, 13, 15, 16, 32.
+ * Source: rules 7, 9, 13, 15, 16, 32, 49.
  */
 import { encodeFrame, type FrameHead, type JoinFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { answerJoin } from './diff-sync.ts';
 import { FollowerSession } from './follower-session.ts';
-import { ReplicaHealth } from './in-sync-set.ts';
+import { type InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { LeaderOutput } from './leader-output.ts';
 import type { Replica } from './replica.ts';
-import { type QueueRole, replicaOf } from './role.ts';
+import { type QueueRole, replicaOf, Severity } from './role.ts';
 
 export class Followers {
   private readonly replica: Replica;
   private readonly output: LeaderOutput;
+  private readonly set: Pick<InSyncSet, 'required'>;
   private readonly lagMaxMs: number;
   private readonly sessions = new Map<string, FollowerSession>();
   /** Replicas whose link broke in this epoch and that have not joined again. */
@@ -22,9 +23,16 @@ export class Followers {
   private readonly startedMs: number;
 
   /** @param lagMaxMs time after which a missing join or answer is overdue */
-  constructor(replica: Replica, output: LeaderOutput, lagMaxMs: number, nowMs: number) {
+  constructor(
+    replica: Replica,
+    output: LeaderOutput,
+    set: Pick<InSyncSet, 'required'>,
+    lagMaxMs: number,
+    nowMs: number,
+  ) {
     this.replica = replica;
     this.output = output;
+    this.set = set;
     this.lagMaxMs = lagMaxMs;
     this.startedMs = nowMs;
   }
@@ -36,14 +44,34 @@ export class Followers {
   /** Opens a session and sends the answer to the join. */
   admit(nodeId: string, join: JoinFrame, role: QueueRole, nowMs: number): void {
     const { replica } = this;
-    const { frames, next, isIncomplete } = answerJoin(replica, join, role.uncompared.includes(nodeId));
+    const isWithheld = this.mustWithhold(nodeId);
+    const asked = isWithheld ? { ...join, isSyncOpen: true } : join;
+    const { frames, next, isIncomplete } = answerJoin(replica, asked, role.uncompared.includes(nodeId));
     const { session: number, incarnation, assignment } = join;
     const session = new FollowerSession(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);
     session.owesSinceMs = nowMs; // the follower must report its stored position
+    session.openedAtMs = nowMs;
+    session.isWithheld = isWithheld;
     session.isDisputing = isIncomplete && !role.isUncleanAllowed;
     this.sessions.set(nodeId, session);
     this.broken.delete(nodeId);
     for (const frame of frames) this.output.send(nodeId, frame);
+  }
+
+  /**
+   * Stops sending messages to full nodes that no commit waits for. They still have to delete what was settled, or they
+   * would stay full. So their sessions end regularly, and each new one begins with a diff sync (rule 49).
+   */
+  withholdFromFull(nowMs: number): void {
+    for (const session of this.sessions.values()) {
+      session.isWithheld = this.mustWithhold(session.nodeId);
+      const isOutdated = session.next <= this.replica.watermark && nowMs - session.openedAtMs > this.lagMaxMs;
+      if (session.isWithheld && isOutdated) this.endSession(session.nodeId, 'the disk of this replica is full');
+    }
+  }
+
+  private mustWithhold(nodeId: string): boolean {
+    return this.output.severityOf(nodeId) >= Severity.full && !this.set.required.includes(nodeId);
   }
 
   refuse(nodeId: string, head: FrameHead, reason: string): void {

@@ -7,7 +7,8 @@
  * applies a newer version of the record. Proposals are checked when they are applied (rules 10 to 12). This class never
  * proposes to shrink the set below its minimum size.
  */
-import type { QueueRole, ReplicaRole } from './role.ts';
+import type { LeaderOutput } from './leader-output.ts';
+import { type QueueRole, type ReplicaRole, Severity } from './role.ts';
 
 /** The contents of an AlterInSync command. */
 export interface InSyncChange {
@@ -34,6 +35,7 @@ export type ReplicaHealth = (typeof ReplicaHealth)[keyof typeof ReplicaHealth];
 
 export class InSyncSet {
   private readonly self: string;
+  private readonly nodes: Pick<LeaderOutput, 'severityOf'>;
   private role: QueueRole;
   private outstanding: InSyncChange[] = [];
   /** True while a proposal is in transit and has not failed. */
@@ -41,8 +43,9 @@ export class InSyncSet {
   /** Members of the required set, except this node. */
   required: readonly string[] = [];
 
-  constructor(self: string, role: QueueRole) {
+  constructor(self: string, role: QueueRole, nodes: Pick<LeaderOutput, 'severityOf'>) {
     this.self = self;
+    this.nodes = nodes;
     this.role = role;
     this.require();
   }
@@ -81,7 +84,7 @@ export class InSyncSet {
     const grown = role.replicas.filter(
       ({ nodeId }) => this.isMember(nodeId) || healthOf(nodeId) === ReplicaHealth.complete,
     );
-    const kept = this.shrink(grown, healthOf);
+    const kept = this.withoutSick(this.shrink(grown, healthOf), healthOf);
     const inSync = kept.map((replica) => replica.nodeId);
     const marked = role.marked.filter(
       (nodeId) => inSync.includes(nodeId) && healthOf(nodeId) !== ReplicaHealth.complete && nodeId !== this.self,
@@ -110,6 +113,7 @@ export class InSyncSet {
     if (this.role.marked.length > 0) return false;
     for (const { nodeId } of this.role.replicas) {
       if (nodeId === this.self) continue;
+      if (this.nodes.severityOf(nodeId) !== Severity.none && this.isMember(nodeId)) return false;
       if (healthOf(nodeId) === (this.isMember(nodeId) ? ReplicaHealth.lost : ReplicaHealth.complete)) return false;
     }
     return true;
@@ -133,6 +137,27 @@ export class InSyncSet {
         kept = rest;
     }
     return kept;
+  }
+
+  /**
+   * Removes the followers on sick nodes that the set can do without (rule 48). A member leaves only in favour of
+   * healthier ones, and a replica enters only if the members that are no sicker are too few. So equals never swap.
+   */
+  private withoutSick(
+    members: readonly ReplicaRole[],
+    healthOf: (nodeId: string) => ReplicaHealth,
+  ): readonly ReplicaRole[] {
+    const { nodes, role, self } = this;
+    const isReliable = ({ nodeId, isDisc }: ReplicaRole): boolean =>
+      isDisc && (nodeId === self || (healthOf(nodeId) !== ReplicaHealth.lost && !role.marked.includes(nodeId)));
+    return members.filter(({ nodeId }) => {
+      const severity = nodes.severityOf(nodeId);
+      if (nodeId === self || severity === Severity.none) return true;
+      const isBetter = (other: ReplicaRole): boolean =>
+        nodes.severityOf(other.nodeId) < severity ||
+        (nodes.severityOf(other.nodeId) === severity && !this.isMember(nodeId) && this.isMember(other.nodeId));
+      return members.filter((other) => isReliable(other) && isBetter(other)).length < Math.max(1, role.minInSync);
+    });
   }
 
   /** Adds a proposal to the required set. Equal proposals are stored once, so the list stays short. */

@@ -15,7 +15,7 @@
  *   joins       Pass joins through WaitingJoins first, because this node may not know yet that it leads.
  *   flush       Call it at the end of each turn in which `wake` was called.
  *
- * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40.
+ * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49.
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
@@ -83,9 +83,9 @@ export class LeaderLog implements ReplicaOwner {
     this.output = output;
     this.nowMs = nowMs;
     this.flowedMs = nowMs;
-    this.set = new InSyncSet(self, role);
+    this.set = new InSyncSet(self, role, output);
     this.batch = new BatchBuilder(replica, role.epoch);
-    this.followers = new Followers(replica, output, options.replicaLagMaxMs, nowMs);
+    this.followers = new Followers(replica, output, this.set, options.replicaLagMaxMs, nowMs);
     this.reads = new LogReads(replica);
     this.bodies = new BodySender({ reads: this.reads, followers: this.followers, output }, options.pace);
     replica.owner = this;
@@ -381,6 +381,7 @@ export class LeaderLog implements ReplicaOwner {
     this.advanceWatermark();
     this.retryDeferredJoins();
     this.review();
+    this.followers.withholdFromFull(nowMs);
     const { last, watermark } = this.replica;
     if (watermark >= this.lastSeen) this.flowedMs = nowMs;
     this.bodies.advance(nowMs, last - Math.max(this.lastSeen, this.startLast));

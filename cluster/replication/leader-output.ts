@@ -2,6 +2,7 @@
  * What the log of a leader needs from its node.
  */
 import type { InSyncChange } from './in-sync-set.ts';
+import type { Severity } from './role.ts';
 import type { SyncPace } from './sync-pace.ts';
 
 export interface LeaderOutput {
@@ -9,6 +10,8 @@ export interface LeaderOutput {
   send(nodeId: string, frame: Buffer): void;
   /** Returns false if too much data is waiting for that node. `flush` is called again when there is room. */
   canSend(nodeId: string): boolean;
+  /** Returns how sick a node is, also this one. `advance` is called after a change. */
+  severityOf(nodeId: string): Severity;
   /** Proposes a change to the metadata log. If it is refused or gets no answer, `onProposalEnded` is called. */
   propose(change: InSyncChange): void;
   /**

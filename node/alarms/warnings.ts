@@ -5,10 +5,11 @@
  * The code that detects a problem raises and clears its warning under a unique name. A warning that names a faulty node
  * also becomes a metric and the first finding of `explain`.
  */
+import { SICKNESSES } from '../../proto/peer/member-frames.ts';
 import type { Log } from '../plugin-api/log.ts';
 
 /** What can be wrong with a node, the most urgent cause first. */
-export const FAULT_CAUSES = ['other-cluster', 'lost-disk'] as const;
+export const FAULT_CAUSES = ['other-cluster', 'lost-disk', ...SICKNESSES] as const;
 
 export interface NodeFault {
   /** The name of the faulty node, which may be another one than the node that warns. */

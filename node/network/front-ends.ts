@@ -23,8 +23,8 @@ export class FrontEnds {
   readonly ports = new Set<OpenPort>();
   /** The protocols that plugins serve on the ports of AMQP 0-9-1. */
   readonly amqpProtocols: Protocol[] = [];
-  /** False while the ports for clients are closed by an operator. */
-  isListening = true;
+  private isSuspended = false;
+  private isWithdrawn = false;
   /** Set when the admin service listens. */
   adminListeners: () => readonly ListenerStatus[] = () => [];
   private readonly watch: RoomWatch;
@@ -40,10 +40,25 @@ export class FrontEnds {
     return [...this.adminListeners(), ...[...this.ports].map((port) => port.status())];
   }
 
-  /** Closes or reopens all ports for clients. Connections stay open. @throws ListenFault */
-  async setListening(isOn: boolean): Promise<void> {
-    this.isListening = isOn;
-    for (const port of this.ports) await port.setListening?.(isOn);
+  /** False while the ports for clients are closed. */
+  get isListening(): boolean {
+    return !this.isSuspended && !this.isWithdrawn;
+  }
+
+  /** Closes or reopens all ports for clients, for an operator. Connections stay open. @throws ListenFault */
+  setListening(isOn: boolean): Promise<void> {
+    this.isSuspended = !isOn;
+    return this.updatePorts();
+  }
+
+  /** The same for a node that cannot serve. It does not reopen ports that an operator has closed. */
+  setWithdrawn(isWithdrawn: boolean): Promise<void> {
+    this.isWithdrawn = isWithdrawn;
+    return this.updatePorts();
+  }
+
+  private async updatePorts(): Promise<void> {
+    for (const port of this.ports) await port.setListening?.(this.isListening);
   }
 
   descriptors(): DescriptorStatus {
@@ -51,9 +66,9 @@ export class FrontEnds {
   }
 
   /** Closes all connections gracefully. Resolves when they have closed, or after a time-out. */
-  async closeConnections(): Promise<void> {
+  async closeConnections(text = SHUTDOWN_TEXT): Promise<void> {
     const { connections, clock } = this.context.broker;
-    for (const connection of [...connections.all()]) connection.close(SHUTDOWN_TEXT);
+    for (const connection of [...connections.all()]) connection.close(text);
     const until = clock.monotonicMs() + CLOSE_MS_MAX;
     while (connections.count + this.context.endings.count > 0 && clock.monotonicMs() < until) {
       await new Promise((resolve) => setTimeout(resolve, 5));

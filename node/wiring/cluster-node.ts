@@ -23,6 +23,7 @@ import { errorText } from '../../proto/base/error-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
 import { PeerQuestions } from '../admin/peers/peer-questions.ts';
+import { warnAboutSickness } from '../alarms/sickness-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { referencedTimers } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
@@ -145,7 +146,8 @@ export class ClusterNode {
         },
       },
     });
-    const { metadata } = member;
+    const { metadata, health } = member;
+    warnAboutSickness(health, warnings, (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId);
     links.subscribe(
       new PortWatch({
         addressOf: (nodeId) => links.addressOf(nodeId),

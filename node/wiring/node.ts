@@ -8,11 +8,13 @@ import { readRules } from '../admin/defaults/rules.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
+import { referencedTimers } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
 import { Stops } from '../base/stops.ts';
 import { warrenVersion } from '../base/version.ts';
 import { FrontEnds } from '../network/front-ends.ts';
 import type { PortParts } from '../network/ports/protocol-ports.ts';
+import { WITHDRAWAL_TICK_MS, Withdrawal } from '../network/withdrawal.ts';
 import { PluginHost } from '../plugin-host/plugin-host.ts';
 import { joinAgreement } from './agreement.ts';
 import { certificatesOnDemand, openAmqpPorts } from './amqp-ports.ts';
@@ -24,6 +26,8 @@ import { adminOperations } from './node-operations.ts';
 import { type NodeOptions, portsOf, type RunningNode } from './node-options.ts';
 import { checkUsers, loadBroker, openData, startGuards } from './steps.ts';
 
+/** A node sends its clients away when its disk has been stalled for this many times `cluster.disk_stall_max`. */
+const WITHDRAWAL_STALLS = 3;
 const NO_LISTENER = 'no listener is open; set listeners.tcp.default or listeners.ssl.default';
 
 /** @throws StartError, DamageError or another error, after stopping the parts that have already started */
@@ -64,6 +68,11 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   await openPorts(node, pluginHost, stops);
   const admin = adminEndpoint === null ? null : await openAdmin(node, adminEndpoint, operations, stops);
   stops.add(node.handOver);
+  if (node.health !== null) {
+    const patienceMs = WITHDRAWAL_STALLS * config.values.clusterDiskStallMaxMs;
+    const withdrawal = new Withdrawal(frontEnds, node.health, node.warnings, patienceMs);
+    stops.add(referencedTimers.every(WITHDRAWAL_TICK_MS, () => void withdrawal.tick()));
+  }
 
   const ports = portsOf(frontEnds.status(), admin?.port ?? null);
   testing?.onOperable?.({ admin: operations, alarms: node.alarms.setter, added: pluginHost.added });

@@ -111,7 +111,7 @@ export const clusterSettings = {
     type: integer(500, 600_000),
     default: 2000,
     unit: 'milliseconds',
-    doc: "Longest time that a node's disk may complete no write while writes are pending. After that, other nodes take over the queues that this node leads, if they have a replica in sync.",
+    doc: "Longest time that a node's disk may complete no write while writes are pending. After that, other nodes take over the queues that this node leads, if they have a replica in sync. After four times as long, it closes its client connections.",
   }),
   clusterSlowNodeDelayMs: scalar({
     key: 'cluster.slow_node_delay',

@@ -18,6 +18,7 @@ class World {
   nowMs = 0;
   /** The number of leaders that were asked to move, for each request. */
   readonly asked: number[] = [];
+  readonly sick = new Set<string>();
   private readonly spread: LeaderSpread;
 
   constructor({ queues = 30, replicas = ALL, isSpreadingLeaders = true } = {}) {
@@ -28,7 +29,8 @@ class World {
     metadata.subscribe(placement);
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => 0 };
     const events = { info: () => {}, warn: () => {} };
-    const options = { metadata, placement, policies, clock, events, isSpreadingLeaders };
+    const health = { severityOf: (nodeId: string) => Number(this.sick.has(nodeId)), subscribe() {} };
+    const options = { metadata, placement, policies, clock, events, health, isSpreadingLeaders };
     this.spread = new LeaderSpread(options as unknown as ReplicationOptions, { isCancelled: () => false }, (moves) => {
       this.asked.push(moves.length);
       for (const { queueId, to } of moves) this.move(queueId, to);
@@ -137,5 +139,15 @@ test('only the controller moves leaders, and a new controller continues', () => 
   assert.deepEqual(world.asked, []);
   world.metadata.isController = true;
   world.pass(1000);
+  assert.equal(world.leaders(), '10 10 10');
+});
+
+test('no leader moves while a node is sick', () => {
+  const world = new World();
+  world.sick.add('C');
+  world.pass(10 * CALM_MS);
+  assert.equal(world.leaders(), '30 0 0');
+  world.sick.clear();
+  world.pass(2 * CALM_MS);
   assert.equal(world.leaders(), '10 10 10');
 });

@@ -8,6 +8,7 @@ import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-l
 import { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import type { LeaderOutput } from '../../../cluster/replication/leader-output.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
+import { Severity } from '../../../cluster/replication/role.ts';
 import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
@@ -118,6 +119,8 @@ class Bench implements LeaderOutput, Flushable {
     return true;
   }
   propose(): void {}
+  readonly severityOf = (): Severity => Severity.none;
+
   isLeaseValid(): boolean {
     return this.isLeased;
   }

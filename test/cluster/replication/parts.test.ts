@@ -257,7 +257,7 @@ const role: QueueRole = {
 
 test('a leader waits for every replica that its pending proposals may have admitted, until a newer version is applied', () => {
   const { complete, lost, unknown } = ReplicaHealth;
-  const set = new InSyncSet('a', role);
+  const set = new InSyncSet('a', role, { severityOf: () => 0 });
   assert.equal(
     set.review(() => unknown),
     null,

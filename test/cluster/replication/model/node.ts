@@ -5,6 +5,7 @@
 import { FollowerLog } from '../../../../cluster/replication/follower-log.ts';
 import { LeaderLog } from '../../../../cluster/replication/leader-log.ts';
 import { Replica } from '../../../../cluster/replication/replica.ts';
+import { Severity } from '../../../../cluster/replication/role.ts';
 import { SyncPace } from '../../../../cluster/replication/sync-pace.ts';
 import { WaitingJoins } from '../../../../cluster/replication/waiting-joins.ts';
 import { decodeFrame, encodeFrame, ReplicationKind } from '../../../../proto/peer/replication-frames.ts';
@@ -31,6 +32,7 @@ export class ModelNode {
   follower: FollowerLog | null = null;
   queue: ModelQueue | null = null;
   isWoken = false;
+  severity: Severity = Severity.none;
   readonly checked: Checked = { durable: null, revision: 0, facts: -1, messages: -1 };
   // The data that a restart finds.
   disk = new SimReplicaState();
@@ -191,6 +193,7 @@ export class ModelNode {
       {
         send: (nodeId, frame) => world.send(this.id, nodeId, frame),
         canSend: () => true,
+        severityOf: (nodeId) => world.nodes.get(nodeId)?.severity ?? Severity.none,
         propose: (change) => world.propose({ type: 'alter', from: this.id, change }),
         isLeaseValid: () => {
           return leader.isAlone || !world.rules.has('lease') || world.register.head.epoch === role.epoch;

@@ -22,4 +22,4 @@ export interface WorldOptions {
   readonly isTraced: boolean;
 }
 
-export type Fault = 'kill' | 'power' | 'cut' | 'wrong-down' | 'wipe' | 'drop' | 'lag' | 'lie';
+export type Fault = 'kill' | 'power' | 'cut' | 'wrong-down' | 'wipe' | 'drop' | 'lag' | 'sick' | 'lie';

@@ -40,6 +40,11 @@ export const configurations: ReadonlyMap<string, Configuration> = new Map<string
   ['always-sync', { ...base, isAlways: true, minInSync: 1, tailBytesMax: 0, faults: everything, faultsMax: 8 }],
   ['lie', { ...base, faults: ['lie', 'kill', 'power', 'cut'], tailBytesMax: 0 }],
   ['lie-one', { ...base, faults: ['lie', 'kill', 'power', 'cut'], minInSync: 1 }],
+  ['sick', { ...base, faults: ['sick', 'sick', 'lag', 'kill', 'cut'], faultsMax: 10, steps: 600, isOneLost: true }],
+  [
+    'sick-one',
+    { ...base, faults: ['sick', 'sick', 'sick', ...everything], minInSync: 1, transientShare: 0.3, faultsMax: 10 },
+  ],
 ]);
 
 export interface Failure {

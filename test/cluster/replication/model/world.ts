@@ -7,6 +7,7 @@
  * commits in two steps. The bytes of a frame are overwritten after it was handled, which reveals code that
  * keeps them without a copy.
  */
+import { Severity } from '../../../../cluster/replication/role.ts';
 import { SimReplicaState } from '../../../support/storage/sim-replica-store.ts';
 import { checkAtRest, checkState } from './checks.ts';
 import { type FromClient, ModelClient, type ToClient } from './client.ts';
@@ -261,6 +262,12 @@ export class World {
     this.proposals = this.proposals.filter(({ type }) => type !== 'alter');
   }
 
+  setSeverity(nodeId: string, severity: Severity): void {
+    this.trace.push(`${nodeId} has severity ${severity}`);
+    this.nodes.get(nodeId)!.severity = severity;
+    for (const node of this.alive()) node.advance();
+  }
+
   private tryFault(fault: Fault, node: ModelNode): boolean {
     const { head } = this.register;
     switch (fault) {
@@ -296,6 +303,9 @@ export class World {
         if (this.hasLied || (head.inSync.includes(node.id) && head.inSync.length < 2)) return false;
         this.trace.push(`${node.id} loses its last writes`);
         this.loseWrites(node, this.random.chance(0.7));
+        return true;
+      case 'sick': // any verdict, right or wrong
+        this.setSeverity(node.id, this.random.pick(Object.values(Severity)));
         return true;
       case 'lag':
         this.nowMs += 1500;
@@ -398,6 +408,7 @@ export class World {
   heal(): void {
     if (this.hasFaults && this.options.isOneLost) this.loseOne();
     this.hasFaults = false;
+    for (const { id, severity } of this.allNodes) if (severity !== Severity.none) this.setSeverity(id, Severity.none);
     for (const node of this.nodes.values()) if (!node.isAlive) node.restart();
     for (let round = 0; round < 400; round++) if (!this.settleRound()) return;
     throw new Violation('no rest');

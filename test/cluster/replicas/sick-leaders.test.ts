@@ -1,11 +1,11 @@
 /**
- * Queues whose leader's disk does not complete any writes.
+ * Queues whose leader is sick, or whose links lose data.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerIdentity } from '../../../cluster/peer-network.ts';
 import type { ReplicationOptions } from '../../../cluster/replicas/options.ts';
-import { StalledDisks } from '../../../cluster/replicas/stalled-disks.ts';
+import { SickLeaders } from '../../../cluster/replicas/sick-leaders.ts';
 import { HeldMetadata } from './support.ts';
 
 test('leaderships move from a node with a stalled disk to members with working disks', () => {
@@ -21,7 +21,7 @@ test('leaderships move from a node with a stalled disk to members with working d
     health: { severityOf: (nodeId: string) => (stalled.has(nodeId) ? 3 : 0) },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
-  const disks = new StalledDisks(options);
+  const disks = new SickLeaders(options);
   const leaders = (): string => ['both', 'alone', 'elsewhere'].map((name) => metadata.queue(name).leader).join('');
   disks.tick(0);
   assert.deepEqual(metadata.settle(), []);
@@ -50,7 +50,7 @@ test('leaderships move from a node whose links lose data, unless another node re
     health: { severityOf: () => 0 },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
-  const disks = new StalledDisks(options);
+  const disks = new SickLeaders(options);
   const movesAfter = (ms: number): number => {
     nowMs += ms;
     disks.tick(nowMs);
@@ -68,4 +68,28 @@ test('leaderships move from a node whose links lose data, unless another node re
   linked.add('B');
   assert.equal(movesAfter(50), 1);
   assert.equal(metadata.queue('queue').leader, 'B');
+});
+
+test('a sick leader is replaced by the healthiest member, if that one is healthier', () => {
+  const cases: readonly [severities: number[], leader: string][] = [
+    [[1, 1, 0], 'C'],
+    [[2, 1, 2], 'B'],
+    [[3, 0, 1], 'B'],
+    [[1, 1, 2], 'A'],
+    [[2, 2, 2], 'A'],
+  ];
+  for (const [severities, leader] of cases) {
+    const metadata = new HeldMetadata();
+    metadata.declare('queue', ['A', 'B', 'C']);
+    const options = {
+      metadata,
+      node: { nodeId: 'C' },
+      network: { subscribe() {}, linkOf: () => 1 },
+      health: { severityOf: (nodeId: string) => severities['ABC'.indexOf(nodeId)] },
+      events: { warn() {} },
+    } as unknown as ReplicationOptions;
+    new SickLeaders(options).tick(0);
+    metadata.settle();
+    assert.equal(metadata.queue('queue').leader, leader, severities.join());
+  }
 });

@@ -1,16 +1,16 @@
 /**
- * Moves the leadership of queues whose leader is alive but cannot confirm: its disk has completed no write for
- * `cluster.disk_stall_max` although writes are waiting, or its links lose data. The controller gives these queues to
- * another in-sync member without asking the leader, as if its node were dead. Publishes that the former leader had
- * not committed are sent again by the nodes of the clients.
+ * Moves the leadership of queues whose leader is alive but sick (`Health`), or whose links lose data. The controller
+ * gives these queues to a healthier in-sync member without asking the leader, as if its node were dead (rule 48).
+ * Publishes that the former leader had not committed are sent again by the nodes of the clients.
  *
  * A link that loses data is closed. If no other node can relay within 300 ms, the node counts as cut off, even if it
  * was heard a moment ago.
  */
 import { type MoveLeader, together } from '../metadata/commands.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
-import { isReplicated } from '../metadata/election.ts';
+import { choiceOf, isReplicated } from '../metadata/election.ts';
 import type { PeerIdentity, PeerListener } from '../peer-network.ts';
+import { Severity } from '../replication/role.ts';
 import type { ReplicationOptions } from './options.ts';
 
 /** Maximum number of leaders that are moved by one command. */
@@ -20,7 +20,7 @@ const AGAIN_MS = 500;
 /** Time in which a relayed link must replace one that lost data. */
 const RELAY_MS = 300;
 
-export class StalledDisks implements PeerListener {
+export class SickLeaders implements PeerListener {
   private readonly options: ReplicationOptions;
   private isAsked = false;
   private lookAtMs = 0;
@@ -44,21 +44,22 @@ export class StalledDisks implements PeerListener {
   tick(nowMs: number): void {
     const { metadata, events } = this.options;
     if (this.isAsked || nowMs < this.lookAtMs) return;
-    const stalled = this.stalledNodes(nowMs);
-    if (stalled.size === 0) return;
+    const sick = this.sickNodes(nowMs);
+    if (sick.size === 0) return;
     const moves: MoveLeader[] = [];
+    const names = new Set<string | undefined>();
     for (const queue of metadata.view.rows('queues')) {
-      if (!stalled.has(queue.leader)) continue;
-      const move = this.moveOf(queue, stalled);
-      if (move !== null && moves.push(move) === MOVES_MAX) break;
+      const move = sick.has(queue.leader) ? this.moveOf(queue, sick) : null;
+      if (move === null) continue;
+      names.add(metadata.view.get('nodes', queue.leader)?.name);
+      if (moves.push(move) === MOVES_MAX) break;
     }
     if (moves.length === 0) {
       this.lookAtMs = nowMs + AGAIN_MS;
       return;
     }
-    const names = [...stalled.values()].join(', ');
     events.warn(
-      `other leaders for ${moves.length} queues of ${names}: its disk takes no writes, or its links lose data`,
+      `other leaders for ${moves.length} queues of ${[...names].join(', ')}: it is sick, or its links lose data`,
     );
     this.isAsked = true;
     const over = (): void => {
@@ -67,28 +68,38 @@ export class StalledDisks implements PeerListener {
     metadata.submit(together(moves), false, { resolve: over, reject: over });
   }
 
-  /** Returns the ids and names of nodes that cannot confirm. */
-  private stalledNodes(nowMs: number): ReadonlyMap<string, string> {
+  /** Returns the severities of the sick nodes, by id. A node that is cut off is as bad as a stalled disk. */
+  private sickNodes(nowMs: number): ReadonlyMap<string, Severity> {
     const { metadata, health, network, node } = this.options;
     const rows = [...metadata.view.rows('nodes')];
     const linked = rows.filter(({ nodeId }) => nodeId === node.nodeId || network.linkOf(nodeId) !== 0);
     // If this node has no links to a majority, it is probably the one that is cut off.
     const isConnected = linked.length > rows.length / 2;
     const isCutOff = (nodeId: string): boolean => nowMs - (this.lossyAtMs.get(nodeId) ?? nowMs) >= RELAY_MS;
-    const stalled = rows.filter(({ nodeId }) => health.severityOf(nodeId) === 3 || (isConnected && isCutOff(nodeId)));
-    return new Map(stalled.map(({ nodeId, name }) => [nodeId, name]));
+    const sick = new Map<string, Severity>();
+    for (const { nodeId } of rows) {
+      const severity = isConnected && isCutOff(nodeId) ? Severity.stalled : health.severityOf(nodeId);
+      if (severity !== Severity.none) sick.set(nodeId, severity);
+    }
+    return sick;
   }
 
-  private moveOf(queue: QueueDefinition, stalled: ReadonlyMap<string, string>): MoveLeader | null {
+  private moveOf(queue: QueueDefinition, sick: ReadonlyMap<string, Severity>): MoveLeader | null {
     if (!isReplicated(queue)) return null;
-    const { metadata } = this.options;
-    const { vhost, name, id, epoch, replication } = queue;
+    const { vhost, name, id, epoch, leader, replication } = queue;
     const { inSync, marked, version } = replication;
+    const severityOf = (nodeId: string): Severity => sick.get(nodeId) ?? Severity.none;
     const able = inSync.filter((nodeId) => {
-      const isUp = metadata.view.get('nodes', nodeId)?.isUp !== false;
-      return isUp && !marked.includes(nodeId) && !stalled.has(nodeId);
+      const node = this.options.metadata.view.get('nodes', nodeId);
+      // A drained node is about to stop. It is a better leader only than one that confirms nothing.
+      const isWilling = node?.drain === undefined || severityOf(leader) === Severity.stalled;
+      return node?.isUp !== false && isWilling && !marked.includes(nodeId) && severityOf(nodeId) < severityOf(leader);
     });
-    if (able.length === 0) return null;
-    return { type: 'move-leader', queue: { vhost, name, id }, epoch, version, to: able[id % able.length]! };
+    const least = Math.min(...able.map(severityOf));
+    const to = choiceOf(
+      id,
+      able.filter((nodeId) => severityOf(nodeId) === least),
+    );
+    return to === null ? null : { type: 'move-leader', queue: { vhost, name, id }, epoch, version, to };
   }
 }
