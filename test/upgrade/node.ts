@@ -1,10 +1,13 @@
 /** A cluster node that keeps its name, ports and data while its program is replaced. */
 
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TestContext } from 'node:test';
 import { control } from '../clustered/support/local-cluster.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { type Ready, WarrenProcess } from '../support/broker/warren-process.ts';
 import { builtSettings } from '../support/stomp/presence.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 /** Former releases refuse these keys. */
 const NEW_SETTINGS = { 'warren.http_publish.ip': '127.0.0.1', 'warren.http_publish.port': '0' };
@@ -15,7 +18,28 @@ export interface Place {
   readonly peer: number;
 }
 
-export async function placesOf(count: number): Promise<readonly Place[]> {
+/** Starts a cluster of `program`. It stops when the test ends. */
+export async function startOldCluster(
+  context: TestContext,
+  count: number,
+  program: string,
+): Promise<readonly UpgradedNode[]> {
+  const folder = temporaryFolder('upgrade');
+  writeFileSync(join(folder, 'cookie'), `upgrade ${Math.random()}\n`, { mode: 0o600 });
+  const places = await placesOf(count);
+  const nodes = places.map((place) => new UpgradedNode(place, places, folder));
+  context.after(() => Promise.all(nodes.map((node) => node.stop())));
+  await Promise.all(nodes.map((node) => node.start(program)));
+  return nodes;
+}
+
+/** Returns the feature flags that the node has not enabled. */
+export async function featuresDisabled(node: UpgradedNode): Promise<string> {
+  const rows = (await node.control('list_feature_flags', 'name', 'state')).trim().split('\n').slice(1);
+  return rows.filter((row) => !/\benabled$/.test(row)).join(', ');
+}
+
+async function placesOf(count: number): Promise<readonly Place[]> {
   const places: Place[] = [];
   for (let i = 1; i <= count; i++) {
     places.push({ name: `warren${i}@localhost`, amqp: await freePort(), peer: await freePort() });

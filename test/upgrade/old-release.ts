@@ -3,6 +3,7 @@
  * and built in its own folder.
  */
 import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -22,13 +23,19 @@ const RELEASES = {
   level6: { commit: '06d9fb851e', variable: 'WARREN_UPGRADE_FROM_LEVEL_6' },
   /** The last one with feature level 7, which imports shovels and federation without effect. */
   level7: { commit: '3c36393c59', variable: 'WARREN_UPGRADE_FROM_LEVEL_7' },
+  /** The last one with feature level 8, in which a slow or full node stays in the in-sync sets. */
+  level8: { commit: '91def86759', variable: 'WARREN_UPGRADE_FROM_LEVEL_8' },
 };
 
-/** The programs that were built. A build takes up to a minute. */
+export type Release = keyof typeof RELEASES;
+
+export const PREVIOUS_RELEASE: Release = 'level8';
+
+/** The programs that were built. */
 const programs = new Map<string, string>();
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */
-export function oldRelease(name: keyof typeof RELEASES): string {
+export function oldRelease(name: Release): string {
   const { commit, variable } = RELEASES[name];
   const given = process.env[variable] ?? '';
   if (given !== '') return join(given, 'bin/warren');
@@ -37,7 +44,7 @@ export function oldRelease(name: keyof typeof RELEASES): string {
   const folder = temporaryFolder('old-release');
   const archive = join(folder, 'old.tar');
   try {
-    run(repositoryRoot, 'git', 'archive', '--output', archive, commit);
+    run(repositoryRoot, 'git', 'archive', '--output', archive, commit, ':!test', ':!bench');
   } catch (cause) {
     const remedy = 'in a shallow clone `git fetch --unshallow` gets it';
     throw new Error(`commit ${commit}, to upgrade from, is not in the history of ${repositoryRoot}: ${remedy}`, {
@@ -45,10 +52,17 @@ export function oldRelease(name: keyof typeof RELEASES): string {
     });
   }
   run(folder, 'tar', '-xf', archive);
-  run(folder, 'npm', 'ci', '--no-audit', '--no-fund');
+  run(folder, 'npm', 'ci', '--no-audit', '--no-fund', '--prefer-offline');
+  skipTypeCheck(join(folder, 'tsconfig.json'));
   run(folder, process.execPath, 'deploy/build.mjs');
   programs.set(name, join(folder, 'bin/warren'));
   return join(folder, 'bin/warren');
+}
+
+/** The check takes most of the time of a build, and does not change its output. */
+function skipTypeCheck(file: string): void {
+  const project = JSON.parse(readFileSync(file, 'utf8'));
+  writeFileSync(file, JSON.stringify({ ...project, compilerOptions: { ...project.compilerOptions, noCheck: true } }));
 }
 
 /** @throws Error with the program's output if its exit code is not 0 */
