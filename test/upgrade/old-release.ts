@@ -3,7 +3,7 @@
  * and built in its own folder.
  */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -52,11 +52,22 @@ export function oldRelease(name: Release): string {
     });
   }
   run(folder, 'tar', '-xf', archive);
-  run(folder, 'npm', 'ci', '--no-audit', '--no-fund', '--prefer-offline');
+  if (hasOurPackages(folder)) symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
+  else run(folder, 'npm', 'ci', '--no-audit', '--no-fund', '--prefer-offline');
   skipTypeCheck(join(folder, 'tsconfig.json'));
   run(folder, process.execPath, 'deploy/build.mjs');
   programs.set(name, join(folder, 'bin/warren'));
   return join(folder, 'bin/warren');
+}
+
+/** Returns whether this checkout has every package that the release needs, in the same version. */
+function hasOurPackages(folder: string): boolean {
+  const packagesOf = (root: string): Record<string, { readonly version: string }> =>
+    JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')).packages;
+  const ours = packagesOf(repositoryRoot);
+  return Object.entries(packagesOf(folder)).every(
+    ([path, { version }]) => path === '' || ours[path]?.version === version,
+  );
 }
 
 /** The check takes most of the time of a build, and does not change its output. */

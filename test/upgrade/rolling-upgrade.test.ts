@@ -14,7 +14,7 @@ import { eventually } from '../support/wait-for.ts';
 import { featuresDisabled, startOldCluster, type UpgradedNode } from './node.ts';
 import { oldRelease, PREVIOUS_RELEASE, type Release } from './old-release.ts';
 
-const PER_SECOND = 50;
+const PER_SECOND = 20;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
