@@ -1,7 +1,7 @@
 // Measures what it costs to use a queue through another node: `node bench/cluster.mjs`, after
 // `npm run build`. It starts a cluster of Warren and, if installed, one of RabbitMQ. Each scenario runs with
 // clients on the queue's node and on other nodes, in alternating rounds. Prints medians as a Markdown table
-// on standard output, and progress on standard error.
+// on standard output, and progress on standard error. The exit code is 1 if a run has failed.
 import { spawnSync } from 'node:child_process';
 import { runScenario, scenarios, startForScenarios } from './cluster/scenarios.mjs';
 import { clusterKinds } from './support/clusters.mjs';
@@ -71,6 +71,7 @@ async function runOnce(scenario, arrangement, cluster, round) {
     say(`${scenario.name}, ${name}, ${broker}, round ${round}: done`);
   } catch (error) {
     say(`${scenario.name}, ${name}, ${broker}, round ${round}: ${error.message}`);
+    process.exitCode = 1;
   }
 }
 

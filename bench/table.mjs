@@ -1,6 +1,6 @@
 // Measures Warren and, if installed, RabbitMQ in every scenario of bench/README.md, in alternating rounds:
 // `node bench/table.mjs`, after `npm run build`. Prints medians, ratios and verdicts as Markdown on standard
-// output, and progress on standard error.
+// output, and progress on standard error. The exit code is 1 if a run has failed.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { brokerKinds, WarrenNode } from './support/broker-node.mjs';
@@ -68,6 +68,7 @@ console.log(
   `${date}, ${measured.machine}; ${rounds} rounds of ${seconds} s, medians, load from ${load.name}${trial}.\n`,
 );
 console.log(writeReport({ runs, scenarios: measuredScenarios(), versions, brokers }));
+if (runs.some((run) => run.problem !== undefined)) process.exitCode = 1;
 
 function measuredScenarios() {
   return allScenarios.filter(({ key }) => runs.some((run) => run.scenario === key));

@@ -3,11 +3,12 @@
  */
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 /** Runs a benchmark and checks that it leaves no temporary files. Returns its output and its `--json` file. */
 async function measure(
@@ -36,6 +37,18 @@ test('the speed table measures rates, a restart after kill -9 and a cold start, 
   for (const figure of ['consumed_per_s', 'kill_restart_ms', 'start_ms']) {
     assert.match(json, new RegExp(`"${figure}": [1-9]`));
   }
+});
+
+test('the speed table reports a failed run, and ends with exit code 1', () => {
+  const checkout = temporaryFolder('broken-checkout');
+  mkdirSync(join(checkout, 'bin'));
+  mkdirSync(join(checkout, 'dist/lib'), { recursive: true });
+  writeFileSync(join(checkout, 'dist/lib/main.js'), '');
+  writeFileSync(join(checkout, 'bin/warren'), 'process.exit(1)');
+  const options = ['--load', 'perf', '--brokers', 'warren', '--rounds', '1', '--only', 'L', '--warren', checkout];
+  const script = join(repositoryRoot, 'bench/table.mjs');
+  const { stdout, stderr, status } = spawnSync(process.execPath, [script, ...options], { encoding: 'utf8' });
+  assert.deepEqual([stdout.includes('FAILED'), status], [true, 1], stderr);
 });
 
 test('the scaling benchmark measures one step', async (context) => {
