@@ -1,59 +1,92 @@
-# Functions for the scripts in this folder. They run the parts of a CI job and add up passed and failed tests.
-passed=0
-failed=0
+# Functions for the scripts in this folder. They run the parts of a CI job, and add up their times and their tests.
+#
+# A script defines a function `job` that consists of parts, and calls `run_job` with the names of the parts to run.
+# `job` is called twice: first to collect the names, and then to run the parts.
 
-# part NAME SECONDS COMMAND...: runs the command with a time limit, and adds its last "N passed, N failed" to the
-# totals.
+# run_job [NAME...]: runs these parts, or all. Prints their times, and the totals in the last line. Fails if a part has.
+run_job() {
+  chosen=("$@") known=() expected=() is_listing=true
+  job
+  local name
+  for name in "$@"; do
+    if ! is_among "$name" "${known[@]}"; then
+      echo "${0##*/}: unknown part '$name', expected some of: ${known[*]}" >&2
+      exit 64
+    fi
+  done
+  scratch=$(mktemp -d) is_listing=false
+  trap 'rm -rf "$scratch"' EXIT
+  # Parts may install programs here.
+  PATH=$PATH:$scratch/programs/bin
+  job
+  sum_up
+}
+
+# part NAME SECONDS COMMAND...: runs the command with a time limit, and records its time and its last
+# "N passed, N failed". With `needed_by='NAME...'` in front, it also runs if one of those parts is chosen.
 part() {
-  local name=$1 seconds=$2 output sum status
+  local name=$1 seconds=$2
   shift 2
+  if $is_listing; then
+    known+=("$name")
+    if is_chosen "$name" ${needed_by:-}; then expected+=("$name"); fi
+    return
+  fi
+  is_among "$name" "${expected[@]}" || return 0
+
   echo "== $name"
-  output=$(mktemp)
-  timeout --kill-after=20 "$seconds" "$@" 2>&1 | tee "$output"
+  local file=$scratch/$name TIMEFORMAT='%0R %0U %0S' status elapsed user system passed=0 failed=0 sum
+  { time timeout --kill-after=20 "$seconds" "$@" 2>&1; } 2>"$file.time" | tee "$file.output"
   status=${PIPESTATUS[0]}
-  sum=$(grep -Eo '^[0-9]+ passed, [0-9]+ failed' "$output" | tail -n 1)
-  rm -f "$output"
-  local part_passed=0 part_failed=0
-  if [ -n "$sum" ]; then read -r part_passed _ part_failed _ <<<"$sum"; fi
-  if [ "$status" -ne 0 ] && [ "$part_failed" -eq 0 ]; then
-    part_failed=1
+  read -r elapsed user system < <(tail -n 1 "$file.time")
+  sum=$(grep -Eo '^[0-9]+ passed, [0-9]+ failed' "$file.output" | tail -n 1)
+  if [ -n "$sum" ]; then read -r passed _ failed _ <<<"$sum"; fi
+  if [ "$status" -ne 0 ] && [ "$failed" -eq 0 ]; then
+    failed=1
     if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then echo "$name did not end within $seconds s"; fi
   fi
-  passed=$((passed + part_passed))
-  failed=$((failed + part_failed))
+  echo "== $name: $elapsed s"
+  echo "$elapsed $((user + system)) $passed $failed" >"$file.result"
 }
 
 # side_by_side FUNCTION...: runs the functions, which consist of parts, at the same time. Each line of output begins with
 # the name of its function.
 side_by_side() {
-  local folder name own_passed own_failed
-  folder=$(mktemp -d)
+  local name
   for name in "$@"; do
-    (
-      passed=0 failed=0
-      "$name"
-      echo "$passed $failed" >"$folder/$name"
-    ) 2>&1 | sed -u "s/^/$name: /" &
+    if $is_listing; then "$name"; else "$name" 2>&1 | sed -u "s/^/$name: /" & fi
   done
   wait
+}
+
+# Returns whether all parts run, or one of these.
+is_chosen() {
+  [ ${#chosen[@]} -eq 0 ] && return
+  local name
   for name in "$@"; do
-    read -r own_passed own_failed <"$folder/$name" || { own_passed=0 own_failed=1; }
-    passed=$((passed + own_passed))
-    failed=$((failed + own_failed))
+    if [ "$name" = setup ] || is_among "$name" "${chosen[@]}"; then return; fi
   done
-  rm -rf "$folder"
+  return 1
 }
 
-# Installs nftables. Without it, `npm run chaos` skips the faults that drop only some packets of a link.
-install_nftables() {
-  if command -v nft >/dev/null || [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then return; fi
-  export DEBIAN_FRONTEND=noninteractive
-  { apt-get update -qq && apt-get install -y -qq --no-install-recommends nftables; } >/dev/null 2>&1 ||
-    echo 'nftables could not be installed'
+# is_among WORD WORD...
+is_among() {
+  local wanted=$1 word
+  shift
+  for word in "$@"; do [ "$word" = "$wanted" ] && return; done
+  return 1
 }
 
-# Prints the totals. Fails if any part has failed.
 sum_up() {
-  echo "$passed passed, $failed failed"
-  [ "$failed" -eq 0 ]
+  local row='%-22s %8s %10s %7s %7s\n' name elapsed processor passed failed all_passed=0 all_failed=0
+  printf "\n$row" part seconds processor passed failed
+  for name in "${expected[@]}"; do
+    # A part without a result was interrupted.
+    read -r elapsed processor passed failed < <(cat "$scratch/$name.result" 2>/dev/null || echo '- - 0 1')
+    printf "$row" "$name" "$elapsed" "$processor" "$passed" "$failed"
+    all_passed=$((all_passed + passed)) all_failed=$((all_failed + failed))
+  done
+  echo "$((SECONDS / 60)) min $((SECONDS % 60)) s in all"
+  echo "$all_passed passed, $all_failed failed"
+  [ "$all_failed" -eq 0 ]
 }

@@ -1,5 +1,6 @@
 // The test files of `npm test -- --long`. They are listed here so that `npm test` takes less than five minutes on
-// two cores. `.ci/run` runs both commands. Each feature of the broker must keep a test in `npm test`.
+// two cores. Each feature of the broker must keep a test in `npm test`. `.ci/run` also runs the long tests with
+// `--sample`, and `.ci/nightly` runs them with all files and cases.
 //
 // An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
 
@@ -16,12 +17,47 @@ export const sampledTests = [
 /** Files of `npm test` that need a process of their own, because they measure its heap or count its timers. */
 export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 'storage/messages/backlog'];
 
-/** Files that `npm test` leaves out. */
-export const longTests = [
-  // The conformance suite, repeated on other kinds of queues.
-  'clustered/conformance',
+/** Long files that `--sample` leaves out. Each repeats a kind of check of which `.ci/run` has another form. */
+export const nightlyTests = [
+  // The conformance suite on other queues. Kept: clustered/conformance.
   'conformance/stand-ins/late',
   'conformance/stand-ins/moved',
+
+  // Large loads and many starts. Kept: crash/backlog, limits/slow-clients, crash/damage, and the other pages of the UI.
+  'limits/backlog',
+  'limits/misbehaving',
+  'crash/repaired',
+  'ui/demo',
+  'ui/large-lists',
+
+  // Builds. Kept: upgrade/rolling-upgrade, and the life of the StatefulSet, which builds the image and runs it.
+  'upgrade/middle-releases',
+  'deploy/image',
+
+  // What operators see while a node is down. Kept: clustered/administration, management-objects, mqtt/operations.
+  'clustered/certificate-warnings',
+  'clustered/events-and-traces',
+  'clustered/logins',
+  'clustered/previews',
+  'clustered/task-views',
+  'clustered/web-sessions',
+  'plugins/amqp10/operations',
+  'plugins/management/inspection/cluster',
+  'plugins/stomp/operations',
+
+  // Plugins while a node is killed. Kept: the other clusters of each protocol, and clients-apt/integrations.
+  'clustered/exchange-types',
+  'clustered/plugin-listener',
+  'plugins/amqp10/messages/cluster',
+  'plugins/amqp10/nodes/cluster',
+  'plugins/email/cluster',
+  'plugins/mqtt/retained-cluster',
+];
+
+/** Files that `npm test` leaves out. They start in this order, so the slowest come first. */
+export const longTests = [
+  // The conformance suite, repeated on a cluster.
+  'clustered/conformance',
 
   // Many starts of a real process, full disks, and hundreds of megabytes of messages.
   'crash/backlog',
@@ -30,21 +66,18 @@ export const longTests = [
   'crash/disk-full',
   'crash/disk-full-consumers',
   'crash/lost-files',
-  'crash/repaired',
   'crash/streams',
-  'limits/backlog',
   'limits/large-messages',
   'limits/memory-alarm',
-  'limits/misbehaving',
   'limits/slow-clients',
   'limits/unfinished-work',
   'storage/messages/kill',
+  'storage/reclaim/reclaim',
 
   // Images, packages and benchmarks.
   'bench/bench',
   'deploy/debian',
   'deploy/help',
-  'deploy/image',
   'deploy/npm-scripts',
   'pack/pack',
   'perf/perf',
@@ -53,9 +86,12 @@ export const longTests = [
   'cluster/replication/planted',
   'cluster/replication/walks',
   'sim/brokers',
+  'sim/clocks',
   'sim/failover',
+  'sim/joining',
   'sim/links',
   'sim/metadata',
+  'sim/older-copies',
   'sim/replication-lives',
   'sim/streams',
   'sim/tasks',
@@ -71,22 +107,16 @@ export const longTests = [
   'alarms/blocked-joins',
   'cli/reach/processes',
   'clustered/administration',
-  'clustered/certificate-warnings',
   'clustered/cluster',
   'clustered/credit',
   'clustered/damaged-replicas',
   'clustered/down-queues',
-  'clustered/events-and-traces',
-  'clustered/exchange-types',
-  'clustered/logins',
   'clustered/lost-writes',
   'clustered/maintenance-mode',
   'clustered/management-objects',
   'clustered/members',
   'clustered/membership',
   'clustered/messages',
-  'clustered/plugin-listener',
-  'clustered/previews',
   'clustered/queues-that-end',
   'clustered/replicated',
   'clustered/scale-down',
@@ -95,27 +125,20 @@ export const longTests = [
   'clustered/stateful-exchanges',
   'clustered/streams',
   'clustered/stream-operations',
-  'clustered/task-views',
-  'clustered/web-sessions',
   'discovery/stateful-set',
   'fixtures/data-formats',
-  'plugins/amqp10/operations',
   'plugins/delayed/cluster',
-  'plugins/email/cluster',
   'plugins/email/outgoing',
+  'plugins/federation/cluster',
   'plugins/http-consume/cluster',
   'plugins/http-publish/kill',
   'admin/explain/explain-cluster',
-  'plugins/management/inspection/cluster',
+  'plugins/mqtt/delivery-cluster',
   'plugins/mqtt/exactly-once/kill',
   'plugins/mqtt/failures/absent-node',
   'plugins/mqtt/operations',
-  'plugins/mqtt/retained-cluster',
   'plugins/mqtt/session-cluster',
-  'plugins/amqp10/messages/cluster',
-  'plugins/amqp10/nodes/cluster',
   'plugins/shovel/kill',
   'plugins/stomp/cluster',
-  'plugins/stomp/operations',
   'plugins/stream/cluster',
 ];

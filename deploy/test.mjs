@@ -1,8 +1,9 @@
 // Runs the built tests:
 //
-//   node deploy/test.mjs [--long] [--only PATH-PART ...] [--folder NAME] [--list]
+//   node deploy/test.mjs [--long] [--sample] [--only PATH-PART ...] [--folder NAME] [--list]
 //
 // `--long` runs the files in test-tiers.mjs, with all their cases. `--only` and `--folder` find the files of both tiers.
+// `--sample` leaves out the nightly files, and runs a sample of the cases of the others.
 // `--list` prints the selected files without running them.
 //
 // `--only` selects the files whose path contains one of the values. It accepts the paths that this program prints,
@@ -21,12 +22,12 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { isolatedTests, longTests, sampledTests } from './test-tiers.mjs';
+import { isolatedTests, longTests, nightlyTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-// Two test processes always run. A third one is started while they leave half a core idle.
-const [processesMin, processesMax] = [2, 3];
 const idleCheckMs = 1000;
+// Limits for one file, which only catch hangs. The upgrade tests build former releases.
+const [fileMsMax, upgradeFileMsMax] = [600_000, 1_500_000];
 const slowFilesMax = 8;
 const failureLinesMax = 200;
 // Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
@@ -35,12 +36,14 @@ const onRequestFolders = ['clients-apt', 'quiet', 'ui', 'upgrade'];
 // Folders whose tests install packages with npm.
 const installingFolders = ['deploy', 'pack', 'upgrade'];
 const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);
-const [longFiles, sampledFiles, isolatedFiles] = [longTests, sampledTests, isolatedTests].map(fileNamesOf);
+const [nightlyFiles, sampledFiles, isolatedFiles] = [nightlyTests, sampledTests, isolatedTests].map(fileNamesOf);
+const longFiles = [...nightlyFiles, ...fileNamesOf(longTests)];
 const isWindows = process.platform === 'win32';
 
-const { only, folder, isLong, isListing } = readArguments();
-// The upgrade test builds seven former releases.
-const fileTimeoutMs = folder === 'upgrade' ? 850_000 : 300_000;
+const { only, folder, isLong, isSample, isListing } = readArguments();
+// Two test processes always run. A third one is started while they leave half a core idle. Tests that measure
+// latencies run alone.
+const [processesMin, processesMax] = ['quiet', 'upgrade'].includes(folder) ? [1, 1] : [2, 3];
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];
 const files = names.filter(isSelected).sort();
@@ -81,7 +84,8 @@ function groupsOf(files) {
   const groups = new Map();
   for (const file of files) groups.set(groupOf(file), [...(groups.get(groupOf(file)) ?? []), file]);
   const weightOf = (group) => (sampledFiles.includes(group[0]) ? 10 : group.length);
-  return [...groups.values()].sort((a, b) => weightOf(b) - weightOf(a));
+  const placeOf = (group) => longFiles.indexOf(group[0]);
+  return [...groups.values()].sort((a, b) => weightOf(b) - weightOf(a) || placeOf(a) - placeOf(b));
 }
 
 // The groups do not depend on timing, so `--only FOLDER/` repeats a failure that depends on an earlier file.
@@ -103,7 +107,7 @@ async function runAll() {
     while (waiting.length > 0 && running.size < processesMin) startNext();
     const idleBeforeMs = idleMs();
     await Promise.race([...running, delay(idleCheckMs, null, { ref: false })]);
-    const isIdle = idleMs() - idleBeforeMs > idleCheckMs / 2 && folder !== 'quiet';
+    const isIdle = idleMs() - idleBeforeMs > idleCheckMs / 2;
     if (isIdle && waiting.length > 0 && running.size < processesMax) startNext();
   }
 }
@@ -112,6 +116,7 @@ async function runAll() {
 function runGroup(group) {
   const child = startProcess(group);
   const left = [...group];
+  const fileTimeoutMs = group[0].startsWith('upgrade/') ? upgradeFileMsMax : fileMsMax;
   let [fileStartedAt, output, counts, isLate] = [Date.now(), '', null, false];
   const timer = setTimeout(() => {
     isLate = true;
@@ -161,7 +166,8 @@ function record(file, { passed, failed, skipped }, fileStartedAt, output, ending
 
 // Starts a process group. Processes that the tests leave running (brokers, clients) end with the group.
 function startProcess(group) {
-  const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: isLong ? '1' : '0' };
+  const hasAllCases = !isSample && (isLong || !sampledFiles.includes(group[0]));
+  const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: hasAllCases ? '1' : '0' };
   delete environment.NODE_TEST_CONTEXT;
   // Node.js needs up to 100 ms at every start to read these certificates.
   if (!installingFolders.includes(group[0].split('/')[0])) delete environment.NODE_EXTRA_CA_CERTS;
@@ -229,10 +235,13 @@ function isSelected(name) {
   const path = `test/${name}`;
   const isNamed = only.some((part) => path.includes(part));
   if (only.length > 0 && !isNamed) return false;
+  if (isSample && nightlyFiles.includes(name)) return false;
   if (folder !== null) return name.startsWith(`${folder}/`);
   const onRequest = onRequestFolders.find((asked) => name.startsWith(`${asked}/`));
   if (onRequest !== undefined) return only.some((part) => part.includes(`${onRequest}/`) && path.includes(part));
-  return isNamed || sampledFiles.includes(name) || longFiles.includes(name) === isLong;
+  // With a sample of their cases, these files would only repeat `npm test`.
+  if (sampledFiles.includes(name)) return isNamed || !(isLong && isSample);
+  return isNamed || longFiles.includes(name) === isLong;
 }
 
 function readArguments() {
@@ -240,13 +249,14 @@ function readArguments() {
     only: { type: 'string', multiple: true },
     folder: { type: 'string' },
     long: { type: 'boolean' },
+    sample: { type: 'boolean' },
     list: { type: 'boolean' },
     help: { type: 'boolean', short: 'h' },
   };
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
     if (values.help) {
-      console.log('usage: node deploy/test.mjs [--long] [--only PATH-PART ...] [--folder NAME] [--list]');
+      console.log('usage: node deploy/test.mjs [--long] [--sample] [--only PATH-PART ...] [--folder NAME] [--list]');
       process.exit(0);
     }
     if (values.only === undefined && positionals.length > 0)
@@ -255,6 +265,7 @@ function readArguments() {
       only: [...(values.only ?? []), ...positionals].map(builtPath),
       folder: values.folder ?? null,
       isLong: values.long === true,
+      isSample: values.sample === true,
       isListing: values.list === true,
     };
   } catch (error) {

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOn, keyed } from '../plugins/stateful/support.ts';
+import { sampleOf } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
 import { bodies, clientOf, control, LocalCluster } from './support/local-cluster.ts';
 
-for (const type of ['x-message-deduplication', 'x-recent-history', 'x-lvc']) {
+for (const type of sampleOf(['x-lvc', 'x-recent-history', 'x-message-deduplication'])) {
   test(`${type}: the state and each confirmed message survive a kill of the task's node`, async (context) => {
     const nodes = await new LocalCluster(context).start();
     const first = clientOn((await clientOf(context, nodes[0]!)).channel);

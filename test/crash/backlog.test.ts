@@ -7,13 +7,14 @@
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { caseCount } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { frame } from '../support/raw-client/connection.ts';
 import { encodeContentHeader, encodeMethod } from '../support/raw-client/method-codec.ts';
 import { crashable } from './crashable.ts';
 
-const MESSAGES = Number(process.env['WARREN_TEST_BACKLOG'] ?? 1_000_000);
+const MESSAGES = Number(process.env['WARREN_TEST_BACKLOG'] ?? caseCount({ short: 200_000, long: 1_000_000 }));
 const START_WITHIN_MS = Number(process.env['WARREN_TEST_START_WITHIN_MS'] ?? 10_000);
 const BATCH = 2000;
 const QUEUE = 'backlog';

@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { sampleOf } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { intoTables } from '../support/storage/table-files.ts';
@@ -152,7 +153,7 @@ const CASES: readonly {
   },
 ];
 
-for (const { name, damage, refused, accepted, orders, hasBills } of CASES) {
+for (const { name, damage, refused, accepted, orders, hasBills } of sampleOf(CASES, 2)) {
   test(`${name}: ${accepted === null ? 'the start is refused' : 'reported, accepted once, and not reported again'}`, {
     skip: whyNot,
   }, async () => {

@@ -12,6 +12,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { sampleOf } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { crashable } from './crashable.ts';
@@ -28,10 +29,10 @@ const SILENCE_MS = 500;
 
 const whyNot = reasonNotToMount();
 
-for (const { name, limit } of [
+for (const { name, limit } of sampleOf([
   { name: 'an alarm before the disk is full', limit: '30MB' },
   { name: 'writes that fail', limit: '1' },
-]) {
+])) {
   test(`full disk, ${name}: publishers are blocked until there is space, and no confirmed message is lost`, {
     skip: whyNot,
   }, async (t) => {
@@ -70,11 +71,11 @@ for (const { name, limit } of [
   });
 }
 
-for (const { name, diskMib, settings, isPurged } of [
+for (const { name, diskMib, settings, isPurged } of sampleOf([
   { name: 'the default limit, consumed', diskMib: 400, settings: {}, isPurged: false },
   { name: 'the default limit, purged', diskMib: 400, settings: {}, isPurged: true },
   { name: 'writes that fail, consumed', diskMib: 200, settings: { 'disk_free_limit.absolute': '1' }, isPurged: false },
-]) {
+])) {
   test(`full disk, ${name}: removed messages free space, and publishers continue within seconds`, {
     skip: whyNot,
   }, async (t) => {

@@ -14,6 +14,7 @@ import { after, before, test } from 'node:test';
 import { WriteBatch } from '../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../storage/database/level-database.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { sampleOf } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 
@@ -78,7 +79,7 @@ const MISSING: readonly { readonly what: string; readonly nameIn: (path: string,
 ];
 
 for (const database of DATABASES) {
-  for (const { what, nameIn } of MISSING) {
+  for (const { what, nameIn } of sampleOf(MISSING)) {
     test(`${database}/ without ${what}: no data is lost with --accept-damage or at any later start`, {
       skip: whyNot,
     }, async () => {

@@ -31,7 +31,7 @@ for (const { what, values } of [
   });
 }
 
-test('every file is in one of the two tiers, and exactly the files with a sample of their cases are in both', () => {
+test('every file is in one of the two tiers, and exactly the short files with a sample of their cases are in both', () => {
   const [short, long] = [listTests(), listTests('--long')];
   const all = readdirSync(join(repositoryRoot, 'dist/test'), { recursive: true })
     .map((name) => `test/${String(name).replaceAll('\\', '/')}`)
@@ -40,8 +40,23 @@ test('every file is in one of the two tiers, and exactly the files with a sample
   assert.deepEqual([...new Set([...short, ...long])].sort(), all);
   assert.deepEqual(
     short.filter((path) => long.includes(path)),
-    all.filter((path) => /^import .*\/case-count\.js/m.test(readFileSync(join(repositoryRoot, 'dist', path), 'utf8'))),
+    short.filter((path) =>
+      /^import .*\/case-count\.js/m.test(readFileSync(join(repositoryRoot, 'dist', path), 'utf8')),
+    ),
   );
+});
+
+test('--sample leaves out the nightly files, and the files of which `npm test` has run a sample', () => {
+  const [long, sample] = [listTests('--long'), listTests('--long', '--sample')];
+  for (const [name, isKept] of [
+    ['crash/backlog', true],
+    ['crash/kill', false],
+    ['conformance/stand-ins/late', false],
+  ] as const) {
+    const path = `test/${name}.test.js`;
+    assert.deepEqual([long.includes(path), sample.includes(path)], [true, isKept], name);
+  }
+  assert.deepEqual(listTests('--folder', 'upgrade', '--sample'), ['test/upgrade/rolling-upgrade.test.js']);
 });
 
 test('--only and --folder find the files of both tiers', () => {
@@ -63,7 +78,7 @@ function runCopy(sources: readonly string[]): { stdout: string; status: number |
   for (const path of ['package.json', 'deploy/test.mjs', 'dist/test/support/runner']) {
     cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
   }
-  const tiers = 'export const isolatedTests = [], longTests = [], sampledTests = [];';
+  const tiers = 'export const isolatedTests = [], longTests = [], nightlyTests = [], sampledTests = [];';
   writeFileSync(join(root, 'deploy/test-tiers.mjs'), tiers);
   for (const [index, source] of sources.entries()) {
     const imports = "import { after, describe, test } from 'node:test';";

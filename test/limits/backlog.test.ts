@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sampleOf } from '../support/case-count.ts';
 import { beside } from './support/beside.ts';
 import { LimitedWarren } from './support/limited-warren.ts';
 import { publishAll } from './support/messages.ts';
@@ -21,7 +22,7 @@ const UNACKED = 200_000;
 /** Additional memory for each unacknowledged message. */
 const UNACKED_BYTES = 600;
 
-for (const isPersistent of [false, true]) {
+for (const isPersistent of sampleOf([false, true])) {
   test(`${BACKLOG} ${isPersistent ? 'persistent' : 'transient'} messages of 1 KiB are kept on disk and delivered in order`, {
     skip,
   }, async (t) => {

@@ -3,6 +3,7 @@
  * database). A message that is refused for its size uses no memory.
  */
 import { test } from 'node:test';
+import { sampleOf } from '../support/case-count.ts';
 import { frame } from '../support/raw-client/connection.ts';
 import { encodeContentHeader, encodeMethod } from '../support/raw-client/method-codec.ts';
 import { beside } from './support/beside.ts';
@@ -18,7 +19,7 @@ const PUBLISHED_BYTES = 64 * MIB;
 /** Other clients' confirms wait for the disk while hundreds of megabytes are written in one commit. */
 const COMMITTED_BEAT_MS_MAX = 5000;
 
-for (const isPersistent of [false, true]) {
+for (const isPersistent of sampleOf([false, true])) {
   test(`one ${isPersistent ? 'persistent' : 'transient'} message of 100 MB for two consumers uses bounded memory`, {
     skip,
   }, async (t) => {

@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { sampleOf } from '../support/case-count.ts';
 import { FairClock } from './support/fair-clock.ts';
 import { LimitedWarren } from './support/limited-warren.ts';
 import { type Publishes, publishAll } from './support/messages.ts';
@@ -25,10 +26,10 @@ const HELD_MESSAGES = 20_000;
  */
 const UNBLOCKED_WITHIN_MS = 10_000;
 
-for (const [bodyBytes, rounds] of [
+for (const [bodyBytes, rounds] of sampleOf([
   [1024, 1],
   [100_000, 2],
-] as const) {
+] as const)) {
   test(`messages of ${bodyBytes} bytes raise the memory alarm, which blocks only publishers and ends when they are consumed (rounds: ${rounds})`, {
     skip,
   }, async (t) => {

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sampleOf } from '../support/case-count.ts';
 import type { RawConnection } from '../support/raw-client/connection.ts';
 import { frame } from '../support/raw-client/connection.ts';
 import { encodeMethod } from '../support/raw-client/method-codec.ts';
@@ -21,7 +22,7 @@ const HELD_BACK_MS = 1500;
  */
 const GROWTH_BYTES_MAX = 180 * MIB;
 
-for (const noAck of [true, false]) {
+for (const noAck of sampleOf([true, false])) {
   test(`300 MB for a consumer that does not read (noAck: ${noAck}) use bounded memory and are delivered later`, {
     skip,
   }, async (t) => {
@@ -75,7 +76,7 @@ const floods: readonly Flood[] = [
   },
 ];
 
-for (const flood of floods) {
+for (const flood of sampleOf(floods)) {
   test(`a client that sends ${flood.count} ${flood.what} without reading the answers is throttled`, {
     skip,
   }, async (t) => {

@@ -7,17 +7,18 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { caseCount } from '../support/case-count.ts';
 import { adoption, brokers, cancels, credits, damage, departures, moves } from './broker-scenario.ts';
 import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
-const LIVES = 40;
-const ADOPTIONS = 10;
-const LIVES_WITH_DEPARTURES = 15;
-const LIVES_WITH_CANCELS = 15;
+const LIVES = caseCount({ short: 10, long: 40 });
+const ADOPTIONS = caseCount({ short: 3, long: 10 });
+const LIVES_WITH_DEPARTURES = caseCount({ short: 8, long: 15 });
+const LIVES_WITH_CANCELS = caseCount({ short: 3, long: 15 });
 const LIVES_WITH_DAMAGE = 10;
 const LIVES_WITH_CREDIT = 10;
-const LIVES_WITH_MOVES = 25;
+const LIVES_WITH_MOVES = caseCount({ short: 4, long: 25 });
 /** A node was removed while its link seemed to be up. Its clients kept their deliveries for ten more seconds. */
 const LATE_LINK_SEED = 5140;
 

@@ -1,7 +1,8 @@
 /**
  * Runs many lives of brokers on all processors:
  * `node dist/test/sim/many.js --seeds 2000 [--from 1] [--seconds 600]`. Each of the `RARE_SCENARIOS` gets one in
- * twenty lives. After the given time, no new life begins, so a slow machine runs fewer.
+ * twenty lives. As many lives follow with the next seeds, as long as a required event has not occurred. After the given
+ * time, no new life begins, so a slow machine runs fewer.
  *
  * It fails if a check has failed, or if the lives lacked one of the required events: every fault, elections, changes of
  * in-sync sets, both answers to a returning replica, a lease that was not held, and at least half of the confirms
@@ -34,6 +35,8 @@ const EVENTS = [
 /** These scenarios run one after the other, beside `brokers`. */
 const RARE_SCENARIOS = ['adoption', 'cancels', 'credits', 'damage', 'deferrals', 'moves', 'streams', 'tasks'];
 const RARE_ONE_IN = 20;
+/** An event that is missing after this many rounds of lives counts as impossible. */
+const ROUNDS_MAX = 20;
 /** Options for one long-running process per processor that creates much garbage. */
 const NODE_OPTIONS = ['--single-threaded-gc', '--max-semi-space-size=64', '--no-flush-bytecode'];
 
@@ -42,6 +45,10 @@ const from = Number(argument('--from', '1'));
 const seconds = Number(argument('--seconds', 'Infinity'));
 const counts = new Map<string, number>();
 let failed = 0;
+
+const secondsLeft = (): number => seconds - performance.now() / 1000;
+const countOf = (what: string): number => counts.get(what) ?? 0;
+const missingEvents = (): readonly string[] => EVENTS.filter((what) => countOf(what) === 0);
 
 function play(scenario: string, first: number, count: number, secondsMax: number): Promise<void> {
   const main = fileURLToPath(new URL('main.js', import.meta.url));
@@ -64,25 +71,25 @@ function play(scenario: string, first: number, count: number, secondsMax: number
 }
 
 /** Each scenario gets an equal share of the remaining time, because its last life may end long after that share. */
-async function playRare(count: number): Promise<void> {
-  const endsAtMs = performance.now() + seconds * 1000;
+async function playRare(first: number, count: number): Promise<void> {
   for (const [index, scenario] of RARE_SCENARIOS.entries()) {
-    const secondsLeft = (endsAtMs - performance.now()) / 1000;
-    await play(scenario, from, count, secondsLeft / (RARE_SCENARIOS.length - index));
+    await play(scenario, first, count, secondsLeft() / (RARE_SCENARIOS.length - index));
   }
 }
 
 const rare = Math.ceil(seeds / RARE_ONE_IN);
 const parts = availableParallelism();
 const share = Math.ceil((seeds - rare * RARE_SCENARIOS.length) / parts);
-await Promise.all([
-  ...Array.from({ length: parts }, (_, i) => play('brokers', from + i * share, share, seconds)),
-  playRare(rare),
-]);
+for (let round = 0; round < ROUNDS_MAX && failed === 0 && secondsLeft() > 0 && missingEvents().length > 0; round++) {
+  const first = from + round * seeds;
+  await Promise.all([
+    ...Array.from({ length: parts }, (_, i) => play('brokers', first + i * share, share, secondsLeft())),
+    playRare(first, rare),
+  ]);
+}
 
-const countOf = (what: string): number => counts.get(what) ?? 0;
 for (const [what, count] of [...counts].sort()) if (!what.startsWith('said: ')) console.log(`${count}  ${what}`);
-const missing = EVENTS.filter((what) => countOf(what) === 0);
+const missing = missingEvents();
 for (const what of missing) console.log(`in ${countOf('life')} lives there was no '${what}'`);
 const isSheltered = countOf('of it through a fault') * 2 < countOf('confirmed and checked');
 if (isSheltered) console.log('less than half of what was confirmed went through a fault');

@@ -6,9 +6,13 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { caseCount } from '../support/case-count.ts';
 import { SCENARIOS, type ScenarioName } from './metadata-scenario.ts';
 
-const SEEDS: { readonly [S in ScenarioName]: number } = { faults: 100, founding: 60 };
+const SEEDS: { readonly [S in ScenarioName]: number } = {
+  faults: caseCount({ short: 25, long: 100 }),
+  founding: caseCount({ short: 15, long: 60 }),
+};
 
 for (const name of Object.keys(SCENARIOS) as ScenarioName[]) {
   test(`a cluster's metadata stays consistent through ${SEEDS[name]} lives of ${name}`, () => {

@@ -6,11 +6,12 @@ import { ConfirmedPublisher } from '../../node/admin/messages/confirmed-publishe
 import type { Route } from '../../node/broker/session.ts';
 import { message } from '../broker/support/messages.ts';
 import { declareBinding, deleteBinding } from '../cluster/builders.ts';
+import { caseCount } from '../support/case-count.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { declare, isolate, startTasks, tasks } from './task-scenario.ts';
 
 test('tasks move within 5 s, and exchanges with state pass on each confirmed message once, whatever fails', async () => {
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= caseCount({ short: 2, long: 8 }); seed++) {
     const { counts } = await tasks(seed);
     assert.ok(counts.get('stored message arrived once')! > 50, `seed ${seed}`);
   }

@@ -1,6 +1,6 @@
 /**
- * Lets a test run a sample of its cases in `npm test`, and all of them in `npm test -- --long`. A test file that imports
- * this module must be listed in `sampledTests` of deploy/test-tiers.mjs.
+ * Lets a test run a sample of its cases in `npm test` and with `--sample`, and all of them in `npm test -- --long`. A
+ * file of `npm test` that imports this module must be listed in `sampledTests` of deploy/test-tiers.mjs.
  */
 
 export const isLongRun = process.env['WARREN_TEST_LONG'] === '1';
@@ -8,4 +8,9 @@ export const isLongRun = process.env['WARREN_TEST_LONG'] === '1';
 /** Returns the number of cases, seeds or rounds for this run. */
 export function caseCount({ short, long }: { readonly short: number; readonly long: number }): number {
   return isLongRun ? long : short;
+}
+
+/** Returns the cases for this run. The sample has one in `step` of them, and always the last. */
+export function sampleOf<T>(cases: readonly T[], step = cases.length): readonly T[] {
+  return cases.filter((_, index) => isLongRun || (cases.length - 1 - index) % step === 0);
 }

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import axe from 'axe-core';
 import type { Page } from 'playwright-core';
+import { sampleOf } from '../support/case-count.ts';
 import { addLinks, addSample } from './support/sample.ts';
 import { resize } from './support/screenshots.ts';
 import { idle, startUi } from './support/ui.ts';
@@ -22,7 +23,7 @@ await ui.open('#/none');
 await page.getByLabel('Refresh interval').selectOption('Paused');
 await page.evaluate(axe.source);
 
-for (const [pattern, address] of addresses) {
+for (const [pattern, address] of sampleOf([...addresses], 4)) {
   test(`${pattern} is accessible, works by keyboard, fits into 360 pixels, and shows names as text`, async () => {
     await page.goto(`${ui.url}#/none`);
     await page.getByRole('heading', { name: 'Page not found' }).waitFor();

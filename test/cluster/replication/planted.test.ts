@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sampleOf } from '../../support/case-count.ts';
 import type { RuleName } from './model/rules.ts';
 import { walk } from './model/walks.ts';
 
@@ -54,7 +55,7 @@ const table: readonly (readonly [rule: RuleName, configuration: string])[] = [
   ['uncompared', 'lie-one'],
 ];
 
-for (const [rule, configuration] of table) {
+for (const [rule, configuration] of sampleOf(table, 8)) {
   test(`the walks detect that the rule ${rule} is missing`, () => {
     let seed = 1;
     while (seed <= walksMax && walk(configuration, seed, rule) === null) seed++;

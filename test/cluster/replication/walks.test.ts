@@ -7,9 +7,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { caseCount } from '../../support/case-count.ts';
 import { configurations, walk } from './model/walks.ts';
 
-const walks = Number(process.env['WARREN_WALKS'] ?? 150);
+const walks = Number(process.env['WARREN_WALKS'] ?? caseCount({ short: 25, long: 150 }));
 const firstSeed = Number(process.env['WARREN_WALK_SEED'] ?? 1);
 
 for (const name of configurations.keys()) {

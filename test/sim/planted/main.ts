@@ -36,6 +36,7 @@ function noticedBy(number: number, by: Catcher): string | null {
     encoding: 'utf8',
     env: {
       ...process.env,
+      WARREN_TEST_LONG: '1',
       WARREN_PLANTED: String(number),
       NODE_OPTIONS: `--import ${pathToFileURL(file('./register.js'))}`,
     },
@@ -49,11 +50,13 @@ function noticedBy(number: number, by: Catcher): string | null {
   return found === null ? null : `${found[1]} ${'lives' in by ? 'lives' : 'walks'}: ${found[2]}`;
 }
 
-let missed = 0;
+let [passed, missed] = [0, 0];
 for (const [number, { name, by }] of PLANTED.entries()) {
   if (!name.includes(values.only)) continue;
   const noticed = noticedBy(number, by);
   if (noticed === null) missed++;
+  else passed++;
   console.log(`${noticed === null ? 'MISSED ' : 'noticed'}  ${name}  <- ${noticed ?? JSON.stringify(by)}`);
 }
+console.log(`${passed} passed, ${missed} failed`);
 process.exitCode = missed === 0 ? 0 : 1;

@@ -15,9 +15,10 @@ import { fileURLToPath } from 'node:url';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
+import { caseCount } from '../../support/case-count.ts';
 import { DATABASE_OPTIONS, Events, Listener, positions, readWhole, Space, turnQueue } from '../support.ts';
 
-const ROUNDS = 10;
+const ROUNDS = caseCount({ short: 3, long: 10 });
 const child = fileURLToPath(new URL('./crash-child.js', import.meta.url));
 
 /** Runs the writer until it has reported `commits` times, and then kills it. All lines that it has written count. */
@@ -41,7 +42,7 @@ function runAndKill(path: string, next: number, epoch: number, commits: number):
   });
 }
 
-test('after ten times kill -9, no stored message is lost and no settled message returns', async () => {
+test(`after ${ROUNDS} times kill -9, no stored message is lost and no settled message returns`, async () => {
   const path = await mkdtemp(join(tmpdir(), 'warren-kill-'));
   const mustStay = new Set<number>();
   let next = 0;
