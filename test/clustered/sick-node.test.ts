@@ -7,16 +7,22 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
-import { placesOf } from './support/places.ts';
 
 const SETTINGS = ['node_timeout=10000', 'replica_lag_max=10000', 'slow_node_delay=400', 'sick_node_probation=100'];
 const QUEUES = ['classic', 'quorum', 'stream'];
 
+interface Row {
+  readonly name: string;
+  readonly replicas: readonly { readonly node: string; readonly in_sync: boolean }[];
+}
+
 test('a node with a slow, full or hanging disk gives up its queues, is named, and returns by itself', async (t) => {
+  let nodes: readonly LocalNode[] = [];
+  t.after(() => nodes.map(({ pid }) => disks?.heal(pid))); // before the nodes stop
   const cluster = new LocalCluster(t);
   const disks = cluster.useSlowDisks();
   if (disks === null) return t.skip('needs a C compiler');
-  const nodes = await cluster.start(...SETTINGS.map((setting) => `--set=cluster.${setting}`));
+  nodes = await cluster.start(...SETTINGS.map((setting) => `--set=cluster.${setting}`));
   await control(nodes[0]!, 'set_policy', 'all', 'classic', '{"ha-mode":"all"}');
 
   const sicknesses: Readonly<Record<string, (node: LocalNode) => Promise<() => unknown>>> = {
@@ -47,17 +53,17 @@ test('a node with a slow, full or hanging disk gives up its queues, is named, an
     }
     const { channel } = await clientOf(t, healthy);
     let rounds = 0;
-    /** Publishes to each queue, and returns whether the sick node leads it or is in sync. */
+    /** Publishes to each queue, and returns whether the sick node is in sync, as every leader is. */
     const takesPart = async (): Promise<boolean[]> => {
       await Promise.all(names.map((name) => publish(channel, name, [`${rounds}`])));
       rounds++;
-      const places = await Promise.all(names.map((name) => placesOf(healthy, name)));
-      return places.map((text) => text.includes(sick.nodeName.split('@')[0]!));
+      const rows: Row[] = JSON.parse(await control(healthy, 'list_queues', 'name', 'replicas', '--formatter', 'json'));
+      const replicas = names.flatMap((name) => rows.find((row) => row.name === name)!.replicas);
+      return replicas.filter(({ node }) => node === sick.nodeName).map((replica) => replica.in_sync);
     };
     await eventually([true, true, true], takesPart);
 
     const heal = await infect(sick);
-    t.after(() => disks.heal(sick.pid));
     await eventually([false, false, false], takesPart);
     const [first] = JSON.parse(
       await control(healthy, 'explain', 'cluster', '--formatter', 'json').catch((error) => error.stdout),
