@@ -242,4 +242,18 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
     to: 'this.write(item, publisherId, sequence); if (false)',
     by: { lives: 'deferrals' },
   },
+  {
+    name: 'a sick follower leaves only in favour of healthier members (rule 48)',
+    file: IN_SYNC,
+    from: 'nodes.severityOf(other.nodeId) < severity',
+    to: 'nodes.severityOf(other.nodeId) <= severity',
+    by: { test: 'cluster/replication/sick-stories.test.js' },
+  },
+  {
+    name: 'a full replica learns of deletions by a diff sync (rule 49)',
+    file: 'cluster/replication/followers.js',
+    from: 'isWithheld ? { ...join, isSyncOpen: true } : join',
+    to: 'join',
+    by: { test: 'cluster/replication/sick-stories.test.js' },
+  },
 ];
