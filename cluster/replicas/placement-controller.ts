@@ -55,7 +55,7 @@ export class PlacementController implements MetadataListener {
     this.placement = options.placement;
     this.clock = options.clock;
     this.askToMove = askToMove;
-    this.sickLeaders = new SickLeaders(options);
+    this.sickLeaders = new SickLeaders(options, askToMove);
     this.placement.isLost = (nodeId) => this.lost.has(nodeId);
   }
 

@@ -1,7 +1,8 @@
 /**
  * Moves the leadership of queues whose leader is alive but sick (`Health`), or whose links lose data. The controller
  * gives these queues to a healthier in-sync member without asking the leader, as if its node were dead (rule 48).
- * Publishes that the former leader had not committed are sent again by the nodes of the clients.
+ * Publishes that the former leader had not committed are sent again by the nodes of the clients. A leader with a disk
+ * alarm is asked first, because it can usually still commit, and its clients then get no message twice.
  *
  * A link that loses data is closed. If no other node can relay within 300 ms, the node counts as cut off, even if it
  * was heard a moment ago.
@@ -11,24 +12,31 @@ import type { QueueDefinition } from '../metadata/definitions.ts';
 import { choiceOf, isReplicated } from '../metadata/election.ts';
 import type { PeerIdentity, PeerListener } from '../peer-network.ts';
 import { Severity } from '../replication/role.ts';
+import type { PlannedMove } from './leader-balance.ts';
 import type { ReplicationOptions } from './options.ts';
 
 /** Maximum number of leaders that are moved by one command. */
 const MOVES_MAX = 1000;
 /** Time until the next check if no other member can take over. */
 const AGAIN_MS = 500;
+/** Time that a full node gets to hand over its queues. */
+const HAND_OVER_MS = 2000;
 /** Time in which a relayed link must replace one that lost data. */
 const RELAY_MS = 300;
 
 export class SickLeaders implements PeerListener {
   private readonly options: ReplicationOptions;
+  private readonly askToMove: (moves: readonly PlannedMove[]) => void;
+  /** By node id: since when it is full. */
+  private readonly fullSinceMs = new Map<string, number>();
   private isAsked = false;
   private lookAtMs = 0;
   /** By node id: the time when the last link ended because it lost data. */
   private readonly lossyAtMs = new Map<string, number>();
 
-  constructor(options: ReplicationOptions) {
+  constructor(options: ReplicationOptions, askToMove: (moves: readonly PlannedMove[]) => void) {
     this.options = options;
+    this.askToMove = askToMove;
     options.network.subscribe(this);
   }
 
@@ -47,13 +55,20 @@ export class SickLeaders implements PeerListener {
     const sick = this.sickNodes(nowMs);
     if (sick.size === 0) return;
     const moves: MoveLeader[] = [];
+    const asked: PlannedMove[] = [];
     const names = new Set<string | undefined>();
     for (const queue of metadata.view.rows('queues')) {
       const move = sick.has(queue.leader) ? this.moveOf(queue, sick) : null;
       if (move === null) continue;
-      names.add(metadata.view.get('nodes', queue.leader)?.name);
-      if (moves.push(move) === MOVES_MAX) break;
+      if (nowMs - (this.fullSinceMs.get(queue.leader) ?? -Infinity) < HAND_OVER_MS) {
+        asked.push({ queueId: queue.id, from: queue.leader, to: move.to });
+      } else {
+        names.add(metadata.view.get('nodes', queue.leader)?.name);
+        moves.push(move);
+      }
+      if (moves.length + asked.length === MOVES_MAX) break;
     }
+    this.askToMove(asked);
     if (moves.length === 0) {
       this.lookAtMs = nowMs + AGAIN_MS;
       return;
@@ -80,6 +95,8 @@ export class SickLeaders implements PeerListener {
     for (const { nodeId } of rows) {
       const severity = isConnected && isCutOff(nodeId) ? Severity.stalled : health.severityOf(nodeId);
       if (severity !== Severity.none) sick.set(nodeId, severity);
+      if (severity !== Severity.full) this.fullSinceMs.delete(nodeId);
+      else if (!this.fullSinceMs.has(nodeId)) this.fullSinceMs.set(nodeId, nowMs);
     }
     return sick;
   }

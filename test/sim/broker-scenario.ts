@@ -235,6 +235,8 @@ function fault(world: BrokerWorld, random: Random, nodes: readonly SimNode[], ex
 }
 
 const STEP_MS = 600_000;
+/** Duration of a disk alarm. It is long enough for a full replica to join again (rule 49). */
+const ALARM_MS = 2500;
 
 /** Longest delay of a disk without a fault. */
 const DISK_DELAY_MS_MAX = 2;
@@ -300,6 +302,9 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
       const node = pick(world, nodes);
       const part = world.brokerOf(node);
       if (part === null) return;
+      const alarms = part.broker?.alarms;
+      alarms?.raise('disk', 'fault');
+      node.post(ALARM_MS, () => alarms?.clear('disk', 'fault'));
       if (world.streams.length > 0) {
         part.streamFiles.capacityBytes = 0;
         node.post(world.random.below(2000), () => {

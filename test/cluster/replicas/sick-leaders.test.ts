@@ -21,7 +21,7 @@ test('leaderships move from a node with a stalled disk to members with working d
     health: { severityOf: (nodeId: string) => (stalled.has(nodeId) ? 3 : 0) },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
-  const disks = new SickLeaders(options);
+  const disks = new SickLeaders(options, () => {});
   const leaders = (): string => ['both', 'alone', 'elsewhere'].map((name) => metadata.queue(name).leader).join('');
   disks.tick(0);
   assert.deepEqual(metadata.settle(), []);
@@ -50,7 +50,7 @@ test('leaderships move from a node whose links lose data, unless another node re
     health: { severityOf: () => 0 },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
-  const disks = new SickLeaders(options);
+  const disks = new SickLeaders(options, () => {});
   const movesAfter = (ms: number): number => {
     nowMs += ms;
     disks.tick(nowMs);
@@ -88,7 +88,13 @@ test('a sick leader is replaced by the healthiest member, if that one is healthi
       health: { severityOf: (nodeId: string) => severities['ABC'.indexOf(nodeId)] },
       events: { warn() {} },
     } as unknown as ReplicationOptions;
-    new SickLeaders(options).tick(0);
+    const asked: string[] = [];
+    const leaders = new SickLeaders(options, (moves) => asked.push(...moves.map(({ to }) => to)));
+    leaders.tick(0);
+    const isAskedFirst = severities[0] === 2 && leader !== 'A';
+    if (isAskedFirst)
+      assert.deepEqual([asked, metadata.settle()], [[leader], []], 'a full leader may hand over itself');
+    if (isAskedFirst) leaders.tick(2000);
     metadata.settle();
     assert.equal(metadata.queue('queue').leader, leader, severities.join());
   }

@@ -55,7 +55,7 @@ export class MetadataPart implements NodePart {
       time,
       random,
       nodeTimeoutMs: NODE_TIMEOUT_MS,
-      healthLimits: { slowDelayMs: 50, probationMs: 1000 },
+      healthLimits: { slowDelayMs: 50, probationMs: 200 },
       events: {
         onFatal: (error) => this.fail(error),
         onLeader: (leader, term) => {
