@@ -56,7 +56,7 @@ export class Health {
   private readonly nodeId: string;
   private readonly limits: HealthLimits;
   private readonly view: MetadataView;
-  /** This node and the linked ones. */
+  /** This node and the linked members. */
   private readonly conditions = new Map<string, Condition>();
   private readonly roundTripsMs = new Map<string, number>();
   private readonly listeners: ((nodeId: string) => void)[] = [];
@@ -110,6 +110,7 @@ export class Health {
 
   /** @param roundTripMs null if the frame does not tell it */
   onAlive(nodeId: string, { isDiskStalled, vitals }: AliveFrame, roundTripMs: number | null): void {
+    if (this.view.get('nodes', nodeId) === null) return;
     if (roundTripMs !== null) this.roundTripsMs.set(nodeId, Math.max(0, Math.floor(roundTripMs)));
     // A release without vitals reports only a stalled disk.
     const { alarms, sickness, delayMs } = vitals ?? { ...WELL, sickness: isDiskStalled ? 'stalled-disk' : null };

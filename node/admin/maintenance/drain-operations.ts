@@ -90,7 +90,8 @@ export class DrainOperations {
       const nowMs = this.nowMs();
       if (queues.length === 0 || nowMs >= untilMs) return;
       const shares = queues.flatMap((queue) => source.status(queue)?.replicas.map(({ synced }) => synced) ?? []);
-      const state = `${queues.length} ${shares.join()}`;
+      // Whole percents: a slow replica follows the traffic for ever without getting in sync.
+      const state = `${queues.length} ${shares.map((share) => Math.round(100 * (share ?? 0))).join()}`;
       if (before === '') this.parts.log.info(`${queues.length} queues need this node until a replica has caught up`);
       if (state !== before) sinceMs = nowMs;
       else if (nowMs - sinceMs >= STANDSTILL_MS) return;
