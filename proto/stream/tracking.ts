@@ -23,14 +23,20 @@ export class Tracking {
       if (payload[0] !== 0) put(this.writers, writerOf(payload), lastIdOf(payload));
       return;
     }
-    const reader = new ByteReader(payload, 0, payload.length);
-    while (reader.remaining > 0) {
-      const type = reader.u8();
-      const name = reader.text(reader.u8());
-      const value = payload.readBigUInt64BE(reader.take(8));
+    readRows(payload, (type, name, value) => {
       if (type === Row.deleted) this.offsets.delete(name);
       else put(type === Row.writer ? this.writers : this.offsets, name, value);
-    }
+    });
+  }
+
+  /** Returns a batch of offsets without the changes that would lower the offset of a name for which `isKept` is true. */
+  forward(batch: Buffer, isKept: (name: string) => boolean): Buffer {
+    const changes = new Map<string, bigint | null>();
+    readRows(batch.subarray(1), (type, name, value) => {
+      if (type === Row.deleted) changes.set(name, null);
+      else if (value >= (this.offsets.get(name) ?? 0n) || !isKept(name)) changes.set(name, value);
+    });
+    return offsetsBatch(changes);
   }
 
   snapshot(): Buffer {
@@ -48,6 +54,11 @@ export function offsetsBatch(changes: ReadonlyMap<string, bigint | null>): Buffe
   for (const [name, offset] of changes)
     writeRow(writer, offset === null ? Row.deleted : Row.offset, name, offset ?? 0n);
   return writer.finish();
+}
+
+function readRows(payload: Buffer, onRow: (type: number, name: string, value: bigint) => void): void {
+  const reader = new ByteReader(payload, 0, payload.length);
+  while (reader.remaining > 0) onRow(reader.u8(), reader.text(reader.u8()), payload.readBigUInt64BE(reader.take(8)));
 }
 
 function writeRow(writer: ByteWriter, type: number, name: string, value: bigint): void {

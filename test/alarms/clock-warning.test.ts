@@ -20,7 +20,10 @@ test('nodes with wrong clocks are named in a warning until their clocks are righ
     { nodeId: 'a', aheadMs: -2500 },
     { nodeId: 'b', aheadMs: 3_600_000 },
   ]);
-  assert.match(warnings.list()[0]!, /: rabbit@a -2\.5 s, rabbit@b \+3600\.0 s;/);
+  assert.deepEqual(warnings.faults(), [
+    { node: 'rabbit@b', cause: 'clock', text },
+    { node: 'rabbit@a', cause: 'clock', text: text.replace('b +3600.0', 'a -2.5') },
+  ]);
   warning.show([]);
   assert.deepEqual(warnings.list(), []);
 });

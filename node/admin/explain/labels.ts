@@ -5,6 +5,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
   problem: {
     alarm: 'Alarm',
     blocked: 'Blocked',
+    clock: 'Wrong clock',
     'consumer-paused': 'Not reading',
     'dead-letter-exchange-missing': 'Losing messages',
     'dead-letters-unroutable': 'Losing messages',

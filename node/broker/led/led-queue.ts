@@ -19,13 +19,16 @@ import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import type { HolderId } from '../queue/queue.ts';
+import type { StreamLeader } from '../stream/stream-leader.ts';
 
 /** Time for the nodes to report their claims. A healthy node needs a few milliseconds. */
 const GATHER_MS = 1000;
 /** Maximum number of claimed messages per queue. Further ones are delivered again. */
 const CLAIMS_MAX = 200_000;
 
-type OpeningQueue = LiveQueue & Pick<LocalQueue, 'stopLeading'> & Partial<Pick<LocalQueue, 'claim' | 'startServing'>>;
+type OpeningQueue = LiveQueue &
+  Pick<LocalQueue, 'stopLeading'> &
+  Partial<Pick<LocalQueue, 'claim' | 'startServing'> & Pick<StreamLeader, 'onResumed'>>;
 
 interface Claim {
   readonly epoch: number;
@@ -133,6 +136,7 @@ export class LedQueue implements DeadlineItem {
 
   /** Called when a node has reported all its claims, or is considered dead. */
   onResumed(nodeId: string): void {
+    this.queue.onResumed?.(nodeId); // a stream is open at once, so it never hears of a dead node here
     if (this.awaited.delete(nodeId) && this.awaited.size === 0) this.lookUp();
   }
 

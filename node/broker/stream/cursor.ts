@@ -8,6 +8,7 @@ import { filterHash } from '../../../proto/stream/filter.ts';
 import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
+import { GroupMember } from './group-member.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 import { partsOf, type Questions, type StreamEnd } from './questions.ts';
 import type { ChunkReader, ChunkSink, ReadRequest, StreamStart } from './stream.ts';
@@ -32,7 +33,6 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
   private readonly subscription: SubscribeRequest;
   private readonly sink: ChunkSink;
   private readonly filter: Questions['fetch']['filter'];
-  private readonly sinceMs: number;
   private readonly chunks = new RingQueue<Chunk>();
   private chunkBytes = 0;
   /** The place after the fetched chunks. The position is -1 while the cursor does not read. */
@@ -44,7 +44,7 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
   private isFetching = false;
   /** Increases with each `stop`, so that answers to earlier questions are ignored. */
   private round = 0;
-  private isSteppingDown = false;
+  private member: GroupMember | null = null;
   private delivered = 0;
 
   constructor(calls: LeaderCalls, request: ReadRequest, prefetch: number, isAutoAck: boolean, sink: ChunkSink) {
@@ -52,7 +52,6 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
     this.calls = calls;
     this.request = request;
     this.sink = sink;
-    this.sinceMs = calls.context.clock.wallMs();
     this.filter = filter && { hashes: filter.values.map(filterHash), matchesUnfiltered: filter.matchesUnfiltered };
     this.subscription = {
       ...{ holder, consumerTag, description, prefetch, isAutoAck },
@@ -70,31 +69,32 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
     await calls.call((upstream, sink) => upstream.subscribe(this.subscription, this, sink, 0), this, true);
   }
 
-  /** Asks for the turn of this member, if the reader belongs to a group. */
-  join(isActive: boolean): void {
+  /** Asks for the turn of this reader, if it belongs to a group. */
+  join(): void {
     const { group, holder } = this.request;
-    if (group === null) return;
-    const question = { group: group.name, partition: group.partition, sinceMs: this.sinceMs, isActive };
-    this.calls.ask('turn', question, holder, this).then(() => {
-      if (this.isClosed) return;
-      this.isSteppingDown = isActive;
-      if (isActive) this.stop();
-      else this.join(true);
-      this.sink.onActive(!isActive);
-    }, this.fail);
+    if (group === null || this.isClosed) return;
+    const membership = {
+      group: group.name,
+      partition: group.partition,
+      sinceMs: this.calls.context.messageTime.nowMs(),
+    };
+    const onActive = (isActive: boolean): void => {
+      if (!isActive) this.stop();
+      this.sink.onActive(isActive);
+    };
+    this.member = new GroupMember(this.calls, holder, membership, { onActive, fail: this.fail });
+    this.member.join();
   }
 
   stepDown(): void {
-    if (!this.isSteppingDown) return;
-    this.isSteppingDown = false;
-    this.join(false);
+    this.member?.stepDown();
   }
 
   async seek(start: StreamStart): Promise<void> {
     this.stop();
     const { round } = this;
     const { answer } = await this.calls.ask('seek', { start }, this.request.holder, this);
-    if (round !== this.round || this.isSteppingDown) return;
+    if (round !== this.round || this.member?.mayRead === false) return;
     this.position = answer.position;
     this.offset = answer.offset;
     this.fetchedOffset = answer.offset;
@@ -111,6 +111,7 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
   }
 
   next(): Chunk | null {
+    if (this.member?.mayRead === false) return null;
     const chunk = this.chunks.shift();
     if (chunk === null) return null;
     this.chunkBytes -= chunk.bytes.length;
@@ -175,6 +176,7 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
     this.isClosed = true;
     this.stop();
     this.calls.context.deadlines.set(this, Number.POSITIVE_INFINITY);
+    this.member?.leave();
     this.calls.release(this.request.holder);
   }
 

@@ -21,6 +21,13 @@ export interface Place {
   readonly offset: number;
 }
 
+/** A member of a group. `sinceMs` is the message time at which it joined. */
+export interface Membership {
+  readonly group: string;
+  readonly partition: number;
+  readonly sinceMs: number;
+}
+
 export interface Questions {
   status: object;
   seek: { readonly start: StreamStart };
@@ -34,7 +41,9 @@ export interface Questions {
   /** Asks for one name of a table, or with null for all. */
   tracked: { readonly table: 'offsets' | 'writers'; readonly name: string | null };
   /** States whether a member of a group is active. It is answered when that must change. */
-  turn: { readonly group: string; readonly partition: number; readonly sinceMs: number; readonly isActive: boolean };
+  turn: Membership & { readonly isActive: boolean };
+  /** Asks for the first lease of a member that was chosen, or renews that of an active one. */
+  lease: Questions['turn'];
   /** `delivered` and `settled` count the messages since the last report. */
   report: { readonly offset: number; readonly delivered: number; readonly settled: number; readonly unsettled: number };
 }
@@ -46,6 +55,7 @@ export interface Answers {
   fetch: Place & StreamEnd & { readonly sizes: readonly number[] };
   tracked: { readonly rows: readonly (readonly [name: string, value: string])[] };
   turn: object;
+  lease: { readonly isGranted: boolean };
   report: object;
 }
 

@@ -140,7 +140,7 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     const cursor = new Cursor(this.calls, request, 0, true, sink);
     await cursor.open();
     // The answer takes several ticks, so the caller has the reader before its sink is called.
-    cursor.join(false);
+    cursor.join();
     return cursor;
   }
 

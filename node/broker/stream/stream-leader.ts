@@ -32,6 +32,7 @@ import {
 import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
 import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
+import { leaseMsOf } from './groups.ts';
 import {
   type Answers,
   carrierOf,
@@ -45,7 +46,7 @@ import { Readers } from './readers.ts';
 import { type LogWriter, SoloLog } from './solo-log.ts';
 import { StreamContent } from './stream-content.ts';
 
-/** The interval of the retention. It is also the time for the members of groups to report to a new leader. */
+/** The interval of the retention and of the review of groups. */
 const TICK_MS = 1000;
 
 /** A request that has no answer yet. */
@@ -69,7 +70,9 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
   private readonly context: QueueContext;
   private readonly writer: LogWriter;
   private readonly content: StreamContent;
-  private readonly readers = new Readers();
+  private readonly readers: Readers;
+  /** The nodes that have not yet told this leader their readers. */
+  private readonly awaited: Set<string>;
   private readonly asks = new Set<Ask>();
   /** Fetches that wait for the next chunk. */
   private readonly tailing = new Map<Ask, Questions['fetch']>();
@@ -90,6 +93,8 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     this.settings = effectiveSettings(definition, null);
     this.context = context;
     this.writer = writer;
+    this.readers = new Readers(context.cluster);
+    this.awaited = new Set(context.cluster.nodeIds());
     this.content = new StreamContent(writer, this.name, streamSettings(definition, policy));
     if (writer instanceof SoloLog) writer.onCommitted = (watermark) => this.onCommitted(watermark);
   }
@@ -110,14 +115,22 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
   // Life cycle
 
   start(): void {
-    this.readers.isGathering = this.definition.replication !== null && this.definition.epoch > 1;
-    this.context.deadlines.set(this, this.context.clock.monotonicMs() + TICK_MS);
+    const nowMs = this.context.clock.monotonicMs();
+    // In a cluster, a stream without a record is older than this process.
+    const { replication, epoch } = this.definition;
+    if (replication === null ? leaseMsOf(this.context.cluster) < Infinity : epoch > 1)
+      this.readers.groups.gather(nowMs);
+    this.context.deadlines.set(this, nowMs + TICK_MS);
     this.afterCommit(() => this.work(this.content.recover()));
+  }
+
+  onResumed(nodeId: string): void {
+    this.awaited.delete(nodeId);
   }
 
   advance(nowMs: number): void {
     this.context.deadlines.set(this, nowMs + TICK_MS);
-    if (this.readers.isGathering) this.readers.endGathering();
+    this.readers.groups.advance(nowMs, () => this.awaited.size === 0 && this.readers.haveAllReported);
     for (const ask of this.asks) {
       if (ask.sink.isAway === true) this.forget(ask);
       else if (nowMs >= ask.untilMs) this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
@@ -190,10 +203,13 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     if (this.end === 'gone') return PublishOutcome.gone;
     if (this.end !== null || this.isRetired) return PublishOutcome.moved;
     const { publisherId, sequence, isIdempotent } = message;
-    const batch = partsOf(message, [message.bodyBytes])[0]!;
+    const body = partsOf(message, [message.bodyBytes])[0]!;
+    // A former member of a group that was cut off must not undo the progress of the active one.
+    const isLate = message.isRepeated && body[0] === EntryKind.offsets;
     this.whenOpen((failure) => {
       if (failure !== null) return sink.onPublished(this, token, PublishOutcome.rejected);
       const isRepeated = isIdempotent && this.writer.admit(publisherId, sequence) >= 0;
+      const batch = isLate ? this.content.tracking.forward(body, (name) => this.readers.groups.hasActive(name)) : body;
       const { clock, cluster, messageTime } = this.context;
       const timeMs = cluster.hasFeature('steady_expiry') ? messageTime.nowMs() : null;
       const count = isRepeated ? 0 : this.content.append(batch, publisherId, sequence, clock.wallMs(), timeMs);
@@ -275,8 +291,11 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
   }
 
   ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
-    const isLimited = question.topic !== 'fetch' && question.topic !== 'turn';
-    this.begin(sink, token, holder, isLimited, (ask) => {
+    if (question.topic === 'turn' || question.topic === 'lease') {
+      this.askGroups({ sink, token, holder, untilMs: Infinity }, question);
+      return;
+    }
+    this.begin(sink, token, holder, question.topic !== 'fetch', (ask) => {
       const reader = this.readers.all.get(holder);
       if (holder !== 0 && reader === undefined) return this.reply(ask, { type: 'moved' });
       switch (question.topic) {
@@ -288,8 +307,6 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
           return this.fetch(ask, question);
         case 'tracked':
           return this.tracked(ask, question);
-        case 'turn':
-          return this.readers.onTurn(reader!, question, () => this.answer<'turn'>(ask, {}));
         case 'report':
           Object.assign(reader!, { offset: question.offset, unsettled: question.unsettled });
           this.counters[reader!.request.isAutoAck ? 'deliverNoAck' : 'deliver'] += question.delivered;
@@ -299,6 +316,19 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
           return this.refuse(ask, new Refusal('not-implemented', `${this.name} got a question of a later release`));
       }
     });
+  }
+
+  /** Does not wait for the recovery, which may take longer than a lease. */
+  private askGroups(ask: Ask, question: Questions['turn'] & { readonly topic: 'turn' | 'lease' }): void {
+    const { clock, cluster } = this.context;
+    const { groups, all } = this.readers;
+    const nowMs = clock.monotonicMs();
+    this.asks.add(ask);
+    if (!all.has(ask.holder)) this.reply(ask, { type: this.end ?? 'moved' });
+    else if (question.topic === 'turn') groups.onTurn(ask.holder, question, nowMs, () => this.answer<'turn'>(ask, {}));
+    // Without the lease of its node, this leader may have been replaced.
+    else if (!this.writer.isAlone && !cluster.isLeaseCurrent()) this.reply(ask, { type: 'moved' });
+    else this.answer<'lease'>(ask, { isGranted: groups.onLease(ask.holder, question, nowMs) });
   }
 
   /** As in RabbitMQ, `next` and `last` include the messages that have arrived but are not yet committed. */
@@ -358,7 +388,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
 
   release(holder: HolderId): void {
     for (const ask of this.asks) if (ask.holder === holder) this.reply(ask, { type: 'moved' });
-    this.readers.remove(holder);
+    this.readers.remove(holder, this.context.clock.monotonicMs());
   }
 
   counts(sink: QueueReplySink, token: number): void {

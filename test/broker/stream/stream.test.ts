@@ -267,8 +267,43 @@ describe('retention', () => {
 });
 
 describe('groups', () => {
+  /** Returns a stream whose leader has waited for the leases of a former one. */
+  async function gathered(featureLevel?: number): Promise<Scene> {
+    const scene = new Scene([], featureLevel);
+    await scene.pass(6);
+    return scene;
+  }
+
+  for (const [featureLevel, whileCut] of [
+    [9, [true, false]],
+    [8, [true]],
+  ] as const) {
+    test(`a member that returns after its successor has begun must stop (feature level ${featureLevel})`, async () => {
+      const scene = await gathered(featureLevel);
+      const group = { name: 'g', partition: -1 };
+      const first = await scene.reader(scene.two.b, FIRST, { group });
+      const second = await scene.reader(scene.two.a, null, { group });
+      await scene.append(scene.on(), '', ['a']);
+      scene.two.cut();
+      await scene.pass(12);
+      assert.deepEqual([first.events, second.events], [whileCut, [true]]);
+      scene.two.connect();
+      await scene.pass(1);
+      assert.deepEqual([first.events, second.events, first.reader.next()], [[true, false], [true], null]);
+    });
+  }
+
+  test('a paused member gets no chunk, even before its timers have run', async () => {
+    const scene = await gathered();
+    const { reader } = await scene.reader(scene.two.b, FIRST, { group: { name: 'g', partition: -1 } });
+    for (const text of ['a', 'b']) await scene.append(scene.on(), '', [text]);
+    assert.notEqual(reader.next(), null);
+    scene.two.b.clock.nowMs += 4500;
+    assert.equal(reader.next(), null);
+  });
+
   test('the oldest member is active, and the next one follows when it leaves', async () => {
-    const scene = new Scene();
+    const scene = await gathered();
     const group = { name: 'g', partition: -1 };
     const first = await scene.reader(scene.two.b, null, { group });
     await scene.pass(1);
@@ -284,7 +319,7 @@ describe('groups', () => {
   });
 
   test('a partition moves to a new member only when the former one has stepped down', async () => {
-    const scene = new Scene();
+    const scene = await gathered();
     const group = { name: 'g', partition: 1 };
     const first = await scene.reader(scene.two.b, FIRST, { group });
     await scene.pass(1);

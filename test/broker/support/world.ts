@@ -156,7 +156,6 @@ export class World {
   knownToStore: ReadonlySet<number> | null = null;
   /** How far the wall clock is ahead of the message time. */
   wallAheadMs = 0;
-  isLeaseCurrent = true;
   private readonly scheduled: (() => void)[] = [];
   private randomCalls = 0;
 
@@ -172,7 +171,7 @@ export class World {
       clock: this.clock,
       messageTime: { nowMs: () => this.clock.wallMs() - this.wallAheadMs },
       nodeTimeoutMs: 1500,
-      isLeaseCurrent: () => this.isLeaseCurrent,
+      isLeaseCurrent: () => true,
       turn,
       store: options.hasRealQueues === true ? new MemoryMessageStore(turn) : this.store(),
       streams: memoryStreamStore(turn),

@@ -10,7 +10,7 @@ import { control, LocalCluster, type LocalNode } from '../../clustered/support/l
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { atOffset, FIRST, publishFrame, RawStreamClient, u8, u16 } from './raw-client.ts';
-import { libraryClient } from './support.ts';
+import { libraryClient, texts } from './support.ts';
 
 const host = '127.0.0.1';
 const BATCH = 20;
@@ -95,6 +95,48 @@ test('the stream protocol in a cluster', async (context) => {
     assert.deepEqual((await clients[2]!.delivery()).bodies, ['a']);
     await control(nodes[1]!, 'revive');
     for (const { socket } of clients) socket.destroy();
+  });
+
+  await context.test('a paused member of a group does not repeat what its successor has read', async (t) => {
+    const [stream, consumerRef] = ['handed-over', 'group'];
+    const admin = await RawStreamClient.connect(nodes[0]!.ports.stream);
+    t.after(() => void admin.socket.destroy());
+    await admin.createWithPublisher(stream);
+    const join = async ({ ports }: LocalNode) => {
+      const client = await libraryClient(t, ports.stream, { addressResolver: { enabled: true } });
+      const member = { offsets: [] as number[], updateCount: 0 };
+      const consumerUpdateListener = async () => {
+        member.updateCount++;
+        const stored = await client.queryOffset({ reference: consumerRef, stream }).catch(() => -1n);
+        return rabbit.Offset.offset(stored + 1n);
+      };
+      const consumer = await client.declareConsumer(
+        { stream, consumerRef, singleActive: true, offset: rabbit.Offset.first(), consumerUpdateListener },
+        ({ offset }) => {
+          member.offsets.push(Number(offset));
+          void consumer.storeOffset(offset!);
+        },
+      );
+      return { member, leave: () => client.closeConsumer(consumer.extendedId) };
+    };
+    const publisher = await (
+      await libraryClient(t, nodes[0]!.ports.stream, { addressResolver: { enabled: true } })
+    ).declarePublisher({ stream });
+    const first = await join(nodes[1]!);
+    await waitFor(() => first.member.updateCount > 0);
+    const second = await join(nodes[2]!);
+    const { updateCount } = first.member;
+    process.kill(nodes[1]!.pid, 'SIGSTOP');
+    try {
+      for (const text of texts(1000)) await publisher.send(Buffer.from(text));
+      await waitFor(() => second.member.offsets.includes(999));
+    } finally {
+      process.kill(nodes[1]!.pid, 'SIGCONT');
+    }
+    await waitFor(() => first.member.updateCount > updateCount);
+    await second.leave();
+    await publisher.send(Buffer.from('last'));
+    await eventually([1000], () => first.member.offsets);
   });
 
   await context.test(

@@ -4,6 +4,7 @@
  *   - An offset never refers to two different messages, and a message never has two offsets.
  *   - Every reader gets consecutive offsets, and the messages of each writer in their order. Only retention skips some.
  *   - Every replica in sync has every confirmed message after a power failure, and in the end every reader has it too.
+ *   - A group has at most one active member (`sim-group.ts`), and in the end exactly one.
  *
  * A writer with a name repeats its unconfirmed messages when its node has died. A reader continues at its offset.
  */
@@ -19,6 +20,7 @@ import { fault } from '../../support/storage/sim-files.ts';
 import type { BrokerWorld } from './broker-world.ts';
 import type { QueuePlan } from './ledger.ts';
 import type { SimConnection } from './sim-connection.ts';
+import { SimGroup } from './sim-group.ts';
 import type { SimNode } from './sim-node.ts';
 
 const AGAIN_MS = 100;
@@ -57,6 +59,7 @@ export class SimStreams {
   private readonly books = [new Book('whole', null), new Book('short', 8000)];
   private readonly writers: Writer[] = [];
   private readonly readers: Reader[] = [];
+  private readonly groups: SimGroup[] = [];
 
   constructor(world: BrokerWorld, random: Random) {
     this.world = world;
@@ -76,6 +79,10 @@ export class SimStreams {
       await world.liveUntil(() => world.definitionOf(book.plan.name) !== null, 10_000, 'the declaration of a stream');
       this.writers.push(new Writer(world, random, book, 'named'), new Writer(world, random, book, ''));
       this.readers.push(new Reader(world, random, book), new Reader(world, random, book));
+      // The second stream stands for a partition of a super stream.
+      const group = new SimGroup(world, book.plan.name, book.plan.isLossy ? 1 : -1);
+      for (const node of world.nodes) group.add(node);
+      this.groups.push(group);
     }
     for (const client of [...this.writers, ...this.readers]) client.start();
     this.watch();
@@ -111,6 +118,7 @@ export class SimStreams {
       const unread = [...book.confirmed].filter((label) => !book.offsets.has(label));
       if (!book.plan.isLossy) assert.deepEqual(unread, [], 'confirmed messages are missing');
     }
+    await world.liveUntil(() => this.groups.every(({ active }) => active.length === 1), 10_000, 'active members');
   }
 
   private watch(): void {
