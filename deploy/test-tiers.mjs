@@ -65,6 +65,7 @@ export const longTests = [
   'crash/damaged-tables',
   'crash/disk-full',
   'crash/disk-full-consumers',
+  'crash/disk-full-start',
   'crash/lost-files',
   'crash/streams',
   'limits/large-messages',

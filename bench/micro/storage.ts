@@ -23,10 +23,8 @@ const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const SETTLED_BEHIND = 1000;
 
 const NEVER_FULL: SpaceWatch = {
-  release() {},
   whenWritable() {},
   whenSpaceBack() {},
-  reserve() {},
   everySecond: () => () => {},
   stop() {},
 };

@@ -1,6 +1,8 @@
 /**
- * Watches the free space of the data directory, and raises and clears the disk alarm. If the free space cannot be
- * read, the alarm keeps its state and one warning is logged.
+ * Watches the free space of the data directory, and raises and clears the disk alarm. It checks every second, and after
+ * every few megabytes that the node writes, so that fast writes cannot pass the limit between two checks.
+ *
+ * If the free space cannot be read, the alarm keeps its state and one warning is logged.
  */
 import { statfs } from 'node:fs/promises';
 import type { Repeater } from '../base/repeaters.ts';
@@ -11,10 +13,13 @@ import type { AlarmSetter } from './alarm-setter.ts';
 export interface DiskReader {
   /** Bytes that this process may still write. */
   freeBytes(): Promise<number>;
+  /** Bytes that the stores have accepted but not written yet. They count as used. */
+  unwrittenBytes?(): number;
 }
 
-export function systemDiskReader(dataDir: string): DiskReader {
+export function systemDiskReader(dataDir: string, unwrittenBytes: () => number): DiskReader {
   return {
+    unwrittenBytes,
     freeBytes: async () => {
       const { bavail, bsize } = await statfs(dataDir);
       return bavail * bsize;
@@ -23,6 +28,7 @@ export function systemDiskReader(dataDir: string): DiskReader {
 }
 
 const checkIntervalMs = 1000;
+const checkIntervalBytes = 2 * 1024 * 1024;
 const clearFactor = 1.05;
 const floorBytes = 256 * 1024 * 1024;
 
@@ -62,6 +68,8 @@ export class DiskMonitor {
   private isReading = false;
   private isUnreadable = false;
   private lastFreeBytes: number | null = null;
+  /** Bytes written since the latest check began. */
+  private writtenBytes = 0;
   private stopTimer: (() => void) | null = null;
 
   constructor(limitBytes: number, reader: DiskReader, repeater: Repeater, alarms: AlarmSetter, log: Log) {
@@ -81,6 +89,11 @@ export class DiskMonitor {
   stop(): void {
     this.stopTimer?.();
     this.stopTimer = null;
+  }
+
+  onWrite(bytes: number): void {
+    this.writtenBytes += bytes;
+    if (this.writtenBytes >= checkIntervalBytes) void this.check();
   }
 
   setLimit(limitBytes: number): Promise<void> {
@@ -114,6 +127,7 @@ export class DiskMonitor {
   private async check(): Promise<void> {
     if (this.isReading) return;
     this.isReading = true;
+    this.writtenBytes = 0;
     try {
       const freeBytes = await this.reader.freeBytes();
       this.lastFreeBytes = freeBytes;
@@ -130,7 +144,8 @@ export class DiskMonitor {
 
   private judge(freeBytes: number): void {
     if (this.stopTimer === null) return;
-    const isLow = this.isActive && freeBytes < (this.isRaised ? clearFactor : 1) * this.limitBytes;
+    const remainingBytes = freeBytes - (this.reader.unwrittenBytes?.() ?? 0);
+    const isLow = this.isActive && remainingBytes < (this.isRaised ? clearFactor : 1) * this.limitBytes;
     if (isLow === this.isRaised) return;
     this.isRaised = isLow;
     const fields = { freeBytes, limitBytes: this.limitBytes };

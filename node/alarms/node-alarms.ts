@@ -55,10 +55,15 @@ export class NodeAlarms {
       const isSet = config.isSet.has('diskFreeLimit');
       const limit = diskLimit(config.values.diskFreeLimit, isSet, stores.writeBufferBytes, total);
       if (limit.warning !== null) log.warn(limit.warning);
-      disk = new DiskMonitor(limit.bytes, systemDiskReader(stores.dataDir), systemRepeater, setter, log);
+      const reader = systemDiskReader(
+        stores.dataDir,
+        () => stores.messages.unwrittenBytes + stores.streams.unwrittenBytes,
+      );
+      disk = new DiskMonitor(limit.bytes, reader, systemRepeater, setter, log);
     }
     let isDiskFull = false;
     stores.tellSpace({
+      onWrite: (bytes) => disk?.onWrite(bytes),
       onNoSpace: (error) => {
         isDiskFull = !/open files/.test(error.message);
         const what = isDiskFull ? 'the disk is full' : 'no file descriptor is left';

@@ -22,8 +22,6 @@ import { openDiskStreams } from './disk-streams.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
 import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } from './stores.ts';
 
-/** Delay before the reserve file is written, so that it does not slow down the start and the first messages. */
-const RESERVE_AFTER_MS = 1000;
 /** Compactions keep their priority for this long after the restart of a member, because they limit its catching up. */
 const CATCHING_UP_MS = 120_000;
 
@@ -39,7 +37,7 @@ export async function openDiskStores(
   note: MembershipNote | null,
 ): Promise<NodeStores> {
   const { dataDir: path, acceptDamage } = options.config.values;
-  const dataDir = await openDataDir(path, { ...DATA_DIR_DEFAULTS, acceptDamage, hasReserve: false });
+  const dataDir = await openDataDir(path, { ...DATA_DIR_DEFAULTS, acceptDamage });
   try {
     return await openIn(dataDir, options, turn, note);
   } catch (error) {
@@ -63,8 +61,10 @@ async function openIn(
   };
   for (const text of dataDir.accepted) onLoss(text, null);
   for (const text of dataDir.warnings) options.log.warn(text);
-  const reserve = setTimeout(() => void dataDir.messagesSpace.prepare(), RESERVE_AFTER_MS);
   const space = new FullDisk();
+  if (dataDir.isFull) space.begin('reserve', new Error(`${dataDir.path} has no space to restore its reserve`));
+  dataDir.reserve.whenRestored(() => space.end('reserve'));
+  dataDir.messages.onWrite = (bytes) => space.onWrite(bytes);
   const messageEvents: MessageStoreEvents = {
     onFatal: (error) => options.onFatal(withRemedy(error, acceptDamage)),
     onNoSpace: (error) => space.begin('messages', error),
@@ -94,7 +94,7 @@ async function openIn(
     dataDir.incarnation,
   );
   const replicas = await LevelReplicaStore.open(database, messages);
-  const streams = await openDiskStreams(dataDir.path, turn, {
+  const streams = await openDiskStreams(dataDir, turn, {
     acceptDamage,
     onLoss,
     onDamage: (text) =>
@@ -102,7 +102,10 @@ async function openIn(
     onFatal: options.onFatal,
     onNoSpace: (error) => space.begin('streams', error),
     onSpaceBack: () => space.end('streams'),
+    onWrite: (bytes) => space.onWrite(bytes),
   });
+  // A failed compaction of the messages may hold the space that another store is waiting for.
+  const stopProbing = dataDir.messagesSpace.everySecond(() => space.isFull && messages.database.probe());
   let raising = Promise.resolve();
   const timeNotes = await TimeFile.open(dataDir.path);
   const cluster = knownCluster(raft.loadedRows, dataDir.diskId, note);
@@ -135,14 +138,15 @@ async function openIn(
     },
     tellSpace: (listener) => space.tell(listener),
     close: async () => {
-      clearTimeout(reserve);
+      stopProbing();
       await raising;
       await timeNotes.whenSaved();
       await streams.close();
-      await messages.close();
-      await raft.close();
-      await dataDir.messagesSpace.whenIdle();
-      await dataDir.unlock();
+      // A database that cannot write must not keep the others from closing.
+      await messages
+        .close()
+        .finally(() => raft.close())
+        .finally(() => dataDir.unlock());
     },
   };
 }
@@ -181,6 +185,14 @@ class FullDisk {
   tell(listener: SpaceListener): void {
     this.listener = listener;
     if (this.error !== null) listener.onNoSpace(this.error);
+  }
+
+  get isFull(): boolean {
+    return this.error !== null;
+  }
+
+  onWrite(bytes: number): void {
+    this.listener?.onWrite(bytes);
   }
 
   begin(store: string, error: Error): void {

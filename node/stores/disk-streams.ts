@@ -5,9 +5,8 @@
  */
 import { join } from 'node:path';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
-import { DATA_DIR_DEFAULTS } from '../../storage/directory/data-dir.ts';
+import type { DataDir } from '../../storage/directory/data-dir.ts';
 import { STREAMS_FOLDER } from '../../storage/directory/data-layout.ts';
-import { DiskSpaceWatch } from '../../storage/directory/space-watch.ts';
 import { DiskFiles } from '../../storage/segments/disk-files.ts';
 import { type SegmentEvents, SegmentStore, STORE_TICK_MS } from '../../storage/segments/segment-store.ts';
 
@@ -18,17 +17,21 @@ export interface DiskStreams {
 
 /** @throws DamageError, or an I/O error */
 export async function openDiskStreams(
-  dataDir: string,
+  { path, reserve }: Pick<DataDir, 'path' | 'reserve'>,
   turn: TurnQueue,
-  events: SegmentEvents & { onSpaceBack(): void },
+  events: SegmentEvents & { onSpaceBack(): void; onWrite(bytes: number): void },
 ): Promise<DiskStreams> {
-  const files = await DiskFiles.open(join(dataDir, STREAMS_FOLDER));
-  const watch = new DiskSpaceWatch(dataDir, files.path, DATA_DIR_DEFAULTS.spaceBackBytes);
+  const files = await DiskFiles.open(join(path, STREAMS_FOLDER));
+  files.beforeWrite = async (name, bytes) => {
+    events.onWrite(bytes);
+    if (!name.endsWith('.segment') || (await reserve.admits(bytes))) return;
+    throw Object.assign(new Error(`the free space is reserved, ${name} must wait`), { code: 'ENOSPC' });
+  };
   let failures = 0;
   let awaited = 0;
   const onNoSpace = (error: Error): void => {
     failures++;
-    watch.release();
+    void reserve.release();
     events.onNoSpace(error);
   };
   let store: SegmentStore;
@@ -43,13 +46,11 @@ export async function openDiskStreams(
     if (awaited === failures || store.isWaitingForSpace) return;
     awaited = failures;
     const seen = failures;
-    watch.whenSpaceBack(() => seen === failures && watch.reserve(() => seen === failures && events.onSpaceBack()));
+    reserve.whenRestored(() => seen === failures && events.onSpaceBack());
   }, STORE_TICK_MS).unref();
   const close = async (): Promise<void> => {
     clearInterval(timer);
     await store.close();
-    watch.stop();
-    await watch.whenIdle();
     await files.close();
   };
   return { store, close };

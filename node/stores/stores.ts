@@ -43,6 +43,8 @@ export interface StoreOptions extends Pick<Basics, 'config' | 'log'> {
 export interface SpaceListener {
   onNoSpace(error: Error): void;
   onSpaceBack(): void;
+  /** Called when a write of messages begins. */
+  onWrite(bytes: number): void;
 }
 
 export interface NodeStores {

@@ -44,6 +44,8 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   /** Set it to true when the directory has a format that older releases refuse. They would ignore the journal. */
   isEnabled = false;
   isLastWriteJournaled = false;
+  /** Called when a write begins. */
+  onWrite = (_bytes: number): void => {};
   private readonly path: string;
   private readonly bytesMax: number;
   private readonly journal: Journal;
@@ -109,6 +111,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
 
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     invariant(batch.length > 0, 'a batch has a change');
+    this.onWrite(batch.bytes);
     this.run(done, async () => {
       if (this.fault !== null) throw this.fault;
       this.isLastWriteJournaled = this.takes(batch, isSync);
@@ -122,7 +125,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   private takes(batch: WriteBatch, isSync: boolean): boolean {
     const { journal } = this;
     if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced || this.bypassBytes > 0) return false;
-    if (!isSync && journal.bytes === 0) return false;
+    if (batch.skipsJournal || (!isSync && journal.bytes === 0)) return false;
     const hasRoom = journal.bytes + frameBytes(batch) <= this.bytesMax && journal.keyCount + batch.length <= KEYS_MAX;
     return hasRoom && batch.bytes <= this.bytesMax / 4;
   }

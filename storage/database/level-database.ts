@@ -51,6 +51,10 @@ const KEPT_BYTES_MAX = 16 * 1024;
 
 export class LevelDatabase implements KeyValueDatabase {
   readonly path: string;
+  /** Runs when `reopen` has freed the space of unfinished files, before a compaction can take it again. */
+  beforeReopening = async (): Promise<void> => {};
+  /** Resolves when the latest `reopen` has ended. */
+  reopening = Promise.resolve();
   private readonly options: LevelDatabaseOptions;
   private level: Bytes;
   /** A batch that can be reused. Null while a write is running. */
@@ -160,7 +164,7 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   reopen(done: WriteDone): void {
-    this.openAgain().then(
+    this.reopening = this.openAgain().then(
       () => done(null),
       (error: unknown) => done(asError(error)),
     );
@@ -170,12 +174,14 @@ export class LevelDatabase implements KeyValueDatabase {
     this.spare = null;
     await this.level.close();
     await removeOrphans(this.path);
+    await this.beforeReopening();
     this.level = await openLevel(this.path, { ...this.options, createIfMissing: false });
   }
 
   close(done: WriteDone): void {
     this.spare = null;
-    this.level.close().then(
+    const closing = this.reopening.then(() => this.level.close());
+    closing.then(
       () => done(null),
       (error: unknown) => done(asError(error)),
     );

@@ -11,7 +11,7 @@
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
  *   unfinished-runs  the latest starts without a stop, see unfinished-runs.ts. Not part of the data
  *   last-scrub     the time from which the next scrub is due, written by node/alarms/scrubber. Not part of the data
- *   reserve        64 MiB that are released when the disk is full
+ *   reserve        64 MiB that are released when the disk is full, see reserve.ts
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
  *   messages/      LevelDB and its journal: messages of durable queues
  *   raft/          LevelDB: the metadata log
@@ -39,8 +39,9 @@ import { type DataLayout, readLayout, STREAMS_FOLDER } from './data-layout.ts';
 import { type Closable, closeDatabase, lockDataDir } from './data-lock.ts';
 import { DISK_ID_KEY, settleDiskId } from './disk-id.ts';
 import { type CommitNote, changedMinorFiles, LAST_COMMITS_FILE, LastCommits, readCommitNote } from './last-commits.ts';
+import { Reserve } from './reserve.ts';
 import { finishReset } from './reset-data-dir.ts';
-import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
+import { DiskSpaceWatch } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
@@ -66,16 +67,11 @@ export interface DataDirOptions {
   readonly writeBufferBytes: number;
   /** Continue although synced data is missing (--accept-damage). */
   readonly acceptDamage: boolean;
-  /** Bytes that must be free before writes continue after the disk was full. */
-  readonly spaceBackBytes: number;
-  readonly hasReserve: boolean;
 }
 
 export const DATA_DIR_DEFAULTS: DataDirOptions = {
   writeBufferBytes: WRITE_BUFFER_BYTES,
   acceptDamage: false,
-  spaceBackBytes: RESERVE_BYTES + 48 * 1024 * 1024,
-  hasReserve: true,
 };
 
 export interface DataDir {
@@ -87,6 +83,9 @@ export interface DataDir {
   readonly backgroundThread: number | null;
   readonly messages: JournaledDatabase<LevelDatabase>;
   readonly raft: LevelDatabase;
+  readonly reserve: Reserve;
+  /** True if the start has found the reserve released, and no space to restore it. */
+  readonly isFull: boolean;
   /** Each database has its own watch, and stops it when it closes. */
   readonly messagesSpace: DiskSpaceWatch;
   readonly raftSpace: DiskSpaceWatch;
@@ -111,14 +110,24 @@ export interface DataDir {
  *   example, a newer version)
  */
 export async function openDataDir(path: string, options: DataDirOptions): Promise<DataDir> {
-  const lock = await lockDataDir(path);
-  const opened: Closable[] = [lock];
+  const reserve = new Reserve(path);
+  const lock = await lockDataDir(path, reserve);
+  const attempt = async () => {
+    const opened: Closable[] = [];
+    try {
+      return await openLocked(path, options, lock, reserve, opened);
+    } catch (error) {
+      for (const database of opened.reverse()) await closeDatabase(database); // a fault or a refusal
+      throw error;
+    }
+  };
   try {
     const backgroundThread = await findBackgroundThread(lock); // the lock database is the first and the smallest
-    return { ...(await openLocked(path, options, opened)), backgroundThread };
+    const isFull = await reserve.prepareStart();
+    return { ...(await reserve.lendTo(attempt)), backgroundThread, isFull };
   } catch (error) {
-    // After a fault or a refusal, release all locks.
-    for (const database of opened.reverse()) await closeDatabase(database);
+    await reserve.close(); // a fault or a refusal
+    await closeDatabase(lock);
     throw error;
   }
 }
@@ -126,8 +135,10 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
 async function openLocked(
   path: string,
   options: DataDirOptions,
+  lock: Closable,
+  reserve: Reserve,
   opened: Closable[],
-): Promise<Omit<DataDir, 'backgroundThread'>> {
+): Promise<Omit<DataDir, 'backgroundThread' | 'isFull'>> {
   await finishReset(path);
   const accepted: string[] = [];
   const policy: DamagePolicy = {
@@ -160,9 +171,10 @@ async function openLocked(
   opened.push({ close: (done) => void lastCommits.close().then(() => done(null), done) });
   const versionFile = join(path, 'version');
   if (isNew || missing.includes('version')) await writeFileSynced(versionFile, `${version}\n`);
-  const messagesSpace = new DiskSpaceWatch(path, join(path, 'messages'), options.spaceBackBytes);
-  const raftSpace = new DiskSpaceWatch(path, join(path, 'raft'), options.spaceBackBytes);
-  if (options.hasReserve) await messagesSpace.prepare();
+  const messagesSpace = new DiskSpaceWatch(reserve, level.path);
+  const raftSpace = new DiskSpaceWatch(reserve, raft.path);
+  // The metadata gets freed space first. The deletion of a queue begins there, and a compaction may need that deletion.
+  level.beforeReopening = () => raftSpace.look().then(() => raft.reopening);
   const raiseVersion = async (wanted: number): Promise<void> => {
     if (wanted <= version) return;
     version = wanted;
@@ -173,9 +185,10 @@ async function openLocked(
   const unlock = async (): Promise<void> => {
     await lastCommits.close();
     await endRun(path);
-    await closeDatabase(opened[0]!);
+    await reserve.close();
+    await closeDatabase(lock);
   };
-  const databases = { messages, raft, messagesSpace, raftSpace };
+  const databases = { messages, raft, reserve, messagesSpace, raftSpace };
   return { path, diskId, isNew, ...run, ...databases, accepted, raiseVersion, unlock };
 }
 
@@ -229,7 +242,10 @@ async function openDatabase(
   if (damage.length > 0) {
     reportDamage(policy, damage.join('; '), remedy);
     if (!(await restoreCurrent(path))) await mendTables(path, damagedTables);
-  } else if (!isNew) await cutTornManifest(path);
+  } else if (!isNew) {
+    await cutTornManifest(path);
+    await removeOrphans(path);
+  }
   let database: LevelDatabase | null = null;
   try {
     database = await LevelDatabase.open(path, levelOptions);

@@ -12,6 +12,7 @@ import { mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DamageError, type KeyValueDatabase } from '../database/key-value.ts';
 import { DatabaseLocked, LevelDatabase } from '../database/level-database.ts';
+import { Reserve } from './reserve.ts';
 
 const GUARD = 'guard';
 
@@ -21,11 +22,16 @@ export type Closable = Pick<KeyValueDatabase, 'close'>;
 export type DataLock = Pick<KeyValueDatabase, 'close' | 'compact'>;
 
 /**
- * Locks the directory, and creates it if necessary.
+ * Locks the directory, and creates it if necessary. LevelDB takes a lock before it writes, so a full disk releases the
+ * reserve only if no other node uses the directory.
  *
  * @throws DatabaseLocked if another node uses it
  */
-export async function lockDataDir(dataDir: string): Promise<DataLock> {
+export function lockDataDir(dataDir: string, reserve = new Reserve(dataDir)): Promise<DataLock> {
+  return reserve.lendTo(() => tryLock(dataDir));
+}
+
+async function tryLock(dataDir: string): Promise<DataLock> {
   const path = join(dataDir, 'lock');
   await mkdir(join(path, GUARD), { recursive: true, mode: 0o700 });
   let guard: LevelDatabase | null = null;

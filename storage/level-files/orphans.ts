@@ -1,30 +1,58 @@
 /**
- * Deletes tables that no MANIFEST names. A compaction leaves them when the disk becomes full. LevelDB deletes
- * them after it has opened the database, but opening needs space for the write-ahead log, which a full disk
+ * Deletes what a full disk has interrupted: tables that no MANIFEST names, and the beginning of a large write. LevelDB
+ * deletes them after it has opened the database, but opening needs space for the write-ahead log, which a full disk
  * does not have. So they are deleted here, between closing and opening.
  *
  * While the database is open, these tables may still become live. They must not be deleted then, and are only measured.
  */
-import { readdir, readFile, rm, stat } from 'node:fs/promises';
+import { readdir, readFile, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { scanLog } from './log-scan.ts';
 import { readManifest } from './manifest.ts';
+import { isTornAtEnd } from './torn-manifest.ts';
 
-/**
- * Returns how many bytes reopening the database in `path` would free. That is the size of the orphaned tables minus the
- * size of the write-ahead log, which LevelDB first copies to a table. 0 if this is unknown.
- */
-export async function bytesFreedByOpening(path: string): Promise<number> {
-  let bytes = 0;
-  for (const file of await orphanTables(path)) bytes += await bytesOf(file);
-  if (bytes === 0) return 0;
-  for (const name of await readdir(path)) if (name.endsWith('.log')) bytes -= await bytesOf(join(path, name));
-  return Math.max(0, bytes);
+/** Only a write-ahead log above this size, one and a half write buffers, is searched for an incomplete write. */
+const USUAL_LOG_BYTES = 12 * 1024 * 1024;
+
+export interface OpeningSpace {
+  /** What `removeOrphans` would delete. */
+  readonly freedBytes: number;
+  /** The size of the write-ahead logs, which LevelDB copies to tables. */
+  readonly neededBytes: number;
 }
 
-/** Deletes the orphaned tables. Call it only while no process has the database open. */
+/** Returns what reopening the database in `path` does to the free space. Unreadable files count as empty. */
+export async function openingSpace(path: string): Promise<OpeningSpace> {
+  let [freedBytes, neededBytes] = [0, 0];
+  for (const file of await orphanTables(path)) freedBytes += await bytesOf(file);
+  for (const { bytes, wholeBytes } of await logsOf(path)) {
+    freedBytes += bytes - wholeBytes;
+    neededBytes += wholeBytes;
+  }
+  return { freedBytes, neededBytes };
+}
+
+/** Call it only while no process has the database open, and its files have no damage. */
 export async function removeOrphans(path: string): Promise<void> {
   for (const file of await orphanTables(path)) await rm(file, { force: true });
+  for (const { file, bytes, wholeBytes } of await logsOf(path))
+    if (wholeBytes < bytes) await truncate(file, wholeBytes);
+}
+
+/** Returns the write-ahead logs, with their sizes with and without an incomplete last write. */
+async function logsOf(path: string): Promise<{ file: string; bytes: number; wholeBytes: number }[]> {
+  const measure = async (file: string) => {
+    const bytes = await bytesOf(file);
+    const scan = bytes > USUAL_LOG_BYTES ? scanLog(await readFile(file), 0) : null;
+    const isTorn = scan !== null && scan.bad.length > 0 && isTornAtEnd(scan, bytes);
+    return { file, bytes, wholeBytes: isTorn ? (scan.records.findLast(({ isWhole }) => isWhole)?.end ?? 0) : bytes };
+  };
+  try {
+    const names = (await readdir(path)).filter((name) => /^\d+\.log$/.test(name));
+    return await Promise.all(names.map((name) => measure(join(path, name))));
+  } catch {
+    return []; // fault: opening the database reports it
+  }
 }
 
 /**

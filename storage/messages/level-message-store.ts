@@ -33,7 +33,7 @@ import { type QueueState, readPage, readQueueState } from './queue-record.ts';
 import { RecentBudget } from './recent-records.ts';
 import { readSequences, type StoredSequences } from './stored-sequences.ts';
 import { Sweeper, type SweepTask } from './sweeper.ts';
-import { findUnknownQueues } from './unknown-queues.ts';
+import { findUnknownQueues, gapsBetween } from './unknown-queues.ts';
 
 /** Offset of the lane in keys of persistent messages. */
 const LANE_AT = 7;
@@ -114,6 +114,9 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     const sequences = await readSequences(kv, options);
     const reclaimer = new Reclaimer(database, space, options.writeBufferBytes);
     for (const [queueId, state] of states) addConsumed(reclaimer, queueId, state);
+    // The previous run may have ended between the deletion of a queue and the compaction that frees its space.
+    const queueIds = [...states.keys()].sort((a, b) => a - b);
+    for (const prefix of [Prefix.records, Prefix.parts]) await reclaimer.addUnowned(gapsBetween(prefix, queueIds));
     const store = new LevelMessageStore(database, reclaimer, turn, events, before + 1, states, incarnation, handedOut);
     database.markDirty(new GenerationWrite(before + 1));
     store.sequences = sequences.byQueue;

@@ -28,7 +28,7 @@ export async function findUnknownQueues(
 }
 
 /** Returns the ranges between the keys of queues in `ids`, which must be sorted. */
-function gapsBetween(prefix: Prefix, ids: readonly number[]): Gap[] {
+export function gapsBetween(prefix: Prefix, ids: readonly number[]): Gap[] {
   const gaps: Gap[] = [];
   for (let i = 0; i <= ids.length; i++) {
     const from = i === 0 ? Buffer.from([prefix]) : keysEnd(persistentHead(prefix, ids[i - 1]!));

@@ -72,6 +72,19 @@ export class Reclaimer implements CommitSource {
     this.startLooking();
   }
 
+  /**
+   * Registers those of the ranges that still use space. Call it before the first write.
+   * @param ranges without live keys, in order
+   */
+  async addUnowned(ranges: readonly (readonly [first: Buffer, last: Buffer])[]): Promise<void> {
+    const bytesMin = this.writeBufferBytes / 16;
+    if (ranges.length > 1 && (await this.measure(ranges[0]![0], ranges.at(-1)![1])) < bytesMin) return;
+    for (const [first, last] of ranges) {
+      const bytes = await this.measure(first, last);
+      if (bytes >= bytesMin) this.addRun(first, last, bytes);
+    }
+  }
+
   close(): void {
     this.isClosed = true;
     this.endLooking();
@@ -186,8 +199,8 @@ export class Reclaimer implements CommitSource {
     this.writtenAtFlush = this.db.bytesWritten;
     for (const run of runs) await this.compactRun(run);
     if (isIdle) for (const run of runs) await this.compactRest(run);
-    // A compaction does not report that the disk was full. So keep these ranges and try again when the
-    // database was reopened.
+    // Only the next write reports that a compaction has found the disk full. These ranges are then kept for another attempt.
+    await this.mark([unusedAfter(EVERYTHING.first)]);
     const kept = this.db.isLowOnSpace ? judged : later;
     this.putBack(new Set(kept.flatMap(({ span }) => span ?? [])), kept);
   }
@@ -224,6 +237,7 @@ export class Reclaimer implements CommitSource {
 
   writeInto(batch: WriteBatch): void {
     for (const key of this.marks) batch.delete(key);
+    batch.skipsJournal = true;
     this.marks = [];
   }
 

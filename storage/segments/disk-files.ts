@@ -17,6 +17,8 @@ interface OpenFile {
 
 export class DiskFiles implements Files {
   readonly path: string;
+  /** A write waits for this call, and fails with its error. */
+  beforeWrite = async (_name: string, _bytes: number): Promise<void> => {};
   private readonly folder: FileHandle;
   /** In the order of their last use. */
   private readonly opened = new Map<string, OpenFile>();
@@ -61,10 +63,12 @@ export class DiskFiles implements Files {
 
   write(name: string, at: number, buffers: readonly Buffer[], done: Done): void {
     if (at === 0) this.forget(name);
-    finish(
-      this.use(name, at === 0 ? 'w+' : 'r+', (handle) => writeAll(handle, at, buffers)),
-      done,
-    );
+    const total = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
+    const writing = this.use(name, at === 0 ? 'w+' : 'r+', async (handle) => {
+      await this.beforeWrite(name, total);
+      await writeAll(handle, at, buffers, total);
+    });
+    finish(writing, done);
   }
 
   sync(name: string | null, done: Done): void {
@@ -114,8 +118,7 @@ export class DiskFiles implements Files {
   }
 }
 
-async function writeAll(handle: FileHandle, at: number, buffers: readonly Buffer[]): Promise<void> {
-  const total = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
+async function writeAll(handle: FileHandle, at: number, buffers: readonly Buffer[], total: number): Promise<void> {
   for (let written = 0; written < total; ) {
     // After a short write, the next one reports the reason.
     const rest = written === 0 ? buffers : [Buffer.concat(buffers).subarray(written)];

@@ -221,6 +221,21 @@ test('the disk alarm follows the free space', async () => {
   assert.deepEqual(alarms.events, ['disk true', 'disk false']);
 });
 
+test('writes cause checks of the disk between two ticks, and data that waits to be written counts as used', async () => {
+  const mebi = 1024 * 1024;
+  let freeBytes = 400 * mebi;
+  const alarms = recorder();
+  const reader = { freeBytes: async () => freeBytes, unwrittenBytes: () => 20 * mebi };
+  const monitor = new DiskMonitor(300 * mebi, reader, new ManualRepeater(), alarms, silentLog);
+  await monitor.start();
+  while (alarms.events.length === 0 && freeBytes > 0) {
+    freeBytes -= mebi;
+    monitor.onWrite(mebi);
+    await Promise.resolve();
+  }
+  assert.deepEqual([alarms.events, freeBytes / mebi], [['disk true'], 318]);
+});
+
 test('a failed reading of free space leaves the alarm unchanged, and is retried', async () => {
   let answer: () => Promise<number> = async () => 1;
   const repeater = new ManualRepeater();

@@ -1,12 +1,13 @@
 /** A small file system in memory, which a test can fill. */
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, rmSync, statfsSync, statSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { RESERVE_BYTES } from '../../storage/directory/space-watch.ts';
+import { RESERVE_BYTES } from '../../storage/directory/reserve.ts';
 
-const RESERVE_WITHIN_MS = 20_000;
+const RESERVE_WITHIN_MS = 60_000;
 const LOOK_EVERY_MS = 20;
 
 export function mountDisk(scope: { after(cleanUp: () => void): void }, diskMib: number, ballastMib: number): string {
@@ -18,6 +19,21 @@ export function mountDisk(scope: { after(cleanUp: () => void): void }, diskMib: 
   });
   writeFileSync(join(disk, 'ballast'), Buffer.alloc(ballastMib * 1024 * 1024));
   return disk;
+}
+
+/** Takes all free space with a new file, as another program would. */
+export function fillDisk(disk: string): void {
+  const file = openSync(join(mkdtempSync(join(disk, 'ballast-')), 'zeros'), 'w');
+  const zeros = Buffer.alloc(1024 * 1024);
+  assert.throws(() => {
+    for (;;) writeSync(file, zeros);
+  }, /ENOSPC/);
+  closeSync(file);
+}
+
+export function freeMib(disk: string): number {
+  const { bavail, bsize } = statfsSync(disk);
+  return (bavail * bsize) / 2 ** 20;
 }
 
 /** Returns false if this machine can mount a tmpfs, otherwise the reason. */

@@ -115,21 +115,16 @@ export class Space implements SpaceWatch {
   writable: (() => void) | null = null;
   private readonly everySeconds = new Set<() => void>();
 
-  release(): void {
-    this.reserved = false;
-  }
-
   whenWritable(back: () => void): void {
+    this.reserved = false;
     this.writable = back;
   }
 
   whenSpaceBack(back: () => void): void {
-    this.back = back;
-  }
-
-  reserve(done: () => void): void {
-    this.reserved = true;
-    done();
+    this.back = () => {
+      this.reserved = true;
+      back();
+    };
   }
 
   everySecond(run: () => void): () => void {

@@ -172,6 +172,15 @@ test('if the database can not be reopened for lack of space, reads wait and it t
   assert.deepEqual(events.fatal, []);
 });
 
+test('a stop whose last write finds the disk full gives up after five seconds', async () => {
+  const { kv, events, space, store } = await openStore();
+  kv.failWrites(noSpaceError());
+  const closing = assert.rejects(store.close(), /closed on a full disk/);
+  await until(() => events.noSpace === 1);
+  for (let i = 0; i < 5; i++) space.second();
+  await closing;
+});
+
 test('any other failed write is fatal and reported once, and nothing is answered afterwards', async () => {
   const { kv, events, listener, log } = await openStore();
   kv.failWrites(new Error('IO error: Input/output error'));

@@ -259,7 +259,7 @@ test('a journal that is newer than LevelDB is damage, and its commits survive th
 
 test('a data directory gets a journal only with format 7, which earlier releases refuse', linuxOnly, async () => {
   const path = join(temporaryFolder('journal'), 'data');
-  const directory = await openDataDir(path, { ...DATA_DIR_DEFAULTS, hasReserve: false });
+  const directory = await openDataDir(path, DATA_DIR_DEFAULTS);
   const found: boolean[] = [];
   for (const version of [6, 7]) {
     await directory.raiseVersion(version);

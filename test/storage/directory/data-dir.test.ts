@@ -1,6 +1,5 @@
 /**
- * The data directory: one process at a time may use it, its parts must belong together, and it waits while
- * the disk is full.
+ * The data directory: one process at a time may use it, and its parts must belong together.
  */
 import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
@@ -13,10 +12,9 @@ import { DatabaseLocked } from '../../../storage/database/level-database.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { PARTS } from '../../../storage/directory/data-layout.ts';
-import { DiskSpaceWatch } from '../../../storage/directory/space-watch.ts';
 
 let base = '';
-const OPTIONS = { ...DATA_DIR_DEFAULTS, hasReserve: false };
+const OPTIONS = DATA_DIR_DEFAULTS;
 
 beforeEach(async () => {
   base = await mkdtemp(join(tmpdir(), 'warren-data-'));
@@ -200,99 +198,3 @@ test('parts that do not belong together are refused, and the error names the exp
   }
   await close(await openDataDir(path, OPTIONS));
 });
-
-test('the reserve file is written only when enough free space would remain', async () => {
-  const path = join(base, 'data');
-  const file = join(path, 'reserve');
-  await mkdir(path);
-  let freeBytes = 71_000_000;
-  const space = spaceWatch(path, () => freeBytes);
-  await space.prepare();
-  await assert.rejects(stat(file));
-  await space.look();
-  await space.whenIdle();
-  await assert.rejects(stat(file));
-  freeBytes = 120_000_000;
-  await space.look();
-  await space.whenIdle();
-  assert.equal((await stat(file)).size, 64 * 1024 * 1024);
-  space.stop();
-});
-
-test('each waiting callback is called as soon as the disk has the free space that it waits for', async () => {
-  let freeBytes = 30_000_000;
-  const space = spaceWatch(base, () => freeBytes);
-  const told: string[] = [];
-  space.whenSpaceBack(() => told.push('space back'));
-  space.whenWritable(() => told.push('writable'));
-  await space.look();
-  assert.deepEqual(told, []);
-  freeBytes = 66_000_000;
-  await space.look();
-  assert.deepEqual(told, ['writable']);
-  freeBytes = 120_000_000;
-  await space.look();
-  await space.look();
-  assert.deepEqual(told, ['writable', 'space back']);
-  space.stop();
-});
-
-test('the space of orphaned tables counts as free for reopening the database, but not for normal work', async () => {
-  let orphanBytes = 1_000_000;
-  const space = spaceWatch(
-    base,
-    () => 0,
-    () => orphanBytes,
-  );
-  const told: string[] = [];
-  space.whenSpaceBack(() => told.push('space back'));
-  space.whenWritable(() => told.push('writable'));
-  await space.look();
-  assert.deepEqual(told, []);
-  orphanBytes = 200_000_000;
-  await space.look();
-  assert.deepEqual(told, ['writable']);
-  space.stop();
-});
-
-test('the callback of `reserve` is called once, when the reserve file has been written', async () => {
-  const path = join(base, 'data');
-  await mkdir(path);
-  let freeBytes = 71_000_000;
-  const space = spaceWatch(path, () => freeBytes);
-  let told = 0;
-  space.reserve(() => told++);
-  await space.whenIdle();
-  assert.equal(told, 0);
-  freeBytes = 120_000_000;
-  await space.look();
-  await space.whenIdle();
-  assert.equal(told, 1);
-  space.release();
-  await space.look();
-  await space.whenIdle();
-  assert.equal(told, 1);
-  space.stop();
-});
-
-test('the reserve uses real disk space, which is released and reserved again', async () => {
-  const directory = await openDataDir(join(base, 'data'), { ...OPTIONS, hasReserve: true });
-  const file = join(base, 'data', 'reserve');
-  const { size, blocks } = await stat(file);
-  assert.equal(size, 64 * 1024 * 1024);
-  assert.ok(blocks * 512 >= size);
-  directory.messagesSpace.release();
-  await directory.messagesSpace.prepare();
-  assert.equal((await stat(file)).size, size);
-  await close(directory);
-});
-
-function spaceWatch(path: string, freeBytes: () => number, orphanBytes = () => 0): DiskSpaceWatch {
-  return new DiskSpaceWatch(
-    path,
-    join(path, 'messages'),
-    DATA_DIR_DEFAULTS.spaceBackBytes,
-    () => Promise.resolve(freeBytes()),
-    () => Promise.resolve(orphanBytes()),
-  );
-}

@@ -11,7 +11,7 @@ import { DatabaseLocked } from '../../../storage/database/level-database.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { readMembership, resetDataDir } from '../../../storage/directory/reset-data-dir.ts';
 
-const options = { ...DATA_DIR_DEFAULTS, hasReserve: false };
+const options = DATA_DIR_DEFAULTS;
 
 async function close(directory: DataDir): Promise<void> {
   directory.messagesSpace.stop();

@@ -23,7 +23,7 @@ import { mendTable } from '../../../storage/level-files/table-mend.ts';
 import { caseCount } from '../../support/case-count.ts';
 import { finished, rewriteTables } from '../support.ts';
 
-const OPTIONS = { ...DATA_DIR_DEFAULTS, hasReserve: false };
+const OPTIONS = DATA_DIR_DEFAULTS;
 const ACCEPTING = { ...OPTIONS, acceptDamage: true };
 const ROWS = 3000;
 const VALUE_BYTES = 200;

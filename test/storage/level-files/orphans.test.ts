@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { WriteBatch } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
-import { bytesFreedByOpening, removeOrphans } from '../../../storage/level-files/orphans.ts';
+import { openingSpace, removeOrphans } from '../../../storage/level-files/orphans.ts';
 
 const base = await mkdtemp(join(tmpdir(), 'warren-orphans-'));
 after(() => rm(base, { recursive: true, force: true }));
@@ -62,14 +62,11 @@ test('tables that no MANIFEST names are counted and deleted, the others stay', a
   const path = join(base, 'plain');
   const tables = await filled(path);
   assert.ok(tables.length > 0);
-  assert.equal(await bytesFreedByOpening(path), 0);
+  assert.equal((await openingSpace(path)).freedBytes, 0);
   copyFileSync(join(path, tables[0]!), join(path, '999998.ldb'));
   writeFileSync(join(path, '999999.ldb'), Buffer.alloc(1000));
   const orphans = statSync(join(path, tables[0]!)).size + 1000;
-  assert.equal(await bytesFreedByOpening(path), orphans - logBytes(path));
-  writeFileSync(join(path, '999997.log'), Buffer.alloc(orphans));
-  assert.equal(await bytesFreedByOpening(path), 0, 'the log needs as much room as that');
-  rmSync(join(path, '999997.log'));
+  assert.deepEqual(await openingSpace(path), { freedBytes: orphans, neededBytes: logBytes(path) });
   await removeOrphans(path);
   assert.deepEqual(tablesOf(path), tables);
   const database = await LevelDatabase.open(path, { ...OPTIONS, createIfMissing: false });
@@ -88,8 +85,25 @@ test('nothing is deleted if the MANIFEST is damaged, incomplete or missing', asy
     () => rmSync(manifest),
   ]) {
     harm();
-    assert.equal(await bytesFreedByOpening(path), 0);
+    assert.equal((await openingSpace(path)).freedBytes, 0);
     await removeOrphans(path);
     assert.deepEqual(tablesOf(path), tables);
   }
+});
+
+test('the beginning of a large write is counted and cut off, and the writes before it stay', async () => {
+  const path = join(base, 'torn');
+  const database = await LevelDatabase.open(path, OPTIONS);
+  await write(database, 1, 100);
+  const wholeBytes = logBytes(path);
+  await write(database, 2, 14_000_000);
+  await close(database);
+  assert.equal((await openingSpace(path)).freedBytes, 0);
+  truncateSync(join(path, readdirSync(path).find((name) => name.endsWith('.log'))!), 13_000_000);
+  assert.deepEqual(await openingSpace(path), { freedBytes: 13_000_000 - wholeBytes, neededBytes: wholeBytes });
+  await removeOrphans(path);
+  assert.equal(logBytes(path), wholeBytes);
+  const again = await LevelDatabase.open(path, OPTIONS);
+  assert.equal(await countOf(again), 1);
+  await close(again);
 });

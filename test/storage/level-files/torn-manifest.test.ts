@@ -16,7 +16,7 @@ import { writeNow } from '../../../storage/database/write-now.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { scanLog } from '../../../storage/level-files/log-scan.ts';
 
-const OPTIONS = { ...DATA_DIR_DEFAULTS, hasReserve: false };
+const OPTIONS = DATA_DIR_DEFAULTS;
 const KEY = Buffer.from('\x7fkept');
 const VALUE = Buffer.from('value');
 /** Offsets in a record at which a page of the file may end: in its header, after it, and in its data. */

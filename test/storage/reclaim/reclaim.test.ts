@@ -187,6 +187,24 @@ test('space of messages that were consumed before a crash is released after it',
   await bench.end();
 });
 
+test('space of a queue that was deleted just before a crash is released after it', async () => {
+  const bench = await Bench.make();
+  const listener = new Listener();
+  const log = bench.store.open(1, 1, listener);
+  await publish(log, listener, 0, FEWER / 4);
+  await bench.crash();
+  await bench.open(); // moves the messages to tables, so that the next start does not merge them with their deletions
+  bench.store.removeUnknown(new Set());
+  await until(() => bench.store.sweeper.isIdle, 'swept');
+  await bench.crash();
+  await bench.open();
+  await until(() => bench.store.sweeper.isIdle, 'swept');
+  await bench.looks();
+  const bytes = await bench.diskBytes();
+  assert.ok(bytes < WRITE_BUFFER_BYTES / 4, `${bytes} bytes are left`);
+  await bench.end();
+});
+
 test('large bodies and paged transient messages release their space too', async () => {
   const bench = await Bench.make();
   const listener = new Listener();

@@ -1,0 +1,179 @@
+/**
+ * The file `reserve`, whose space lets a node start, change its metadata and delete messages on a full disk. All stores
+ * share it. It is released in steps, because another program may take whatever becomes free:
+ *
+ *   64 -> 32 MiB   when a write fails
+ *   32 ->  1 MiB   for a start, or if the database's own unfinished files have used the first half
+ *    1 ->  0 MiB   in halves, for further starts. The lock of the directory needs a few pages
+ *
+ * A file that is too short shows the next start that the disk was full.
+ */
+import { open, rm, stat, statfs, truncate } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isNoSpace } from '../database/key-value.ts';
+
+const MIB = 1024 * 1024;
+export const RESERVE_BYTES = 64 * MIB;
+const HALF_BYTES = RESERVE_BYTES / 2;
+const LAST_BYTES = MIB;
+const PAGE_BYTES = 4096;
+/** Free space that must remain beside a complete reserve, for normal work. */
+const WORK_BYTES = 48 * MIB;
+/** Free space for a start: LevelDB copies its write-ahead logs and the journal to new files. */
+const START_BYTES = 24 * MIB;
+/** What streams may write into the released space. A stream cannot apply its retention before its write has ended. */
+const LENT_BYTES_MAX = 4 * MIB;
+/** The reserve is written and synced in pieces of this size, so that it delays other syncs only briefly. */
+const ZEROS = Buffer.alloc(2 * MIB);
+export const LOOK_EVERY_MS = 1000;
+
+export class Reserve {
+  readonly freeBytes: () => Promise<number>;
+  private readonly file: string;
+  /** Counts the releases. A release ends the writing of the file. */
+  private releases = 0;
+  private isReleased = false;
+  private lentBytes = 0;
+  private waiting: (() => void)[] = [];
+  private timer: NodeJS.Timeout | null = null;
+  /** File operations run one after the other. */
+  private work: Promise<unknown> = Promise.resolve();
+
+  constructor(dataDir: string, freeBytes = () => freeBytesOf(dataDir)) {
+    this.file = join(dataDir, 'reserve');
+    this.freeBytes = freeBytes;
+  }
+
+  /** Releases the first half, unless that is released already. */
+  release(): Promise<boolean> {
+    return this.shrink(() => HALF_BYTES);
+  }
+
+  releaseSecondHalf(): Promise<boolean> {
+    return this.shrink(() => LAST_BYTES);
+  }
+
+  /** Runs a step of the start. While the step finds the disk full, it is repeated with more of the reserve. */
+  async lendTo<T>(step: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await step();
+      } catch (error) {
+        // A fault of the disk, or a refusal.
+        if (!(error instanceof Error && isNoSpace(error) && (await this.shrink(nextStep)))) throw error;
+      }
+    }
+  }
+
+  /**
+   * Frees the space for a start. Call it only with the lock of the directory.
+   * @returns whether the disk is full: the reserve is released, and there is no space to restore it
+   */
+  async prepareStart(): Promise<boolean> {
+    if ((await this.freeBytes()) < START_BYTES) await this.shrink((size) => Math.max(nextStep(size), LAST_BYTES));
+    const size = await this.size();
+    this.isReleased = size !== null && size < RESERVE_BYTES && !(await this.hasSpaceFrom(size));
+    return this.isReleased;
+  }
+
+  /** Returns whether a stream may write messages, which must leave the space of a released reserve free. */
+  async admits(bytes: number): Promise<boolean> {
+    if (!this.isReleased) return true;
+    await this.work;
+    if ((await this.freeBytes()) - bytes >= RESERVE_BYTES - ((await this.size()) ?? RESERVE_BYTES)) return true;
+    if (this.lentBytes + bytes > LENT_BYTES_MAX) return false;
+    this.lentBytes += bytes;
+    return true;
+  }
+
+  /** Calls `done` once, when the file is complete. It is written as soon as enough space would remain beside it. */
+  whenRestored(done: () => void): void {
+    this.waiting.push(done);
+    this.timer ??= setInterval(() => void this.look(), LOOK_EVERY_MS).unref();
+  }
+
+  /** Restores the file if that is wanted and possible. Called by a timer, and by tests. */
+  look(): Promise<void> {
+    const { releases } = this;
+    return this.run(undefined, async () => {
+      if (this.waiting.length === 0) return;
+      const size = (await this.size()) ?? 0;
+      if (size < RESERVE_BYTES && (await this.hasSpaceFrom(size))) await this.grow(size, RESERVE_BYTES, releases);
+      if (releases !== this.releases || ((await this.size()) ?? 0) < RESERVE_BYTES) return;
+      this.isReleased = false;
+      this.lentBytes = 0;
+      for (const done of this.endWaiting()) queueMicrotask(done);
+    });
+  }
+
+  /** Takes back as much of the second half as is free, for the next start. Call it after the last write. */
+  close(): Promise<void> {
+    const releases = ++this.releases;
+    this.endWaiting();
+    return this.run(undefined, async () => {
+      const size = await this.size();
+      if (size === null || !this.isReleased) return;
+      await this.grow(size, Math.min(HALF_BYTES, size + (await this.freeBytes()) - LAST_BYTES), releases);
+    });
+  }
+
+  private endWaiting(): (() => void)[] {
+    if (this.timer !== null) clearInterval(this.timer);
+    this.timer = null;
+    return this.waiting.splice(0);
+  }
+
+  /** Returns whether the file has become smaller. */
+  private shrink(targetOf: (size: number) => number): Promise<boolean> {
+    this.releases++;
+    this.isReleased = true;
+    return this.run(false, async () => {
+      const size = (await this.size()) ?? 0;
+      if (targetOf(size) >= size) return false;
+      // A fault: a truncation needs a file descriptor, and on some file systems free space.
+      await truncate(this.file, targetOf(size)).catch(() => rm(this.file));
+      return true;
+    });
+  }
+
+  /** Appends zeros, because a sparse file would reserve nothing. */
+  private async grow(from: number, to: number, releases: number): Promise<void> {
+    const handle = await open(this.file, 'a', 0o600);
+    try {
+      for (let size = from; size < to && releases === this.releases; ) {
+        size += (await handle.write(ZEROS, 0, Math.min(ZEROS.length, to - size))).bytesWritten;
+        await handle.datasync();
+      }
+    } catch {
+      await handle.truncate(from); // a fault: another writer has taken the space
+    } finally {
+      await handle.close();
+    }
+  }
+
+  private async hasSpaceFrom(size: number): Promise<boolean> {
+    return (await this.freeBytes()) >= RESERVE_BYTES - size + WORK_BYTES;
+  }
+
+  /** Returns null if the disk has never had space for a reserve. */
+  private async size(): Promise<number | null> {
+    return (await stat(this.file).catch(() => null))?.size ?? null; // expected: it does not exist
+  }
+
+  /** @param afterFault the result if the disk fails. The stores report such a disk */
+  private run<T>(afterFault: T, step: () => Promise<T>): Promise<T> {
+    const result = this.work.then(step).catch(() => afterFault);
+    this.work = result;
+    return result;
+  }
+}
+
+function nextStep(size: number): number {
+  if (size > LAST_BYTES) return size > HALF_BYTES ? HALF_BYTES : LAST_BYTES;
+  return size > PAGE_BYTES ? Math.floor(size / 2) : 0;
+}
+
+async function freeBytesOf(path: string): Promise<number> {
+  const { bavail, bsize } = await statfs(path);
+  return bavail * bsize;
+}
