@@ -83,6 +83,7 @@ const role: QueueRole = {
     marked: [],
     uncompared: [],
     minInSync: 2,
+    isShort: false,
     isUncleanAllowed: false,
   },
   ...{ changedAt: 1, metadataIndex: 1 },

@@ -11,6 +11,7 @@
 import type { MemberOutcome, MemberRequestFrame } from '../../proto/peer/member-frames.ts';
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
+import { hasFeature } from '../metadata/features.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
@@ -210,7 +211,8 @@ export class MemberReconciler {
       const former = this.rowNamed(wish.request.name, nodeId);
       if (former !== null) {
         // A new disk uses the name of an existing member, so that member's former disk is permanently gone.
-        this.propose({ type: 'remove-node', nodeId: former.nodeId }, wish);
+        const isReplaced = hasFeature(this.driver.view, 'complete_copies');
+        this.propose({ type: 'remove-node', nodeId: former.nodeId, ...(isReplaced && { isReplaced }) }, wish);
         return true;
       }
       this.driver.proposeMembership({ type: 'add-learner', nodeId });

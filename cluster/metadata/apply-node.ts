@@ -171,7 +171,7 @@ export function reviveNode(state: MetadataState, nodeId: string, incarnation: nu
 }
 
 /** Removes a node from the cluster. The last disc node cannot be removed, because nothing would keep the data. */
-export function removeNode(state: MetadataState, nodeId: string): CommandReply {
+export function removeNode(state: MetadataState, nodeId: string, isReplaced: boolean): CommandReply {
   const node = state.get('nodes', nodeId);
   if (node === null) return unknownNode(nodeId);
   const isDiscLeft = [...state.rows('nodes')].some((other) => other.kind === 'disc' && other.nodeId !== nodeId);
@@ -179,7 +179,7 @@ export function removeNode(state: MetadataState, nodeId: string): CommandReply {
   state.batchParts.dropOf(nodeId);
   for (const queue of [...state.queuesByOwner.list(nodeId)]) removeAtOnce(removeQueue(state, queue));
   state.remove('nodes', node);
-  removeNodeFromQueues(state, nodeId);
+  removeNodeFromQueues(state, node, isReplaced);
   return { type: 'ok' };
 }
 

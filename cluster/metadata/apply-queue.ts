@@ -14,6 +14,7 @@ import { vhostText } from './apply-vhost.ts';
 import type { CommandReply, Placement } from './commands.ts';
 import { groupKey, type QueueDefinition, rowKey } from './definitions.ts';
 import { isInternalQueue } from './internal-queue.ts';
+import { needing } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
@@ -59,10 +60,8 @@ function placed(
   const replicas = placement.replicas
     .filter((id, i, all) => state.get('nodes', id) !== null && all.indexOf(id) === i)
     .map((id) => ({ nodeId: id, assignment: 1 }));
-  return {
-    leader: members[0]!,
-    replication: { version: 1, replicas, inSync: members, marked: [], minInSync, promoteOnFailure },
-  };
+  const replication = { version: 1, replicas, inSync: members, marked: [], minInSync, promoteOnFailure };
+  return { leader: members[0]!, replication: needing(state, replication, minInSync) };
 }
 
 /**

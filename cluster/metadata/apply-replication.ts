@@ -11,6 +11,7 @@ import type { Removal } from './apply-removal.ts';
 import type {
   AlterInSync,
   CommandReply,
+  DismissLoss,
   MoveLeader,
   PromoteReplica,
   ReplicationCommand,
@@ -18,8 +19,9 @@ import type {
   SetReplicas,
 } from './commands.ts';
 import { type QueueReplication, type ReplicaDefinition, rowKey } from './definitions.ts';
-import { electLeader, install, isDisc, isReplicated, NO_LEADER, put, type ReplicatedDefinition } from './election.ts';
+import { electLeader, install, isReplicated, NO_LEADER, put, type ReplicatedDefinition } from './election.ts';
 import { hasFeature, type Tables } from './features.ts';
+import { discCount, needing, withLoss, withRestored } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
@@ -42,6 +44,8 @@ export function changeRecord(state: MetadataState, command: ReplicationCommand):
       return promoteReplica(state, command);
     case 'report-damage':
       return reportDamage(state, command);
+    case 'dismiss-loss':
+      return dismissLoss(state, command);
     default:
       return refused(`'${(command as { type: string }).type}' is no change of a queue's record`);
   }
@@ -70,7 +74,8 @@ function alterInSync(state: MetadataState, command: AlterInSync): CommandReply {
     wrongAdded(state, replication, command) ??
     belowFloor(state, replication, inSync, replication.minInSync);
   if (wrong !== null) return refused(`${queueText(command.queue)}: ${wrong}`);
-  put(state, { ...queue, replication: { ...withCompared(replication, command.added), inSync, marked } });
+  const after = { ...withCompared(replication, command.added), inSync, marked };
+  put(state, { ...queue, replication: withRestored(state, after) });
   return { type: 'ok' };
 }
 
@@ -104,19 +109,18 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   }
   const floor = belowFloor(state, before, inSync, minInSync);
   if (floor !== null) return refused(`${queueText(command.queue)}: ${floor}`);
-  const after: ReplicatedDefinition = {
-    ...queue,
-    replication: {
-      version: before.version,
-      replicas: [...kept, ...added],
-      inSync,
-      marked: before.marked.filter((nodeId) => inSync.includes(nodeId)),
-      minInSync,
-      promoteOnFailure,
-      ...(size === undefined ? {} : { size }),
-      ...(before.uncompared === undefined ? {} : { uncompared: before.uncompared }),
-    },
+  const replication = {
+    ...before,
+    replicas: [...kept, ...added],
+    inSync,
+    marked: before.marked.filter((nodeId) => inSync.includes(nodeId)),
+    minInSync,
+    promoteOnFailure,
+    ...(size === undefined ? {} : { size }),
   };
+  // A minimum that rises because of new replicas does not stop the queue while they catch up (rule 11).
+  const isRaised = minInSync > before.minInSync && added.length === 0;
+  const after = { ...queue, replication: needing(state, replication, isRaised ? minInSync : before.neededCount) };
   // The queue gets its first record. Its leader begins a new epoch, in which its log is the log of a replica.
   if (queue.replication === null) install(state, after, queue.leader);
   else if (isAbandoned(state, after)) install(state, after, NO_LEADER);
@@ -159,7 +163,8 @@ function moveLeader(state: MetadataState, command: MoveLeader): CommandReply {
 
 /**
  * Gives a leader to a queue that has none. If the new leader is in the in-sync set, the set stays as it is (rule 42).
- * Otherwise it may lack messages, and becomes the only member of the set (rule 37).
+ * Otherwise it may lack messages, and becomes the only member of the set (rule 37). The policy `always` lets it
+ * confirm alone.
  */
 function promoteReplica(state: MetadataState, command: PromoteReplica): CommandReply {
   const queue = find(state, command.queue);
@@ -176,10 +181,22 @@ function promoteReplica(state: MetadataState, command: PromoteReplica): CommandR
     return refused(`${queueText(command.queue)}: ${to} is not there in incarnation ${incarnation}`);
   }
   const isMember = hasFeature(state, 'compared_logs') && queue.replication.inSync.includes(to);
-  const replication = isMember
+  const isAlways = queue.replication.promoteOnFailure === 'always';
+  const promoted = isMember
     ? withUncompared(queue.replication, command)
-    : { ...queue.replication, inSync: [to], marked: [] };
+    : needing(state, { ...queue.replication, inSync: [to], marked: [] }, isAlways ? 0 : undefined);
+  // With `always`, a member that was not compared deletes the messages that only it has (rule 43).
+  const mayLose = !isMember || command.isSyncOpen === true || (isAlways && promoted.uncompared !== undefined);
+  const replication = withRestored(state, mayLose ? withLoss(state, promoted, to, queue.epoch + 1) : promoted);
   install(state, { ...queue, replication }, to);
+  return { type: 'ok' };
+}
+
+function dismissLoss(state: MetadataState, command: DismissLoss): CommandReply {
+  const queue = find(state, command.queue);
+  if (queue === null) return gone(command.queue);
+  const { loss, ...replication } = queue.replication;
+  if (loss?.epoch === command.epoch) put(state, { ...queue, replication });
   return { type: 'ok' };
 }
 
@@ -316,8 +333,8 @@ function belowFloor(
   floor: number,
 ): string | null {
   if (before.every((nodeId) => inSync.includes(nodeId))) return null;
-  const discs = inSync.filter((nodeId) => isDisc(state, nodeId)).length;
-  const discsBefore = before.filter((nodeId) => isDisc(state, nodeId)).length;
+  const discs = discCount(state, inSync);
+  const discsBefore = discCount(state, before);
   const wanted = Math.max(floor, discsBefore > 0 ? 1 : 0);
   // A set that is already below the floor may lose members without a disk.
   if (discs >= wanted || discs === discsBefore) return null;

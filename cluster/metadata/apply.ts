@@ -160,7 +160,7 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
     case 'drain-node':
       return drainNode(state, command, index);
     case 'remove-node':
-      return removeNode(state, command.nodeId);
+      return removeNode(state, command.nodeId, command.isReplaced === true);
     case 'put-vhost':
       return putVhost(state, command.vhost, command.mode, index);
     case 'change-vhost':
@@ -188,6 +188,7 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
     case 'move-leader':
     case 'promote-replica':
     case 'report-damage':
+    case 'dismiss-loss':
       return changeRecord(state, command);
     case 'declare-binding':
       return declareBinding(state, command.binding, index);

@@ -97,6 +97,8 @@ export interface PromoteReplica {
    * Members of the in-sync set that may have messages that `to` lacks, because only `to` has reported. Absent: none.
    */
   readonly uncompared?: readonly string[];
+  /** True if `to` is a member that has not finished a sync (rule 40). Absent: false. */
+  readonly isSyncOpen?: boolean;
 }
 
 /** Sent by a node whose replica has damaged records. Begins an epoch in which it cannot be elected (rule 44). */
@@ -108,7 +110,14 @@ export interface ReportDamage {
   readonly nodeId: string;
 }
 
-export type ReplicationCommand = AlterInSync | SetReplicas | MoveLeader | PromoteReplica | ReportDamage;
+/** Sent by an operator: removes the note about the promotion that began `epoch`. A later note stays. */
+export interface DismissLoss {
+  readonly type: 'dismiss-loss';
+  readonly queue: QueueRef;
+  readonly epoch: number;
+}
+
+export type ReplicationCommand = AlterInSync | SetReplicas | MoveLeader | PromoteReplica | ReportDamage | DismissLoss;
 
 export type Command =
   | ReplicationCommand
@@ -150,9 +159,10 @@ export type Command =
     }
   /**
    * Removes a node from the cluster for good. Its exclusive and transient queues are deleted. Queues that it
-   * led get another leader, or are deleted if it had the only replica.
+   * led get another leader, or are deleted if it had the only replica. `isReplaced`: a node with its name is
+   * joining with an empty disk.
    */
-  | { readonly type: 'remove-node'; readonly nodeId: string }
+  | { readonly type: 'remove-node'; readonly nodeId: string; readonly isReplaced?: boolean }
   /** Creates a vhost with its predeclared exchanges. An existing vhost is replaced by `put`, and kept by `create`. */
   | { readonly type: 'put-vhost'; readonly vhost: VhostDefinition; readonly mode: 'create' | 'put' }
   /**

@@ -104,6 +104,12 @@ export interface QueueReplication {
    * queue's arguments and policy decide.
    */
   readonly size?: number;
+  /** Number of disc members that `inSync` must reach before the leader commits again (rule 11). Absent: it has enough. */
+  readonly neededCount?: number;
+  /** Names of the nodes that have lost their replica with their disk, and are not in sync again. Absent: none. */
+  readonly lostDisks?: readonly string[];
+  /** The last promotion that may have lost confirmed messages. Absent: none, or an operator has dismissed it. */
+  readonly loss?: { readonly nodeName: string; readonly epoch: number };
 }
 
 /** Key: JSON.stringify([vhost, name]). */

@@ -18,8 +18,9 @@
 
 import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
-import type { QueueDefinition, QueueReplication } from './definitions.ts';
+import type { NodeDefinition, QueueDefinition, QueueReplication } from './definitions.ts';
 import { hasFeature } from './features.ts';
+import { withoutNode } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
@@ -59,7 +60,9 @@ export function electLeader(state: MetadataState, queue: ReplicatedDefinition, d
     bestWorth = worth;
   }
   const leader = choiceOf(queue.id, best);
-  const mustCompare = isComparing && leader !== null && marked.includes(leader) && inSync.length > 1;
+  // The last member of a short set reports too, because only its report shows whether it lacks messages.
+  const hasOthers = inSync.length > 1 || queue.replication.neededCount !== undefined;
+  const mustCompare = isComparing && leader !== null && marked.includes(leader) && hasOthers;
   return mustCompare ? NO_LEADER : leader;
 }
 
@@ -165,23 +168,15 @@ export function electAfterNodeUp(state: MetadataState, nodeId: string): void {
  * Removes a node that has left the cluster from all records. Queues that had their only replica there are
  * deleted.
  */
-export function removeNodeFromQueues(state: MetadataState, nodeId: string): void {
+export function removeNodeFromQueues(state: MetadataState, node: NodeDefinition, isReplaced: boolean): void {
+  const { nodeId } = node;
   for (const queue of [...state.queuesByLeader.list(nodeId)]) {
     if (!isReplicated(queue) || queue.replication.replicas.every((replica) => replica.nodeId === nodeId)) {
       removeAtOnce(removeQueue(state, queue));
     }
   }
   for (const queue of replicatedOn(state, nodeId)) {
-    const { replication } = queue;
-    const after: ReplicatedDefinition = {
-      ...queue,
-      replication: {
-        ...replication,
-        replicas: replication.replicas.filter((replica) => replica.nodeId !== nodeId),
-        inSync: replication.inSync.filter((member) => member !== nodeId),
-        marked: replication.marked.filter((member) => member !== nodeId),
-      },
-    };
+    const after = { ...queue, replication: withoutNode(state, queue.replication, node, isReplaced) };
     const leader = queue.leader === nodeId ? electLeader(state, after) : null;
     if (leader !== null) install(state, after, leader);
     else if (queue.leader === nodeId) vacate(state, after);

@@ -191,7 +191,7 @@ export function nextStep(
   }
   const dropped = missing.length === 0 && isFull ? surplus.filter((nodeId) => nodeId !== queue.leader) : [];
   const replicas = [...present.filter((nodeId) => !dropped.includes(nodeId)), ...missing];
-  const minInSync = wish === null ? 1 : floorOf(wish, wished, nodes);
+  const minInSync = wish === null ? 1 : floorOf(wish, wished, nodes, record.lostDisks);
   const isSame =
     replicas.length === present.length &&
     missing.length === 0 &&
@@ -273,9 +273,19 @@ function wishedReplicas(
   }
 }
 
-/** Returns the minimum size of the in-sync set for these replicas. */
-export function floorOf(wish: ReplicationWish, replicas: readonly string[], nodes: readonly PlacementNode[]): number {
-  const discs = replicas.filter((nodeId) => nodeOf(nodes, nodeId)?.kind === 'disc').length;
+/**
+ * Returns the minimum size of the in-sync set for these replicas.
+ * @param lostDisks names of nodes with a new disk. They still count while they are no members, before they register
+ */
+export function floorOf(
+  wish: ReplicationWish,
+  replicas: readonly string[],
+  nodes: readonly PlacementNode[],
+  lostDisks: readonly string[] = [],
+): number {
+  const joining = lostDisks.filter((name) => !nodes.some((node) => node.name === name)).length;
+  const room = wish.mode === 'exactly' ? Math.max(0, wish.count - replicas.length) : joining;
+  const discs = replicas.filter((nodeId) => nodeOf(nodes, nodeId)?.kind === 'disc').length + Math.min(joining, room);
   const size = wish.isQuorum ? Math.max(discs, 1) : discs;
   const majority = Math.floor(size / 2) + 1;
   if (wish.isQuorum) return majority;

@@ -155,7 +155,7 @@ export class Promotions implements FrameHandler {
     const best = this.bestMember(queue, reports, areLate) ?? this.bestOfAll(queue, reports, areLate, nowMs);
     if (best === null) return null;
     const { vhost, name, id, epoch, replication } = queue;
-    const { nodeId: to, incarnation } = best;
+    const { nodeId: to, incarnation, isSyncOpen } = best;
     const ref = { vhost, name, id };
     const uncompared = uncomparedMembers(replication.inSync, reports);
     const command = {
@@ -165,6 +165,7 @@ export class Promotions implements FrameHandler {
       version: replication.version,
       to,
       incarnation,
+      ...(isSyncOpen && hasFeature(view, 'complete_copies') && { isSyncOpen }),
     } as const;
     return uncompared.length === 0 ? command : { ...command, uncompared };
   }

@@ -31,6 +31,7 @@ export function roleOf(
     marked,
     uncompared,
     minInSync,
+    isShort: replication.neededCount !== undefined,
     isUncleanAllowed,
     changedAt,
     metadataIndex,

@@ -9,6 +9,8 @@ export interface ReplicaStatus {
   readonly nodeId: string;
   /** The replica has every confirmed message and may lead. */
   readonly isInSync: boolean;
+  /** It is in sync, but has restarted or is being repaired, and was not found complete since then. */
+  readonly isMarked: boolean;
   /** Share of the log that it has, from 0 to 1. Null if this node does not know it. */
   readonly synced: number | null;
   /** Position after the last one that it has. Null if this node does not know it. */
@@ -20,6 +22,8 @@ export interface ReplicasStatus {
   readonly leader: string;
   readonly epoch: number;
   readonly minInSync: number;
+  /** True if too few replicas are complete for a confirm, even if all nodes run (rules 11 and 44). */
+  readonly isShort: boolean;
   /** Position after the last committed one. Null if this node does not know it. */
   readonly committed: number | null;
   /** Includes the leader. Oldest first. */
@@ -34,14 +38,15 @@ export interface ReplicasStatus {
  */
 export function statusOf(queue: ReplicatedDefinition, log: LeaderLog | null, isSyncStopped: boolean): ReplicasStatus {
   const { leader, epoch, replication } = queue;
-  const { inSync, minInSync } = replication;
+  const { inSync, marked, minInSync, neededCount } = replication;
+  const isShort = neededCount !== undefined || inSync.length - marked.length < Math.min(minInSync, inSync.length);
   const replicas = replication.replicas.map(({ nodeId }): ReplicaStatus => {
     const isInSync = inSync.includes(nodeId);
     const end = nodeId === leader ? (log?.nextPosition ?? null) : endOf(nodeId, log);
-    return { nodeId, isInSync, synced: isInSync ? 1 : syncedOf(nodeId, log), end };
+    return { nodeId, isInSync, isMarked: marked.includes(nodeId), synced: isInSync ? 1 : syncedOf(nodeId, log), end };
   });
   const committed = log === null ? null : log.watermark + 1;
-  return { leader, epoch, minInSync, committed, replicas, isSyncStopped };
+  return { leader, epoch, minInSync, isShort, committed, replicas, isSyncStopped };
 }
 
 function endOf(nodeId: string, log: LeaderLog | null): number | null {

@@ -8,7 +8,7 @@
 import { isSubscriptionQueue } from '../metadata/subscription-queue.ts';
 import type { QueuePolicies } from './options.ts';
 
-const DEFAULT_REPLICAS = { 'ha-mode': 'exactly', 'ha-params': 3, 'ha-sync-mode': 'automatic' };
+const DEFAULT_REPLICAS = { 'ha-mode': 'exactly', 'ha-params': 3 };
 
 export function withSessionReplicas(policies: QueuePolicies): QueuePolicies {
   return {

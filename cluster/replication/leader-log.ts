@@ -132,7 +132,7 @@ export class LeaderLog implements ReplicaOwner {
 
   /** True if this is the only replica and no other can ever lead. Everything on this disk is then committed. */
   get isAlone(): boolean {
-    return this.role.replicas.length === 1 && !this.role.isUncleanAllowed;
+    return this.role.replicas.length === 1 && !this.role.isUncleanAllowed && !this.role.isShort;
   }
 
   /** True while a commit is running and there are no followers. New operations would only wait for its end. */
@@ -428,7 +428,8 @@ export class LeaderLog implements ReplicaOwner {
   private advanceWatermark(): void {
     const { replica } = this;
     const { required } = this.set;
-    let watermark = replica.stored;
+    // A short set commits only what the leader has appended alone, because joins wait for that (rule 11).
+    let watermark = this.role.isShort ? Math.min(replica.stored, replica.tail.first - 1) : replica.stored;
     for (let i = 0; i < required.length; i++) {
       const stored = this.followers.get(required[i]!)?.stored ?? UNKNOWN;
       if (stored < watermark) watermark = stored;

@@ -29,6 +29,8 @@ export interface QueueRole {
   readonly uncompared: readonly string[];
   /** Minimum number of disc members that stay when the set shrinks (rule 11). */
   readonly minInSync: number;
+  /** True if the set has too few members. Nothing new is committed until it has grown (rule 11). */
+  readonly isShort: boolean;
   /** `ha-promote-on-failure: always`: a replica that is not in sync may lead if no member seems to be alive. */
   readonly isUncleanAllowed: boolean;
   /** Metadata index of the last change to the record or to the incarnation of one of its nodes (rule 16). */

@@ -27,7 +27,8 @@ test('a policy adds replicas to a queue with messages, sync_queue fills them, an
   assert.equal(await places('ha.q')(), 'warren1> running');
 
   // These arguments are from RabbitMQ's documentation.
-  await control(first!, 'set_policy', '-p', 'host1', 'ha-all', '^ha\\.', '{"ha-mode":"all"}');
+  const manual = '{"ha-mode":"all","ha-sync-mode":"manual"}';
+  await control(first!, 'set_policy', '-p', 'host1', 'ha-all', '^ha\\.', manual);
   await control(second!, 'set_policy', '-p', 'host1', 'ha-two', '^two\\.', '{"ha-mode":"exactly","ha-params":2}');
   const byName = '{"ha-mode":"nodes","ha-params":["rabbit@node-b"]}';
   await control(second!, 'set_policy', '-p', 'host1', 'ha-nodes', '^nodes\\.', byName);

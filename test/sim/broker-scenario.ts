@@ -142,7 +142,7 @@ async function awaited<T>(world: BrokerWorld, promise: Promise<T>): Promise<T> {
 }
 
 function deadPlan(): QueuePlan {
-  const policy = { 'ha-mode': 'all' };
+  const policy = { 'ha-mode': 'all', 'ha-sync-mode': 'manual' };
   return { name: 'dead', type: 'classic', policy, arguments: [], isLossy: false, deadLetters: null, purgedUntilMs: -1 };
 }
 
@@ -156,10 +156,10 @@ function planOf(random: Random, name: string): QueuePlan {
     purgedUntilMs: -1,
   } as const;
   const policy = random.pick([
-    { 'ha-mode': 'all' },
+    { 'ha-mode': 'all', 'ha-sync-mode': 'manual' },
     { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' },
     { 'ha-mode': 'exactly', 'ha-params': 2, 'ha-sync-mode': 'automatic' },
-    { 'ha-mode': 'exactly', 'ha-params': 2 },
+    { 'ha-mode': 'exactly', 'ha-params': 2, 'ha-sync-mode': 'manual' },
     null,
   ]);
   const dead = [
@@ -324,7 +324,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
       const plan = world.random.pick(world.plans);
       if (plan.type === 'quorum') return;
       const { random } = world;
-      const sync = random.oneIn(3) ? {} : { 'ha-sync-mode': 'automatic' };
+      const sync = { 'ha-sync-mode': random.oneIn(3) ? 'manual' : 'automatic' };
       plan.policy = random.pick([
         { 'ha-mode': 'all', ...sync },
         { 'ha-mode': 'exactly', 'ha-params': 1 + random.below(3), ...sync },

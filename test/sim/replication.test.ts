@@ -148,7 +148,7 @@ test('a new replica catches up on request, by policy, or when the old messages t
   for (const name of ['p', 'q', 'r']) world.declareByPolicy(name, a);
   world.runUntil(() => world.leaderships.size === 3, 100, 'the leaders');
   for (const name of ['p', 'q', 'r']) for (let i = 0; i < 3; i++) publish(world, name, 'old'.padEnd(2000));
-  world.setPolicy(a, { 'ha-mode': 'all' });
+  world.setPolicy(a, { 'ha-mode': 'all', 'ha-sync-mode': 'manual' });
   world.run(3000);
   for (const name of ['p', 'q', 'r']) publish(world, name, 'new');
   world.run(100);
@@ -158,7 +158,7 @@ test('a new replica catches up on request, by policy, or when the old messages t
   for (let at = 0; at < 3; at++) world.leadershipOf('q')!.leader.settle(true, [at, at]);
   world.runUntil(() => isWhole('q'), 500, 'the one that was emptied');
   assert.equal(isWhole('r'), false);
-  world.setPolicy(a, { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' });
+  world.setPolicy(a, { 'ha-mode': 'all' });
   world.runUntil(() => isWhole('r'), 500, 'the sync that the policy requires');
 });
 

@@ -124,7 +124,10 @@ test('the synchronisation of mirrors can be cancelled and started', async () => 
     'mirrored',
     bodies(300).map((text) => text.padEnd(8192)),
   );
-  await api.ok('PUT', '/api/policies/%2F/ha', { pattern: '^mirrored$', definition: { 'ha-mode': 'all' } });
+  await api.ok('PUT', '/api/policies/%2F/ha', {
+    pattern: '^mirrored$',
+    definition: { 'ha-mode': 'all', 'ha-sync-mode': 'manual' },
+  });
   await eventually('unsynchronised', () => read('mirrored', 'state'));
   // A real synchronisation would end before the click.
   const json = { ...(await api.ok('GET', '/api/queues/%2F/mirrored')), state: 'syncing' };

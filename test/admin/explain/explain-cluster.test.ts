@@ -87,7 +87,10 @@ test('a node is removed only when it is down and other nodes have all its messag
   );
 
   await control(c, 'start_app');
-  await api.ok('PUT', '/api/policies/%2F/ha', { pattern: '', definition: { 'ha-mode': 'all' } });
+  await api.ok('PUT', '/api/policies/%2F/ha', {
+    pattern: '',
+    definition: { 'ha-mode': 'all', 'ha-sync-mode': 'manual' },
+  });
   await eventually(['synchronise'], () => actions('queue/%2F/only'));
   await applyFix(api, 'queue/%2F/only', 'synchronise');
   await eventually(false, async () => (await outline(api, 'queue/%2F/only')).includes('replicas-filling'));

@@ -183,7 +183,7 @@ describe('elections', () => {
     const w = world();
     w.send({ type: 'declare-queue', queue: queue({ name: 'plain' }), nodeId: 'A' });
     w.down('A');
-    removeNodeFromQueues(w.state, 'A');
+    removeNodeFromQueues(w.state, w.state.get('nodes', 'A')!, false);
     assert.equal(w.state.get('queues', rowKey('/', 'plain')), null);
     assert.deepEqual(
       w.queue().replication?.replicas.map((r) => r.nodeId),

@@ -69,6 +69,7 @@ class OneCopy {
         inSync: ['a'],
         marked: [],
         minInSync: 1,
+        isShort: false,
         isUncleanAllowed: false,
       }),
       wake: () => {},

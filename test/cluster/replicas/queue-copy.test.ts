@@ -29,6 +29,7 @@ function leading(
       inSync: ['a'],
       marked: [],
       minInSync: 1,
+      isShort: false,
       isUncleanAllowed: false,
       changedAt: 1,
       metadataIndex: 1,

@@ -51,6 +51,7 @@ class Bench implements LeaderOutput, Flushable {
       marked: [],
       uncompared: [],
       minInSync: 1,
+      isShort: false,
       isUncleanAllowed: false,
       changedAt: 1,
       metadataIndex: 1,

@@ -5,7 +5,7 @@ import { withSessionReplicas } from '../../../cluster/replicas/session-replicas.
 import { queue } from '../builders.ts';
 
 const SESSION = 'mqtt-subscription-aqos1';
-const THREE = { 'ha-mode': 'exactly', 'ha-params': 3, 'ha-sync-mode': 'automatic' };
+const THREE = { 'ha-mode': 'exactly', 'ha-params': 3 };
 const ONE = { 'ha-mode': 'exactly', 'ha-params': 1 };
 
 for (const [claim, name, policy, expected] of [

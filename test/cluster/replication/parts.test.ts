@@ -250,6 +250,7 @@ const role: QueueRole = {
   marked: ['b'],
   uncompared: [],
   minInSync: 2,
+  isShort: false,
   isUncleanAllowed: false,
   changedAt: 1,
   metadataIndex: 1,

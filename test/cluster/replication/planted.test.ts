@@ -24,6 +24,7 @@ const table: readonly (readonly [rule: RuleName, configuration: string])[] = [
   ['expandStart', 'sync'],
   ['floor', 'gone'],
   ['downFloor', 'gone'],
+  ['short', 'wipe'],
   ['isrElect', 'transient-sync'],
   ['asg', 'readded'],
   ['diskId', 'wipe'],

@@ -200,3 +200,22 @@ test('F14: a JOIN that reaches a leader with older metadata waits there and is a
   world.arrive('b', 'c');
   assert.ok(world.node('c').follower!.isFollowing);
 });
+
+for (const lost of ['a', 'c']) {
+  story(`while b catches up, the loss of the disk of ${lost} stops confirms until b is complete`, 'short', (broken) => {
+    const world = new ScriptedWorld(broken, { minInSync: 2, tailBytesMax: 0 });
+    const survivor = lost === 'a' ? 'c' : 'a';
+    world.separate('b');
+    world.agree(['a', 'c', 'x']);
+    world.client.publish(true);
+    world.pump(['a', 'c', 'x']);
+    world.wipe(world.node(lost));
+    world.client.publish(true);
+    world.agree([survivor, 'x']);
+    assert.deepEqual([world.register.head.inSync, world.truth.confirmed.size], [[survivor], 1]);
+    world.connect(survivor, 'b');
+    world.agree([survivor, 'b', 'x']);
+    assert.equal(world.truth.confirmed.size, 2);
+    world.end();
+  });
+}

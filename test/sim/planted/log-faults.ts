@@ -42,8 +42,8 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the disk of the leader counts like the others (rule 5)',
     file: LEADER,
-    from: 'let watermark = replica.stored;',
-    to: 'let watermark = replica.last;',
+    from: '- 1) : replica.stored;',
+    to: '- 1) : replica.last;',
     by: { walks: 'sync-one' },
   },
   {

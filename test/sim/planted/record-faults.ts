@@ -52,6 +52,27 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'cluster/metadata/elections.test.js' },
   },
   {
+    name: 'a set that has lost a disk commits nothing until it has grown (rule 11)',
+    file: 'cluster/replication/leader-log.js',
+    from: 'this.role.isShort ? ',
+    to: 'false ? ',
+    by: { test: 'sim/lost-disks.test.js' },
+  },
+  {
+    name: 'a node with a new disk counts for the minimum before it has registered (rule 11)',
+    file: 'cluster/metadata/placement.js',
+    from: 'Math.min(joining, room)',
+    to: '0',
+    by: { test: 'cluster/metadata/missing-copies.test.js' },
+  },
+  {
+    name: 'a promotion that may lose messages is noted in the record (rule 37)',
+    file: RECORD,
+    from: 'const mayLose = !isMember || ',
+    to: 'const mayLose = ',
+    by: { test: 'cluster/metadata/missing-copies.test.js' },
+  },
+  {
     name: 'a replica joins the set only with the incarnation that answered (rule 12)',
     file: RECORD,
     from: 'if (registered !== named.incarnation) {',
@@ -180,7 +201,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   {
     name: 'members that have restarted compare their logs before one leads (rule 41)',
     file: ELECTION,
-    from: 'marked.includes(leader) && inSync.length > 1',
+    from: 'marked.includes(leader) && hasOthers',
     to: 'false',
     by: { lives: 'replicas' },
   },

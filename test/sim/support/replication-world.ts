@@ -27,11 +27,14 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
   readonly claims = new Set<Leadership>();
   readonly clients = new Map<string, ReplicaClient>();
   private readonly replications = new Map<SimNode, ReplicationPart>();
+  /** Includes the ids of lost disks. */
+  private readonly startedIds = new Set<string>();
   private readonly leaderOfEpoch = new Map<string, ReplicationPart>();
 
   protected override partsBeside(metadata: MetadataPart): readonly NodePart[] {
     const part = new ReplicationPart(metadata, this);
     this.replications.set(metadata.process.machine, part);
+    this.startedIds.add(metadata.process.nodeId);
     return [part];
   }
 
@@ -111,7 +114,19 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
     const newest = this.leaderships.get(queueId);
     if (newest === undefined || newest.leader.epoch < leader.epoch) this.leaderships.set(queueId, leadership);
     this.tally('leading');
-    return leadership;
+    if (queueId !== this.idOf('all')) return leadership;
+    return {
+      onCommitted: (watermark) => {
+        if (watermark > leadership.watermark) this.checkCopies(leader, watermark);
+        leadership.onCommitted(watermark);
+      },
+    };
+  }
+
+  /** Rule 11: the queue `all` has three replicas, so it never commits what only its leader has. */
+  private checkCopies(leader: LeaderLog, watermark: number): void {
+    if ([...this.startedIds].some((nodeId) => leader.reachOf(nodeId) >= watermark)) return;
+    this.fail(new Error(`position ${watermark} of epoch ${leader.epoch} is committed with one copy`));
   }
 
   onQueueDeposed(part: ReplicationPart, queueId: number): void {

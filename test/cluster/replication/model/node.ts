@@ -10,7 +10,7 @@ import { SyncPace } from '../../../../cluster/replication/sync-pace.ts';
 import { WaitingJoins } from '../../../../cluster/replication/waiting-joins.ts';
 import { decodeFrame, encodeFrame, ReplicationKind } from '../../../../proto/peer/replication-frames.ts';
 import { SimReplicaLog, SimReplicaState } from '../../../support/storage/sim-replica-store.ts';
-import type { Checked } from './checks.ts';
+import { type Checked, checkCopies } from './checks.ts';
 import type { FromClient } from './client.ts';
 import { recoverDisputed } from './promotion.ts';
 import { ModelQueue } from './queue.ts';
@@ -212,6 +212,7 @@ export class ModelNode {
     this.queue = new ModelQueue(leader, {
       truth: world.truth,
       has: (rule) => world.rules.has(rule as never),
+      checkCopies: (id) => checkCopies(world, id),
       reply: (message) => world.reply(this.id, message),
     });
   }

@@ -14,6 +14,7 @@ const ENTRY_BYTES = 5;
 export interface QueueWorld {
   readonly truth: Truth;
   has(rule: string): boolean;
+  checkCopies(id: number): void;
   reply(message: ToClient): void;
 }
 
@@ -111,6 +112,7 @@ export class ModelQueue {
   }
 
   private confirm(sequence: number): void {
+    this.world.checkCopies(sequence);
     this.world.truth.onConfirmed(sequence);
     this.reply({ type: 'confirm', epoch: this.leader.epoch, sequence });
   }

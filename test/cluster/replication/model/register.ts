@@ -26,6 +26,8 @@ export interface Metadata {
   readonly inSync: readonly string[];
   readonly marked: readonly string[];
   readonly uncompared: readonly string[];
+  /** True if a lost disk has left the set with too few members (rule 11). */
+  readonly isShort: boolean;
 }
 
 export type Command =
@@ -75,6 +77,7 @@ export class Register {
         inSync: [...nodeIds],
         marked: [],
         uncompared: [],
+        isShort: false,
       },
     ];
   }
@@ -130,6 +133,7 @@ export class Register {
         } else {
           draft.inSync = [command.nodeId];
           draft.marked = [];
+          draft.isShort &&= !this.options.isAlways;
         }
         this.install(draft, command.nodeId);
         return true;
@@ -149,6 +153,7 @@ export class Register {
     const isShrink = draft.inSync.some((nodeId) => !change.inSync.includes(nodeId));
     if (isShrink && this.rules.has('floor') && change.inSync.length < this.options.minInSync) return false;
     draft.inSync = change.inSync;
+    draft.isShort &&= change.inSync.length < this.options.minInSync;
     draft.marked = change.marked.filter((nodeId) => draft.marked.includes(nodeId));
     draft.uncompared = draft.uncompared.filter((id) => !change.added.some(({ nodeId }) => nodeId === id));
     draft.version++;
@@ -210,6 +215,7 @@ export class Register {
     draft.replicas = draft.replicas.filter((replica) => replica.nodeId !== old);
     draft.inSync = draft.inSync.filter((member) => member !== old);
     draft.marked = draft.marked.filter((member) => member !== old);
+    draft.isShort = this.rules.has('short') && draft.inSync.length < this.options.minInSync;
     draft.version++;
     if (had) draft.replicas = [...draft.replicas, { nodeId, assignment: draft.version }];
     if (draft.leader === old) this.installIfAny(draft);
@@ -243,7 +249,7 @@ export class Register {
     const alive = draft.replicas.map((replica) => replica.nodeId).filter((id) => members.includes(id) && isUp(id));
     const whole = alive.find((nodeId) => !draft.marked.includes(nodeId));
     if (whole !== undefined || alive.length === 0) return whole ?? null;
-    return members.length > 1 && this.rules.has('compare') ? '' : alive[0]!;
+    return (members.length > 1 || draft.isShort) && this.rules.has('compare') ? '' : alive[0]!;
   }
 
   private install(draft: Draft, nodeId: string): void {
@@ -263,11 +269,11 @@ function setNode(draft: Draft, nodeId: string, row: NodeRow): void {
 }
 
 export function roleOf(metadata: Metadata, { minInSync, isAlways }: RegisterOptions): QueueRole {
-  const { epoch, leader, version, inSync, marked, uncompared, changedAt, index } = metadata;
+  const { epoch, leader, version, inSync, marked, uncompared, isShort, changedAt, index } = metadata;
   const replicas = metadata.replicas.map(({ nodeId, assignment }) => {
     const incarnation = metadata.nodes.get(nodeId)?.incarnation ?? 0;
     return { nodeId, assignment, incarnation, isDisc: true };
   });
-  const record = { epoch, leader, version, replicas, inSync, marked, uncompared };
+  const record = { epoch, leader, version, replicas, inSync, marked, uncompared, isShort };
   return { ...record, minInSync, isUncleanAllowed: isAlways, changedAt, metadataIndex: index };
 }

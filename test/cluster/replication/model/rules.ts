@@ -27,6 +27,7 @@ export const ruleNames = [
   'expandStart', // 13
   'floor', // 11
   'downFloor', // 11: a node that is considered dead leaves the sets
+  'short', // 11: a set that has lost a disk confirms nothing until it has grown again
   'regMark', // 19
   'isrElect',
   'asg', // 15

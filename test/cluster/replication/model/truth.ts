@@ -74,6 +74,11 @@ export class Truth {
     if (meant !== found) throw new Violation(`an ack of message ${meant} settles ${found}`);
   }
 
+  /** Returns whether a leader has appended a settle of this message. */
+  isSettling(id: number): boolean {
+    return this.said.has(id);
+  }
+
   onSettleSaid(at: Place, id: number): void {
     this.said.set(id, at);
   }

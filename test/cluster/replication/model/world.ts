@@ -38,7 +38,7 @@ export class World {
   private readonly links = new Links();
   private faults = 0;
   hasLied = false;
-  private generation = 0;
+  readonly wiped: ModelNode[] = [];
   private hasFaults = true;
   /** The steps of the walk, for the text of a failure. */
   readonly trace: string[] = [];
@@ -235,7 +235,7 @@ export class World {
       return;
     }
     this.nodes.delete(node.id);
-    const id = `${node.id[0]}${++this.generation}`;
+    const id = `${node.id[0]}${this.wiped.push(node)}`;
     const fresh = new ModelNode(this, id, 1);
     this.nodes.set(id, fresh);
     this.onNodes();
@@ -289,7 +289,7 @@ export class World {
       case 'wipe': {
         // A walk loses at most one disk, and never the last disk that has all messages.
         const isNeeded = head.inSync.includes(node.id) && head.inSync.length < 2;
-        if (isNeeded || this.generation > 0 || head.inSync.some((id) => this.nodes.get(id)?.isAlive !== true))
+        if (isNeeded || this.wiped.length > 0 || head.inSync.some((id) => this.nodes.get(id)?.isAlive !== true))
           return false;
         this.trace.push(`wipe ${node.id}`);
         this.wipe(node);

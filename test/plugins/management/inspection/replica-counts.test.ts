@@ -16,9 +16,10 @@ test("the lag of a node is summed over the leader's queues, and is unknown if an
       nodeId,
       end,
       isInSync: end === 100,
+      isMarked: false,
       synced: null,
     }));
-    return { leader, epoch: 1, minInSync: 1, committed: 100, isSyncStopped: false, replicas };
+    return { leader, epoch: 1, minInSync: 1, isShort: false, committed: 100, isSyncStopped: false, replicas };
   };
   assert.deepEqual(await entriesBehind(queues, 'a', { status }), { b: 35, c: null });
 });

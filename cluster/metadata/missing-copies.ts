@@ -1,0 +1,75 @@
+/**
+ * Keeps account, in a queue's record, of the copies that the queue lacks.
+ *
+ *   neededCount   the in-sync set is too small, and the leader commits nothing until it has grown (rule 11)
+ *   lostDisks     the nodes whose replicas were lost with their disks, until these replicas are complete again
+ *   loss          a promotion that may have lost messages, until an operator dismisses it (rule 37)
+ *
+ * Records get these fields only with the feature `complete_copies`. Pure.
+ */
+import type { NodeDefinition, QueueReplication } from './definitions.ts';
+import { hasFeature, type Tables } from './features.ts';
+
+/** Returns the number of disc nodes among `nodeIds`. */
+export function discCount(tables: Tables, nodeIds: readonly string[]): number {
+  return nodeIds.filter((nodeId) => tables.get('nodes', nodeId)?.kind === 'disc').length;
+}
+
+/**
+ * Returns the record of a queue that commits only with `count` disc members, or with its minimum if that is lower. A
+ * leader alone satisfies a count of 1, even on a ram node.
+ */
+export function needing(
+  tables: Tables,
+  replication: QueueReplication,
+  count = replication.neededCount ?? 0,
+): QueueReplication {
+  const { neededCount: _before, ...rest } = replication;
+  const neededCount = Math.min(count, rest.minInSync);
+  const isShort = neededCount > Math.max(1, discCount(tables, rest.inSync));
+  return isShort && hasFeature(tables, 'complete_copies') ? { ...rest, neededCount } : rest;
+}
+
+/**
+ * Returns the record without a node that was removed from the cluster. The queue needs as many members as it had.
+ * @param isReplaced whether the node returns with an empty disk
+ */
+export function withoutNode(
+  tables: Tables,
+  before: QueueReplication,
+  { nodeId, name, kind }: NodeDefinition,
+  isReplaced: boolean,
+): QueueReplication {
+  const isOther = (member: string): boolean => member !== nodeId;
+  const inSync = before.inSync.filter(isOther);
+  const replicas = before.replicas.filter((replica) => isOther(replica.nodeId));
+  const after = { ...before, replicas, inSync, marked: before.marked.filter(isOther) };
+  if (kind !== 'disc') return after;
+  const had = discCount(tables, inSync) + before.inSync.length - inSync.length;
+  const lostDisks = [...(before.lostDisks ?? []).filter((other) => other !== name), ...(isReplaced ? [name] : [])];
+  return needing(tables, withLostDisks(after, lostDisks), Math.max(had, before.neededCount ?? 0));
+}
+
+/** Returns the record after a change of its in-sync set. It lists only the copies that are still missing. */
+export function withRestored(tables: Tables, replication: QueueReplication): QueueReplication {
+  const { inSync, replicas, lostDisks = [] } = replication;
+  const isMissing = (name: string): boolean =>
+    inSync.length < replicas.length && !inSync.some((nodeId) => tables.get('nodes', nodeId)?.name === name);
+  return needing(tables, withLostDisks(replication, lostDisks.filter(isMissing)));
+}
+
+function withLostDisks(replication: QueueReplication, lostDisks: readonly string[]): QueueReplication {
+  const { lostDisks: _before, ...rest } = replication;
+  return lostDisks.length === 0 ? rest : { ...rest, lostDisks };
+}
+
+/** Returns the record with the note that `nodeId` leads from `epoch` on, although it may lack confirmed messages. */
+export function withLoss(
+  tables: Tables,
+  replication: QueueReplication,
+  nodeId: string,
+  epoch: number,
+): QueueReplication {
+  if (!hasFeature(tables, 'complete_copies')) return replication;
+  return { ...replication, loss: { nodeName: tables.get('nodes', nodeId)?.name ?? nodeId, epoch } };
+}
