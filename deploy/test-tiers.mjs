@@ -112,6 +112,7 @@ export const longTests = [
   'clustered/credit',
   'clustered/damaged-replicas',
   'clustered/down-queues',
+  'clustered/lost-volumes',
   'clustered/lost-writes',
   'clustered/maintenance-mode',
   'clustered/management-objects',

@@ -6,9 +6,8 @@
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Dispute } from '../../cluster/replicas/disputes.ts';
+import { queueNames } from '../base/words.ts';
 import type { Warnings } from './warnings.ts';
-
-const NAMES_MAX = 3;
 
 export class ReplicaWarnings {
   private readonly warnings: Warnings;
@@ -47,29 +46,23 @@ export class ReplicaWarnings {
     }
     const why = 'their replicas have restarted, and one alone does not show whether its disk is complete';
     const nodes = down.size === 0 ? 'the other nodes' : [...down].join(', ');
-    return `${namesOf(queues)} without a leader: ${why}; start ${nodes}, or forget_cluster_node those that will not come back`;
+    return `${queueNames(queues)} without a leader: ${why}; start ${nodes}, or forget_cluster_node those that will not come back`;
   }
 }
 
 function disputeText(disputes: readonly Dispute[]): string {
   const count = disputes.reduce((sum, { messageCount }) => sum + messageCount, 0);
-  const names = namesOf(disputes.map(({ queue }) => queue));
+  const names = queueNames(disputes.map(({ queue }) => queue));
   const remedy = 'recover_messages publishes them again, discard_messages deletes them';
   return `this node has ${count} confirmed messages that the leader lacks, of ${names}: ${remedy}`;
 }
 
 function blockedText(queues: readonly QueueDefinition[]): string {
   const why = 'messages above 64 KiB from before the cluster remain, or the search for them is still running';
-  return `new replicas cannot join ${namesOf(queues)}: ${why}; consume these messages, or use move_messages`;
+  return `new replicas cannot join ${queueNames(queues)}: ${why}; consume these messages, or use move_messages`;
 }
 
 function damagedText(queues: readonly QueueDefinition[]): string {
   const remedy = 'they are repaired when another replica is in sync; if none can be, restart with --accept-damage';
-  return `this node has damaged records of ${namesOf(queues)}: ${remedy}`;
-}
-
-function namesOf(queues: readonly QueueDefinition[]): string {
-  const names = queues.slice(0, NAMES_MAX).map(({ name, vhost }) => `'${name}' in vhost '${vhost}'`);
-  const more = queues.length - names.length;
-  return `${queues.length === 1 ? 'queue' : 'queues'} ${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+  return `this node has damaged records of ${queueNames(queues)}: ${remedy}`;
 }

@@ -30,6 +30,13 @@ export function names(all: readonly string[], shownMax = 5): string {
   return all.length > shownMax ? `${shown} and ${all.length - shownMax} more` : shown;
 }
 
+/** Returns the first queues of a list with their vhosts, and the number of the others. */
+export function queueNames(queues: readonly { readonly name: string; readonly vhost: string }[], shownMax = 3): string {
+  const shown = queues.slice(0, shownMax).map(({ name, vhost }) => `'${name}' in vhost '${vhost}'`);
+  const more = queues.length - shown.length;
+  return `${queues.length === 1 ? 'queue' : 'queues'} ${shown.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}
+
 /** Returns how much `part` is of `whole`, for limits: `9000 of 10000`. */
 export function share(part: number, whole: number): string {
   return `${part} of ${whole}`;
@@ -38,4 +45,9 @@ export function share(part: number, whole: number): string {
 /** Returns the text with a capital first letter. */
 export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
+}
+
+/** Quotes a word of a command that the user can copy into a POSIX shell. */
+export function shellWord(text: string): string {
+  return /^[\w@%+:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

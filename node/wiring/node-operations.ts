@@ -123,12 +123,8 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     messages: messages.get,
     queues: new QueueOperations(finder),
     connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions),
-    replicas: new ReplicaOperations(
-      metadata.view,
-      parts.policies,
-      replicas,
-      peers?.replicas ?? null,
-      (queueId, source) => broker.republish(queueId, source),
+    replicas: new ReplicaOperations(metadata, parts.policies, replicas, peers?.replicas ?? null, (queueId, source) =>
+      broker.republish(queueId, source),
     ),
     members: new MemberOperations(metadata, nodeId, peers),
     tasks: { list: async () => [], listLocal: async () => [], restart: async () => {} },

@@ -11,6 +11,7 @@ import { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { REPLICATION_TICK_MS, ReplicationDriver } from '../../cluster/replicas/replication-driver.ts';
 import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { LostDiskWarnings } from '../alarms/lost-disk-warnings.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
@@ -81,11 +82,14 @@ export class NodeReplication {
     this.driver.begin(listener);
     const { warnings, member, options } = this.parts;
     const replicaWarnings = new ReplicaWarnings(warnings, member.metadata.view);
+    const lostDisks = new LostDiskWarnings(warnings, member.metadata.view, options.clock);
+    member.metadata.subscribe(lostDisks);
     let ticks = 0;
     const timer = setInterval(() => {
       this.examine(alarms);
       this.driver.tick();
       if (++ticks % WARNING_TICKS !== 0) return;
+      lostDisks.show();
       const vacant = this.driver.promotions.late(options.clock.monotonicMs());
       replicaWarnings.show(vacant, this.driver.disputes.list());
       replicaWarnings.showDamaged(this.driver.damaged.list().map(({ queue }) => queue));

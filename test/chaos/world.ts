@@ -90,7 +90,7 @@ export function between(world: World, side: readonly number[]): readonly (readon
 export function untilComplete(world: World, node: ChaosNode): Promise<void> {
   return patiently(READY_MS, async () => {
     const states = await node.control('list_queues', 'name', 'state');
-    if (!/unsynchronised|syncing|down/.test(states)) return;
+    if (!/unsynchronised|syncing|minority|down/.test(states)) return;
     for (const replica of world.nodes) await recoverMessages(replica);
     throw new Error(`replicas lack messages: ${states}`);
   });

@@ -16,6 +16,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'invalid-policy': 'Invalid',
     'leader-down': 'Unavailable',
     'lost-disk': 'Lost disk',
+    'messages-lost': 'Possible loss',
     minority: 'Minority',
     'no-consumers': 'No consumers',
     'no-credit': 'No credit',

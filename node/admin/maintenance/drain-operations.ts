@@ -3,7 +3,8 @@
  *
  * Before a stop, the node waits until its queues have enough other replicas in sync. In a rolling restart, the previous
  * node may still be catching up, and its queues would otherwise become unavailable. The node then marks itself as
- * drained in the metadata and hands over its leaderships (`HandOver`).
+ * drained in the metadata and hands over its leaderships (`HandOver`). The drain fails if the node still has the last
+ * complete copy of a replicated queue, because its disk may be replaced next.
  *
  * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
  * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
@@ -13,12 +14,13 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { NodeDefinition, QueueDefinition, QueueReplication } from '../../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
+import { queueNames } from '../../base/words.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { ReplicaStatusSource } from '../objects/replica-rows.ts';
@@ -64,7 +66,7 @@ export class DrainOperations {
     this.parts = parts;
   }
 
-  /** Returns null, or the reason why this node cannot leave the cluster and remains a member. */
+  /** Returns null, or the reason why this node cannot leave the cluster, or should not stop. */
   async drain({ isLeaving, patienceMs, reason }: DrainRequest): Promise<string | null> {
     const { peers, log } = this.parts;
     log.info(`this node is drained before it ${isLeaving ? 'leaves the cluster for good' : 'stops'}: ${reason}`);
@@ -79,7 +81,28 @@ export class DrainOperations {
     if (!isLeaving) await this.untilOthersSuffice(untilMs, peers.replicas);
     await within(AGREEMENT_MS, this.mark(false));
     await within(Math.max(0, untilMs - this.nowMs()), peers.handOver());
-    return whyNot;
+    return whyNot ?? this.whyNotStop();
+  }
+
+  private whyNotStop(): string | null {
+    const last = [...this.parts.metadata.view.rows('queues')].filter(({ replication }) => {
+      if (replication === null || (replication.replicas.length === 1 && !replication.lostDisks)) return false;
+      return replication.inSync.includes(this.parts.nodeId) && this.otherCopies(replication) === 0;
+    });
+    if (last.length === 0) return null;
+    const why = `it has the last complete copy of ${queueNames(last)}`;
+    this.parts.log.warn(`this node must keep its disk: ${why}`);
+    return why;
+  }
+
+  /** Counts the complete replicas on other running nodes. */
+  private otherCopies({ inSync, marked }: QueueReplication): number {
+    return inSync.filter((nodeId) => nodeId !== this.parts.nodeId && !marked.includes(nodeId) && this.isUp(nodeId))
+      .length;
+  }
+
+  private isUp(nodeId: string): boolean {
+    return this.parts.metadata.view.get('nodes', nodeId)?.isUp !== false;
   }
 
   private async untilOthersSuffice(untilMs: number, source: ReplicaStatusSource): Promise<void> {
@@ -106,15 +129,12 @@ export class DrainOperations {
    */
   private queuesThatNeedThisNode(): readonly QueueDefinition[] {
     const { metadata, nodeId: self } = this.parts;
-    const isThere = (nodeId: string): boolean => metadata.view.get('nodes', nodeId)?.isUp !== false;
     return [...metadata.view.rows('queues')].filter(({ replication }) => {
       if (replication === null) return false;
       const { inSync, marked, minInSync, replicas } = replication;
       const complete = inSync.filter((nodeId) => !marked.includes(nodeId));
-      if (!complete.includes(self)) return false;
-      const others = complete.filter((nodeId) => nodeId !== self && isThere(nodeId));
-      if (others.length >= Math.max(1, minInSync)) return false;
-      return replicas.some(({ nodeId }) => !complete.includes(nodeId) && isThere(nodeId));
+      if (!complete.includes(self) || this.otherCopies(replication) >= Math.max(1, minInSync)) return false;
+      return replicas.some(({ nodeId }) => !complete.includes(nodeId) && this.isUp(nodeId));
     });
   }
 

@@ -7,7 +7,7 @@ import { queueProblem } from '../../broker/definition-problems.ts';
 import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import type { ConsumerStatus, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
 import type { QueueRow } from '../tables/columns.ts';
-import { replicaState } from './replica-rows.ts';
+import { isMinority, unservedState } from './replica-rows.ts';
 
 /** A consumer that has left a delivery unacknowledged for this long counts as slow. */
 export const SLOW_MS = 60_000;
@@ -20,8 +20,8 @@ export const FAR_BEHIND = 100_000;
 export function conditionOf(row: QueueRow): string | null {
   const { definition, status, replicas, queue } = row;
   if (queueProblem(definition) !== null) return 'invalid';
-  if (status === null || status.state === 'down') return 'down';
-  if (replicas !== null && replicaState(replicas, definition, 0) === 'minority') return 'minority';
+  if (status === null || status.state === 'down') return unservedState(definition, replicas);
+  if (replicas !== null && isMinority(replicas)) return 'minority';
   if (definition.type === 'stream') {
     if (queue?.consumers().some(({ isActive, stream }) => isActive && (stream?.lag ?? 0) >= FAR_BEHIND))
       return 'lagging';

@@ -3,7 +3,7 @@
  * in sync. The progress of a synchronisation is known only on the leader's node. The resulting state of the queue is
  * one of:
  *
- *   minority         too few replicas run: messages are accepted but not confirmed
+ *   minority         too few replicas run or are complete: messages are accepted but not confirmed
  *   {syncing, 1234}  a replica is being synchronised, and has about this many messages
  *   unsynchronised   a replica lacks messages, and is down or is not being synchronised
  *
@@ -17,6 +17,8 @@ export interface ReplicaRow {
   readonly nodeName: string;
   readonly isLeader: boolean;
   readonly isInSync: boolean;
+  /** In sync, but not found complete since a restart or repair. */
+  readonly isMarked: boolean;
   /** Whether the replica's node is running, as seen from this node. */
   readonly isRunning: boolean;
   /** The share of the log that the replica has, from 0 to 1. Null if this node does not know it. */
@@ -29,6 +31,8 @@ export interface QueueReplicas {
   /** Includes the leader. */
   readonly rows: readonly ReplicaRow[];
   readonly minInSync: number;
+  /** Too few replicas are complete for a confirm, even if all nodes run. */
+  readonly isShort: boolean;
   readonly isSyncStopped: boolean;
 }
 
@@ -52,16 +56,17 @@ export class ReplicaRows {
   of(queue: QueueDefinition): QueueReplicas | null {
     const status = this.source.status(queue);
     if (status === null) return null;
-    const { minInSync, isSyncStopped, committed } = status;
-    const rows = status.replicas.map(({ nodeId, isInSync, synced, end }) => ({
+    const { minInSync, isShort, isSyncStopped, committed } = status;
+    const rows = status.replicas.map(({ nodeId, isInSync, isMarked, synced, end }) => ({
       nodeName: this.view.get('nodes', nodeId)?.name ?? nodeId,
       isLeader: nodeId === status.leader,
       isInSync,
+      isMarked,
       isRunning: this.isRunning(nodeId),
       synced,
       lag: committed === null || end === null ? null : Math.max(0, committed - end),
     }));
-    return { rows, minInSync, isSyncStopped };
+    return { rows, minInSync, isShort, isSyncStopped };
   }
 }
 
@@ -75,20 +80,27 @@ export function isMirrored(
   return policy['ha-mode'] !== undefined || (replicas !== null && replicas.rows.length > 1);
 }
 
+/** Returns whether the leader's node runs, but too few replicas are running and complete for a confirm. */
+export function isMinority({ rows, minInSync, isShort }: QueueReplicas): boolean {
+  if (!rows.some(({ isLeader, isRunning }) => isLeader && isRunning)) return false;
+  const members = rows.filter(({ isInSync }) => isInSync);
+  return isShort || members.filter(({ isRunning }) => isRunning).length < Math.min(minInSync, members.length);
+}
+
+/** Returns the state of a queue whose leader does not serve. A new leader may be waiting for a complete follower. */
+export function unservedState({ replication }: QueueDefinition, replicas: QueueReplicas | null): string {
+  return replication?.neededCount !== undefined && replicas !== null && isMinority(replicas) ? 'minority' : 'down';
+}
+
 /**
  * Returns the state that the replicas give the queue, or null if they need no attention.
  * @param messages the length of the queue
  */
-export function replicaState(
-  { rows, minInSync, isSyncStopped }: QueueReplicas,
-  { type }: QueueDefinition,
-  messages: number,
-): string | null {
-  const members = rows.filter(({ isInSync }) => isInSync);
-  const present = members.filter(({ isRunning }) => isRunning);
-  if (present.length < members.length && present.length < minInSync) return 'minority';
+export function replicaState(replicas: QueueReplicas, { type }: QueueDefinition, messages: number): string | null {
+  if (isMinority(replicas)) return 'minority';
+  const { rows, isSyncStopped } = replicas;
   // A quorum queue or stream synchronises automatically. Its column `online` shows missing members.
-  if (type !== 'classic' || members.length === rows.length) return null;
+  if (type !== 'classic' || rows.every(({ isInSync }) => isInSync)) return null;
   const shares = rows.flatMap(({ isInSync, synced }) => (isInSync || synced === null || synced === 0 ? [] : [synced]));
   if (shares.length === 0 || isSyncStopped) return 'unsynchronised';
   return `{syncing, ${Math.floor(Math.min(...shares) * messages)}}`;

@@ -1,16 +1,18 @@
 /**
- * Operations on replicas: start or cancel their synchronisation, resolve a dispute, and rebalance the leaders. Any node
- * may be asked. That node sends the request to all members, and the nodes that lead the queues carry it out.
+ * Operations on replicas: start or cancel their synchronisation, resolve a dispute, dismiss a loss, and rebalance the
+ * leaders. Any node may be asked. That node sends the request to all members, and the leaders' nodes carry it out.
  *
  * Texts are rabbitmqctl's and rabbitmq-queues'.
  */
+import { type DismissLoss, together } from '../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
-import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { MessageSource } from '../../broker/republishing.ts';
+import { propose } from '../metadata-proposer.ts';
 import { isMirrored, type ReplicaRows, type ReplicaStatusSource } from '../objects/replica-rows.ts';
 import type { PolicyNames } from '../tables/table-operations.ts';
 
@@ -33,6 +35,9 @@ export interface DisputeControl {
 
 /** Publishes messages to their queue again. Resolves with their number. @throws Refusal */
 export type Republish = (queueId: number, source: MessageSource) => Promise<number>;
+
+/** Maximum number of queues in one metadata command. */
+const DISMISSALS_MAX = 250;
 
 export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum', 'stream'];
 
@@ -57,6 +62,7 @@ export interface LeaderCount {
  * AdminRefusal no-queue or unavailable.
  */
 export class ReplicaOperations {
+  private readonly metadata: MetadataClient;
   private readonly view: MetadataView;
   private readonly policyNames: PolicyNames;
   /** `rows` and `control` are null if the node is not part of a cluster. */
@@ -67,14 +73,15 @@ export class ReplicaOperations {
   private readonly recovering = new WeakSet<MessageSource>();
 
   constructor(
-    view: MetadataView,
+    metadata: MetadataClient,
     policyNames: PolicyNames,
     rows: ReplicaRows | null,
     control: ReplicaControl | null,
     republish: Republish,
   ) {
     this.republish = republish;
-    this.view = view;
+    this.metadata = metadata;
+    this.view = metadata.view;
     this.policyNames = policyNames;
     this.rows = rows;
     this.control = control;
@@ -139,6 +146,27 @@ export class ReplicaOperations {
     } finally {
       this.recovering.delete(log);
     }
+  }
+
+  /**
+   * Removes the notes about promotions that may have lost messages.
+   * @param queueName null for all queues of the vhost
+   * @returns the names of the queues that had such a note
+   */
+  async dismissLoss(vhost: string, queueName: string | null): Promise<readonly string[]> {
+    const queues = [...this.view.rows('queues')].filter(
+      (queue) => queue.vhost === vhost && queue.name === (queueName ?? queue.name),
+    );
+    if (queueName !== null && queues.length === 0) throw new AdminRefusal('no-queue', 'not_found');
+    const commands = queues.flatMap(({ name, id, replication }): DismissLoss[] =>
+      replication?.loss === undefined
+        ? []
+        : [{ type: 'dismiss-loss', queue: { vhost, name, id }, epoch: replication.loss.epoch }],
+    );
+    for (let at = 0; at < commands.length; at += DISMISSALS_MAX) {
+      await propose(this.metadata, together(commands.slice(at, at + DISMISSALS_MAX)));
+    }
+    return commands.map(({ queue }) => queue.name);
   }
 
   /** Spreads the leaders over the nodes and returns the new distribution. @throws AdminRefusal invalid */

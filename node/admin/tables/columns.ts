@@ -25,7 +25,13 @@ import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
 import { sourcedSettings } from '../objects/queue-settings.ts';
-import { isMirrored, type QueueReplicas, type ReplicaRow, replicaState } from '../objects/replica-rows.ts';
+import {
+  isMirrored,
+  type QueueReplicas,
+  type ReplicaRow,
+  replicaState,
+  unservedState,
+} from '../objects/replica-rows.ts';
 import type { Cell } from '../operations.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
 import { listedSessions } from './listed-sessions.ts';
@@ -82,7 +88,15 @@ const members =
   (isMeant: (member: ReplicaRow) => boolean) =>
   ({ definition, replicas, nodeName, status }: QueueRow): Cell => {
     if (definition.type === 'classic') return null;
-    const alone = { nodeName, isLeader: true, isInSync: true, isRunning: status !== null, synced: 1, lag: 0 };
+    const alone = {
+      nodeName,
+      isLeader: true,
+      isInSync: true,
+      isMarked: false,
+      isRunning: status !== null,
+      synced: 1,
+      lag: 0,
+    };
     return (replicas?.rows ?? [alone]).filter(isMeant).map((member) => member.nodeName);
   };
 
@@ -101,7 +115,7 @@ function pidOf(nodeName: string, { id }: QueueDefinition): string {
 
 /** Returns the column `state`. An idle queue is shown as running, as in rabbitmqctl. */
 function stateOf({ status, replicas, definition }: QueueRow): string {
-  if (status === null || status.state === 'down') return 'down';
+  if (status === null || status.state === 'down') return unservedState(definition, replicas);
   const ofReplicas = replicas === null ? null : replicaState(replicas, definition, status.ready + status.unsettled);
   return ofReplicas ?? (status.state === 'idle' ? 'running' : status.state);
 }

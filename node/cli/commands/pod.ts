@@ -41,6 +41,7 @@ async function preStop(context: CommandContext): Promise<void> {
   const patienceMs = Math.round(Math.max(allMs / 2, allMs - LEAVING_MS));
   const whyNot = textOf(await link.call('Drain', { isLeaving, patienceMs, reason }), 'whyNot');
   if (!isLeaving) {
+    if (whyNot !== '') throw new CommandFailure(ExitCode.unavailable, `${nodeName} is drained, but ${whyNot}`);
     print(`${nodeName} is drained and stays a member: ${reason}\n`);
     return;
   }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Severity } from '../../../node/admin/explain/finding.ts';
+import { tooFewCopies } from '../../../node/admin/explain/queue/explain-copies.ts';
 import { explainQueue } from '../../../node/admin/explain/queue/explain-queue.ts';
 import type {
   ConsumerState,
@@ -60,12 +61,25 @@ const healthy: QueueState = {
   isDeadLetterStore: false,
   replicas: [],
   isSyncStopped: false,
+  missingCopies: [],
   policies: [],
   alarms: [],
   permission: null,
 };
 
 const replica = (nodeName: string, isInSync: boolean, isRunning: boolean) => ({ nodeName, isInSync, isRunning });
+
+function tooFew(...followers: readonly ReturnType<typeof replica>[]) {
+  const rows = [replica('rabbit@a', true, true), ...followers].map((row, place) => ({
+    ...row,
+    isLeader: place === 0,
+    isMarked: false,
+    synced: null,
+    lag: null,
+  }));
+  return tooFewCopies(healthy, { rows }, { policy: null, definition: {} });
+}
+
 const full = consumer({ unsettled: 50, oldestMs: 3000 });
 
 const situations: readonly (readonly [
@@ -291,13 +305,17 @@ const situations: readonly (readonly [
   ],
   [
     'most replicas are missing',
-    {
-      numbers: numbers({ state: 'minority' }),
-      replicas: [replica('rabbit@a', true, true), replica('rabbit@b', true, false), replica('rabbit@c', true, false)],
-    },
+    { missingCopies: [tooFew(replica('rabbit@b', true, false), replica('rabbit@c', true, false))] },
     'problem',
     'minority',
     'Too few replicas are running: the queue takes messages but does not confirm them.',
+  ],
+  [
+    'a new leader waits for a second complete replica',
+    { numbers: null, missingCopies: [tooFew(replica('rabbit@b', false, true))] },
+    'problem',
+    'minority',
+    'Too few replicas are complete: the queue takes messages but does not confirm them.',
   ],
   [
     'one replica is missing',

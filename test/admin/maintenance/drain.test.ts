@@ -129,6 +129,6 @@ test('a stopping node does not wait if enough replicas are in sync or the laggin
   assert.equal(await world.drainOf('B').drain(stopping), null);
   alterInSync(world, 'pair', ['A']);
   world.metadata.apply({ type: 'node-down', nodeId: 'B', incarnation: 1 });
-  assert.equal(await world.drainOf('A').drain(stopping), null);
+  assert.equal(await world.drainOf('A').drain(stopping), "it has the last complete copy of queue 'pair' in vhost '/'");
   assert.deepEqual(world.handedOver, ['B', 'A']);
 });

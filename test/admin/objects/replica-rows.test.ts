@@ -14,19 +14,27 @@ interface Described {
    * synchronised.
    */
   readonly replicas: string;
+  readonly isShort?: boolean;
   readonly isSyncStopped?: boolean;
 }
 
-function rowOf({ type = 'classic', policy = {}, replicas, isSyncStopped = false }: Described): QueueRow {
+function rowOf({
+  type = 'classic',
+  policy = {},
+  replicas,
+  isShort = false,
+  isSyncStopped = false,
+}: Described): QueueRow {
   const rows = replicas.split(' ').map((word, place) => ({
     nodeName: word[0]!,
     isLeader: place === 0,
     isInSync: !/[!?]/.test(word),
+    isMarked: false,
     isRunning: !word.includes('-'),
     synced: word.includes('?') ? 0.5 : word.includes('!') ? 0 : 1,
     lag: null,
   }));
-  const known: QueueReplicas = { rows, minInSync: Math.floor(rows.length / 2) + 1, isSyncStopped };
+  const known: QueueReplicas = { rows, minInSync: Math.floor(rows.length / 2) + 1, isShort, isSyncStopped };
   return {
     definition: { id: 7, type, owner: null } as QueueDefinition, // only the members that the columns read
     queue: null,
@@ -71,10 +79,15 @@ test('the state shows missing and unsynchronised replicas', () => {
     [{ replicas: 'a b c?', isSyncStopped: true }, 'unsynchronised'],
     [{ replicas: 'a b c?', type: 'quorum' }, 'running'],
     [{ replicas: 'a b- c-', type: 'quorum' }, 'minority'],
+    [{ replicas: 'a b? c!', type: 'quorum', isShort: true }, 'minority'],
+    [{ replicas: 'a b? c!', type: 'quorum' }, 'running'], // it grows from one replica
   ];
   for (const [described, state] of cases)
     assert.deepEqual(shown(rowOf(described), 'state'), [state], described.replicas);
   assert.deepEqual(shown({ ...rowOf({ replicas: 'a' }), status: null }, 'state'), ['down']);
+  const definition = { replication: { neededCount: 2 } } as QueueDefinition;
+  const elected = (replicas: string) => ({ ...rowOf({ replicas, isShort: true }), definition, status: null });
+  assert.deepEqual([...shown(elected('a b?'), 'state'), ...shown(elected('a- b?'), 'state')], ['minority', 'down']);
 });
 
 test('the condition names the most serious problem of consumers and replicas', () => {

@@ -177,6 +177,8 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['restart_stream s', /^\S+@\S+\n$/],
   ['list_stream_tracking s --all'],
   ['reset_offset --stream s --reference r', /has no offset with the reference 'r'/, 69],
+  ['dismiss_message_loss'],
+  ['dismiss_message_loss --queue none', /not_found/, 69],
   ['rebalance stream'],
   ['rebalance all'],
   ['check_if_node_is_quorum_critical'],

@@ -26,7 +26,7 @@ import {
   warning,
 } from '../finding.ts';
 import { availability } from '../queue/explain-queue.ts';
-import { leaderNameOf } from '../queue/queue-facts.ts';
+import { leaderNameOf, missingCopiesOf } from '../queue/queue-facts.ts';
 import { exchangeStateOf } from '../route/exchange-facts.ts';
 import { explainExchange, messageCountOf, storeDown, typeMissing } from '../route/explain-exchange.ts';
 import { explainFaults, explainMajority, explainNode, explainRunning } from './explain-node.ts';
@@ -138,15 +138,17 @@ export class ClusterExplainer {
     }
   }
 
-  /** Adds the queues without a running leader, which are in no survey. */
+  /** Adds what is in no survey: the queues without a running leader, and missing copies. */
   private async addUnavailableQueues(groups: FindingGroups, vhosts: readonly Vhost[]): Promise<void> {
     const running = runningIds(this.parts);
     const slices = new Slices();
     for (const vhost of vhosts) {
       const internal = Array.from(vhost.internalQueues.values(), ({ queue }) => queue.definition);
       for await (const batch of slices.batches([...this.parts.view.queuesOf(vhost.name), ...internal])) {
-        for (const queue of batch.filter(({ leader, exchange }) => !running.has(leader) && exchange === undefined)) {
-          groups.add(this.unavailable(queue), { kind: 'queue', vhost: vhost.name, name: queue.name });
+        for (const queue of batch) {
+          const object = { kind: 'queue', vhost: vhost.name, name: queue.name } as const;
+          if (!running.has(queue.leader) && queue.exchange === undefined) groups.add(this.unavailable(queue), object);
+          for (const finding of missingCopiesOf(this.parts, queue)) groups.add(finding, object);
         }
       }
       for (const [name, finding] of this.unavailableStores(vhost)) {

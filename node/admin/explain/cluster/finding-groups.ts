@@ -21,6 +21,7 @@ const URGENT_CODES: readonly string[] = [
   'session-down',
   'store-down',
   'minority',
+  'messages-lost',
   'type-missing',
   'task-unassigned',
   'task-failed',

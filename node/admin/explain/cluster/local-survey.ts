@@ -114,7 +114,8 @@ function examine(
 ): number {
   const [numbers = null] = parts.rows.ofQueue('queues', queue, numberColumns);
   const consumers = [...parts.rows.ofQueue('consumers', queue, consumerStateColumns)];
-  const { findings } = explainQueue(queueStateOf(parts, vhost, queue, { numbers, consumers }, stores));
+  const state = queueStateOf(parts, vhost, queue, { numbers, consumers }, stores);
+  const { findings } = explainQueue({ ...state, missingCopies: [] }); // the asking node finds these in the metadata
   const waitMs = queue.definition.type === 'stream' ? 0 : (queue.status().oldestReadyMs ?? 0);
   const reported = findings.filter((finding) => isReported(finding, waitMs));
   const object = { kind: 'queue', vhost: vhost.name, name: queue.definition.name } as const;

@@ -8,17 +8,21 @@ import { explainAlarms } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { synchronise } from '../fixes.ts';
 import { explainConsumers } from './explain-consumers.ts';
+import { describeReplica } from './explain-copies.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
 import { sessionDown } from './explain-session.ts';
 import { explainStream } from './explain-stream.ts';
-import type { QueueState, ReplicaState } from './queue-state.ts';
+import type { QueueState } from './queue-state.ts';
 
 export function explainQueue(queue: QueueState): Explanation {
-  const { retention } = queue;
+  const { retention, missingCopies } = queue;
+  // A new leader does not answer before it has enough replicas.
+  const isWaiting = missingCopies.some(({ code }) => code === 'minority');
   const findings = [
     definition(queue),
-    queue.numbers === null ? availability(queue) : null,
+    queue.numbers === null && !isWaiting ? availability(queue) : null,
+    ...missingCopies,
     ...replicas(queue),
     ...(retention === undefined
       ? [...explainConsumers(queue), ...explainLimits(queue)]
@@ -72,14 +76,6 @@ function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueS
   const missing = all.filter(({ isRunning }) => !isRunning).map(({ nodeName }) => nodeName);
   const filling = all.filter(({ isInSync, isRunning }) => !isInSync && isRunning).map(({ nodeName }) => nodeName);
   return [
-    numbers?.state !== 'minority'
-      ? null
-      : problem(
-          'minority',
-          'Too few replicas are running: the queue takes messages but does not confirm them.',
-          evidence,
-          `Start ${names(missing)}.`,
-        ),
     missing.length === 0 || numbers === null
       ? null
       : warning(
@@ -102,10 +98,6 @@ function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueS
           isSyncStopped || numbers?.state === 'unsynchronised' ? [synchronise(vhost, name)] : [],
         ),
   ];
-}
-
-function describeReplica({ nodeName, isInSync, isRunning }: ReplicaState): string {
-  return `${nodeName}: ${isRunning ? 'running' : 'not running'}, ${isInSync ? 'has all messages' : 'lacks messages'}`;
 }
 
 function paused({ numbers }: QueueState): Finding | null {

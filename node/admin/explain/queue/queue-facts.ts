@@ -10,10 +10,13 @@ import { queueArguments, streamSettings } from '../../../broker/queue/arguments.
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
+import { isMinority } from '../../objects/replica-rows.ts';
 import type { Cell } from '../../operations.ts';
 import type { ExplainParts } from '../explain-operations.ts';
+import type { Finding } from '../finding.ts';
 import { deadLetterTarget } from './dead-letter-facts.ts';
 import type { DeadLetterStores } from './dead-letter-stores.ts';
+import { possibleLoss, tooFewCopies } from './explain-copies.ts';
 import type { ConsumerState, LimitPolicy, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';
 
 export const numberColumns = [
@@ -81,10 +84,18 @@ export function queueStateOf(
     isDeadLetterStore: stores.has(queue),
     replicas: copies?.rows ?? [],
     isSyncStopped: copies?.isSyncStopped ?? false,
+    missingCopies: missingCopiesOf({ policies, replicas }, definition),
     policies: [],
     alarms: [],
     permission: null,
   };
+}
+
+export function missingCopiesOf(parts: Pick<ExplainParts, 'policies' | 'replicas'>, queue: QueueDefinition): Finding[] {
+  const replicas = parts.replicas?.of(queue) ?? null;
+  const isStopped = replicas !== null && isMinority(replicas);
+  const tooFew = isStopped ? tooFewCopies(queue, replicas, parts.policies.namesOfQueue(queue)) : null;
+  return [tooFew, possibleLoss(queue)].filter((finding) => finding !== null);
 }
 
 export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): string | null {

@@ -4,6 +4,7 @@
  */
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
+import type { Finding } from '../finding-types.ts';
 
 export interface ConsumerState {
   readonly consumerTag: string;
@@ -114,6 +115,8 @@ export interface QueueState {
   /** Empty: it has one copy, on its leader. */
   readonly replicas: readonly ReplicaState[];
   readonly isSyncStopped: boolean;
+  /** The findings of `explain-copies`. */
+  readonly missingCopies: readonly Finding[];
   readonly policies: readonly PolicyVerdict[];
   /** Nodes with a memory or disk alarm. */
   readonly alarms: readonly { readonly nodeName: string; readonly alarms: readonly string[] }[];

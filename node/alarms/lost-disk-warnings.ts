@@ -1,0 +1,69 @@
+/**
+ * Warns about each node that has returned with an empty disk, until its replicas are complete. The records of the queues
+ * name these nodes, so every member warns, also after a restart.
+ */
+import { type Change, type QueueDefinition, rowKey } from '../../cluster/metadata/definitions.ts';
+import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
+import type { Clock } from '../../proto/base/clock.ts';
+import type { Warnings } from './warnings.ts';
+
+/** Minimum duration of a warning, so that monitoring sees it even if the replicas are complete at once. */
+const SHOWN_MS_MIN = 10_000;
+
+export class LostDiskWarnings implements MetadataListener {
+  private readonly warnings: Warnings;
+  private readonly view: Pick<MetadataView, 'rows'>;
+  /** The queues whose records name a lost disk, by key. */
+  private readonly queues = new Map<string, QueueDefinition>();
+  private readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** By node name. */
+  private readonly raisedAtMs = new Map<string, number>();
+
+  constructor(warnings: Warnings, view: Pick<MetadataView, 'rows'>, clock: Pick<Clock, 'monotonicMs'>) {
+    this.clock = clock;
+    this.warnings = warnings;
+    this.view = view;
+    for (const queue of view.rows('queues')) {
+      if (queue.replication?.lostDisks !== undefined) this.queues.set(rowKey(queue.vhost, queue.name), queue);
+    }
+  }
+
+  onChanges(changes: readonly Change[]): void {
+    for (const change of changes) {
+      if (change.table !== 'queues') continue;
+      const { key, before, after } = change;
+      this.queues.delete(key);
+      for (const name of after?.replication?.lostDisks ?? []) {
+        this.queues.set(key, after!);
+        if (!before?.replication?.lostDisks?.includes(name)) this.raise(name);
+      }
+    }
+  }
+
+  /** Updates the warnings. Call it periodically. */
+  show(): void {
+    const nodes = [...this.view.rows('nodes')].filter(({ nodeId, name }) => this.isIncomplete(nodeId, name));
+    for (const { name } of nodes) this.raise(name);
+    for (const [node, sinceMs] of this.raisedAtMs) {
+      if (nodes.some(({ name }) => name === node) || this.clock.monotonicMs() - sinceMs < SHOWN_MS_MIN) continue;
+      this.raisedAtMs.delete(node);
+      this.warnings.clear(`empty disk of ${node}`);
+    }
+  }
+
+  private raise(node: string): void {
+    if (this.raisedAtMs.has(node)) return;
+    this.raisedAtMs.set(node, this.clock.monotonicMs());
+    const remedy = 'replace no other disk until its replicas are complete; with ha-sync-mode manual, run sync_queue';
+    const text = `${node} has lost its data and has returned with an empty disk: ${remedy}`;
+    this.warnings.raise(`empty disk of ${node}`, text, { node, cause: 'lost-disk' });
+  }
+
+  private isIncomplete(nodeId: string, name: string): boolean {
+    for (const { replication } of this.queues.values()) {
+      if (!replication?.lostDisks?.includes(name)) continue;
+      if (replication.replicas.some((replica) => replica.nodeId === nodeId)) return true;
+    }
+    return false;
+  }
+}
