@@ -108,6 +108,7 @@ export const longTests = [
   'alarms/blocked-joins',
   'cli/reach/processes',
   'clustered/administration',
+  'clustered/alarms',
   'clustered/cluster',
   'clustered/credit',
   'clustered/damaged-replicas',

@@ -76,7 +76,7 @@ export class Health {
     this.view = view;
   }
 
-  /** Calls `listener` when the alarms, the sickness or the severity of a node have changed. */
+  /** Calls `listener` when a node becomes known, or its alarms, sickness or severity have changed. */
   subscribe(listener: (nodeId: string) => void): void {
     this.listeners.push(listener);
   }
@@ -84,6 +84,11 @@ export class Health {
   /** Returns the condition of any node. A node without a link counts as well. */
   of(nodeId: string): Condition {
     return this.conditions.get(nodeId) ?? WELL;
+  }
+
+  /** Returns whether the node has told its condition on the current link. */
+  isKnown(nodeId: string): boolean {
+    return this.conditions.has(nodeId);
   }
 
   severityOf(nodeId: string): Severity {
@@ -174,11 +179,12 @@ export class Health {
 
   private update(nodeId: string, after: Condition | null): void {
     const before = this.of(nodeId);
+    const isNewLink = after !== null && !this.isKnown(nodeId);
     if (after === null) this.conditions.delete(nodeId);
     else this.conditions.set(nodeId, after);
     const { alarms, sickness, isDiskStalled } = after ?? WELL;
     const isSameAlarms = alarms.memory === before.alarms.memory && alarms.disk === before.alarms.disk;
-    if (isSameAlarms && sickness === before.sickness && isDiskStalled === before.isDiskStalled) return;
+    if (!isNewLink && isSameAlarms && sickness === before.sickness && isDiskStalled === before.isDiskStalled) return;
     for (const listener of this.listeners) listener(nodeId);
   }
 }

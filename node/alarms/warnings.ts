@@ -9,7 +9,7 @@ import { SICKNESSES } from '../../proto/peer/member-frames.ts';
 import type { Log } from '../plugin-api/log.ts';
 
 /** What can be wrong with a node, the most urgent cause first. */
-export const FAULT_CAUSES = ['other-cluster', 'lost-disk', ...SICKNESSES, 'clock'] as const;
+export const FAULT_CAUSES = ['other-cluster', 'lost-disk', 'memory-alarm', ...SICKNESSES, 'clock'] as const;
 
 export interface NodeFault {
   /** The name of the faulty node, which may be another one than the node that warns. */

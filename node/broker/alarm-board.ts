@@ -7,6 +7,12 @@ import type { AlarmBoard, AlarmListener } from './front-end.ts';
 
 export type AlarmedResource = 'memory' | 'disk';
 
+/** Returns the text for connection.blocked, or null if no alarm is raised. */
+export function lowOn(isRaised: (resource: AlarmedResource) => boolean): string | null {
+  const raised = (['memory', 'disk'] as const).filter(isRaised);
+  return raised.length === 0 ? null : `low on ${raised.join(' & ')}`;
+}
+
 export class BrokerAlarmBoard implements AlarmBoard {
   private readonly sources: Readonly<Record<AlarmedResource, Set<string>>> = { memory: new Set(), disk: new Set() };
   private readonly listeners = new ChurnSet<AlarmListener>();
@@ -50,8 +56,7 @@ export class BrokerAlarmBoard implements AlarmBoard {
   }
 
   private update(): void {
-    const raised = (['memory', 'disk'] as const).filter((resource) => this.isRaised(resource));
-    const reason = raised.length === 0 ? null : `low on ${raised.join(' & ')}`;
+    const reason = lowOn((resource) => this.isRaised(resource));
     if (reason === this.current) return;
     this.current = reason;
     this.tell();

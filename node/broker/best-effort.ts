@@ -2,12 +2,14 @@
  * Gives messages to the queues of MQTT subscriptions with QoS 0. These promise "at most once", so no publisher waits
  * for such a queue or learns of its refusal. All publishers of a node share one instance.
  *
- * Back-pressure of a queue is absorbed up to a limit. Above it, the queue loses messages until it has room again. A
- * queue may take as much of the limit as remains free, so a stalled queue always leaves room for the others.
+ * Back-pressure of a queue, or the alarm of its node, is absorbed up to a limit. Above it, the queue loses messages
+ * until it has room again. A queue may take as much of the limit as remains free, so a stalled queue always leaves room
+ * for the others.
  *
  * Source: MQTT 5, section 4.3.1; Choudhury and Hahne, dynamic queue length thresholds.
  */
 import type { Message } from '../../proto/entry/message.ts';
+import type { PeerBlock } from './peer-alarms.ts';
 import type { PublishTarget } from './publish-target.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 import type { PublisherSink } from './session.ts';
@@ -22,7 +24,10 @@ export class BestEffortWriter {
   readonly onNote: (text: string) => void;
   excessBytes = 0;
 
-  constructor(context: Pick<QueueWriterContext, 'clock' | 'turn' | 'deadlines'>, onNote: (text: string) => void) {
+  constructor(
+    context: Pick<QueueWriterContext, 'clock' | 'turn' | 'deadlines' | 'peerAlarms'>,
+    onNote: (text: string) => void,
+  ) {
     this.onNote = onNote;
     this.context = { ...context, store: { hurry: () => {} }, bestEffort: null };
   }
@@ -41,6 +46,7 @@ export class BestEffortInput implements PublisherSink {
   private readonly targets: readonly PublishTarget[];
   private lastToken = 0;
   private isFlowOpen = true;
+  private isBlocked = false;
   private excessBytes = 0;
   private isLossReported = false;
 
@@ -51,7 +57,7 @@ export class BestEffortInput implements PublisherSink {
   }
 
   write(message: Message): void {
-    if (!this.isFlowOpen) {
+    if (!this.isFlowOpen || this.isBlocked) {
       if (this.excessBytes >= EXCESS_BYTES_MAX - this.shared.excessBytes) {
         if (!this.isLossReported) this.reportLoss();
         return;
@@ -64,8 +70,14 @@ export class BestEffortInput implements PublisherSink {
 
   onPublishDone(): void {}
 
+  onBlocked(block: PeerBlock | null): void {
+    this.isBlocked = block !== null;
+    this.onPublisherFlow(this.isFlowOpen);
+  }
+
   onPublisherFlow(isOpen: boolean): void {
     this.isFlowOpen = isOpen;
+    if (!isOpen || this.isBlocked) return;
     this.shared.excessBytes -= this.excessBytes;
     this.excessBytes = 0;
   }

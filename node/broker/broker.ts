@@ -37,6 +37,7 @@ import { InternalQueues } from './internal-queues.ts';
 import { LedQueues } from './led/led-queues.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
+import { PeerAlarms } from './peer-alarms.ts';
 import { Policies, type PolicySource } from './policies.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
 import { DeliveryBudget } from './queue/delivery-budget.ts';
@@ -108,6 +109,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly clock: Clock;
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
+  readonly peerAlarms: PeerAlarms;
   readonly churn = new Churn();
   readonly meters = new BrokerMeters();
   readonly events = new ClientEvents();
@@ -131,8 +133,10 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.turn = turn;
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;
-    const bestEffort = new BestEffortWriter({ clock, turn, deadlines }, parts.onNote);
-    const feeding = { clock, turn, deadlines, store: parts.store, bestEffort };
+    const peerAlarms = new PeerAlarms(parts.onNote);
+    this.peerAlarms = peerAlarms;
+    const bestEffort = new BestEffortWriter({ clock, turn, deadlines, peerAlarms }, parts.onNote);
+    const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort };
     const router = new Router(createFaultLog(clock, parts.onNote));
     const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
     this.topology = new Topology(metadata.view, {
@@ -301,6 +305,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 
   onChanges(changes: readonly Change[]): void {
     this.topology.onChanges(changes);
+    if (changes.some(({ table }) => table === 'queues')) this.peerAlarms.onQueuesChanged();
     for (const change of changes) {
       if (change.table === 'nodes' && (change.after === null || change.after.isUp === false)) {
         this.parts.remote?.onNodeDown(change.key, change.after === null);

@@ -61,6 +61,7 @@ export interface FirehoseTap {
 export class Firehose implements PublisherSink {
   private readonly router: Router;
   private readonly writer: QueueWriter;
+  private readonly peerAlarms: QueueWriterContext['peerAlarms'];
   private readonly nodeName: string;
   private lastToken = 0;
   private isTracing = false;
@@ -68,6 +69,7 @@ export class Firehose implements PublisherSink {
   constructor(context: QueueWriterContext, router: Router, nodeName: string) {
     this.router = router;
     this.writer = new QueueWriter(context, this);
+    this.peerAlarms = context.peerAlarms;
     this.nodeName = nodeName;
   }
 
@@ -124,7 +126,9 @@ export class Firehose implements PublisherSink {
     this.isTracing = true;
     const copy = this.copyOf(message, routingKey, extra);
     const matches: Matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, copy);
-    const targets = matches.queues.map((queue) => this.writer.target(queue));
+    // Tracing blocks no publisher, so a blocked queue gets no copy.
+    const free = matches.queues.filter((queue) => this.peerAlarms.reasonFor(queue) === null);
+    const targets = free.map((queue) => this.writer.target(queue));
     if (targets.length > 0) this.writer.write(targets, copy, ++this.lastToken);
     this.isTracing = false;
   }

@@ -5,6 +5,7 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ClientEvents } from './client-events.ts';
+import type { PeerAlarms } from './peer-alarms.ts';
 import type { HolderId } from './queue/queue.ts';
 import type { Identity, Session } from './session.ts';
 
@@ -12,6 +13,7 @@ export interface BrokerForFrontEnds {
   readonly clock: Clock;
   readonly turn: TurnQueue;
   readonly alarms: AlarmBoard;
+  readonly peerAlarms: PeerAlarms;
   readonly events: ClientEvents;
   readonly connections: ConnectionRegistry;
   /**

@@ -1,5 +1,6 @@
 /**
- * The state of one publisher for one queue: unanswered publishes, and publishes that wait for a new leader.
+ * The state of one publisher for one queue: unanswered publishes, and publishes that wait for a new leader or for
+ * the end of an alarm.
  *
  * To keep the order after the answer `moved`, new messages are buffered too. When the old leader has answered
  * everything, the buffered messages are published again in the order of their tokens.
@@ -25,6 +26,11 @@ export class PublishTarget {
   attempts: number;
   /** False while the queue applies back-pressure. */
   isFlowOpen: boolean;
+  /** Why publishes are buffered during the alarm of another node; otherwise null. */
+  alarm: string | null;
+  /** The publishes that were buffered because of `alarm`. */
+  heldCount: number;
+  heldBytes: number;
   /** The buffered publishes, sorted by token. */
   readonly buffered: RingQueue<HeldPublish>;
 
@@ -35,6 +41,9 @@ export class PublishTarget {
     this.isAway = false;
     this.attempts = 0;
     this.isFlowOpen = true;
+    this.alarm = null;
+    this.heldCount = 0;
+    this.heldBytes = 0;
     this.buffered = new RingQueue<HeldPublish>();
   }
 

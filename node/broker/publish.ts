@@ -157,6 +157,16 @@ export class BrokerPublisher implements Publisher {
     return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;
   }
 
+  alarmFor(route: Route, message: Message): string | null {
+    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+    const { peerAlarms } = this.context;
+    if (!peerAlarms.isAny) return null;
+    const isPerMessage = route.isPerMessage || message.extraRoutingKeys.length > 0;
+    const queues = isPerMessage ? this.walk(route, message).queues : route.targets.map((it) => it.destination);
+    const blocked = queues.find((queue) => !queue.isBestEffort && peerAlarms.reasonFor(queue) !== null);
+    return peerAlarms.reasonFor(blocked ?? null);
+  }
+
   mayStore(route: Route, message: Message): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     if (route.isPerMessage || message.extraRoutingKeys.length > 0 || !this.isCurrent(route)) return true;

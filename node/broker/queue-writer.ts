@@ -10,6 +10,9 @@
  * with `isPatient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
  * the queues of QoS 0 subscriptions (best-effort.ts).
  *
+ * Messages for a queue that the alarm of another node blocks are held here, if the sink has `onBlocked`. The other
+ * queues of such a message get it at once.
+ *
  * Hot path: `write` and `onPublished`.
  */
 import type { Clock } from '../../proto/base/clock.ts';
@@ -20,6 +23,7 @@ import type { Message } from '../../proto/entry/message.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
 import type { BestEffortWriter } from './best-effort.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
+import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from './peer-alarms.ts';
 import { PublishTarget } from './publish-target.ts';
 import type { DeadlineItem, Deadlines } from './queue/context.ts';
 import { DYING_BYTES_MAX, DYING_COUNT_MAX } from './queue/dying.ts';
@@ -46,6 +50,9 @@ export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
 const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
 
+/** Estimated memory of a closed publisher, with its connection, that its held messages keep alive. */
+const HELD_OVERHEAD_BYTES = 16 * 1024;
+
 const ATTEMPTS_PER_TURN = 3;
 const RETRY_MS_MIN = 10;
 const RETRY_MS_MAX = 500;
@@ -56,11 +63,12 @@ export interface QueueWriterContext {
   readonly turn: TurnQueue;
   readonly deadlines: Deadlines;
   readonly store: Pick<MessageStore, 'hurry'>;
+  readonly peerAlarms: PeerAlarms;
   /** Null for the writers that it uses itself. */
   readonly bestEffort: BestEffortWriter | null;
 }
 
-export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
+export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   deadlineIndex = -1;
@@ -71,6 +79,13 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   private readonly tracker = new ConfirmTracker();
   private readonly targets = new LazyMap<number, PublishTarget>();
   private readonly movedTargets = new LazySet<PublishTarget>();
+  /** Null if the sink ignores the alarms of other nodes. */
+  private readonly peerAlarms: PeerAlarms | null;
+  private readonly blockedTargets = new LazySet<PublishTarget>();
+  private block: PeerBlock | null = null;
+  /** Whether the node held too many messages already when `block` began. */
+  private isSurplus = false;
+  private isCheckDue = false;
   private lastQueue: Queue | null = null;
   private lastTarget: PublishTarget | null = null;
   private pruneAt = TARGETS_BEFORE_PRUNING;
@@ -83,6 +98,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     this.context = context;
     this.sink = sink;
     this.isPatient = isPatient;
+    this.peerAlarms = sink.onBlocked === undefined ? null : context.peerAlarms;
   }
 
   /** Returns the target for a queue, and creates it on first use. */
@@ -99,6 +115,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
 
   /** Publishes a message. @param targets at least one, without duplicates */
   write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
+    if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(target);
     let isPending = false;
     let isRejected = false;
     for (let i = 0; i < targets.length; i++) {
@@ -128,9 +145,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     for (const { destination } of targets) if (!destination.isBestEffort) destination.queue.hurry?.();
   }
 
-  /** Stops calls of the sink. Pending publishes are still completed. */
+  /** Stops calls of the sink. Pending publishes are still completed, unless the node has no room to hold them. */
   close(): void {
     this.isClosed = true;
+    if (this.block !== null && this.isSurplus && this.context.peerAlarms.isFull) this.discardHeld(this.block);
+    this.updateWatch();
   }
 
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
@@ -156,8 +175,9 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
 
   /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
   flush(): void {
+    if (this.isCheckDue) this.checkAlarms();
     for (const target of [...this.movedTargets.values()]) {
-      if (target.outstanding === 0) this.askAgain(target);
+      if (target.outstanding === 0 && target.alarm === null) this.askAgain(target);
     }
   }
 
@@ -167,10 +187,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   }
 
   private give(target: PublishTarget, message: Message, token: number): PublishOutcome {
-    if (target.destination.isBestEffort && !this.isPatient && this.context.bestEffort !== null) {
-      this.context.bestEffort.write(target.destination, message);
+    if (this.isBestEffort(target)) {
+      this.context.bestEffort!.write(target.destination, message);
       return PublishOutcome.accepted;
     }
+    if (target.alarm !== null) return this.hold(target, message, token);
     if (target.isMoved) {
       if (target.isAway && !message.isPersistent) return PublishOutcome.rejected;
       target.buffer(token, message);
@@ -187,6 +208,10 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     this.markMoved(target);
     if (target.outstanding === 0) this.retryLater(target);
     return PublishOutcome.pending;
+  }
+
+  private isBestEffort({ destination }: PublishTarget): boolean {
+    return destination.isBestEffort && !this.isPatient && this.context.bestEffort !== null;
   }
 
   private answered(token: number, isRejected: boolean): void {
@@ -262,9 +287,91 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
       target.isAway = true;
       return PublishOutcome.moved;
     }
-    const { count, bytes } = this.tracker;
+    let { count, bytes } = this.tracker;
+    for (const blocked of this.blockedTargets.values()) {
+      count -= blocked.heldCount;
+      bytes -= blocked.heldBytes;
+    }
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX;
     return this.isPatient && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+  }
+
+  // Cold: another node has an alarm.
+
+  onPeerAlarms(): void {
+    this.isCheckDue = true;
+    this.context.turn.markDirty(this);
+  }
+
+  /** Blocks the target if its queue is blocked. Only `checkAlarms` frees it, so that held messages come first. */
+  private checkAlarm(target: PublishTarget): void {
+    if (target.alarm !== null || this.isBestEffort(target)) return;
+    target.alarm = this.context.peerAlarms.reasonFor(target.destination);
+    if (target.alarm === null) return;
+    this.blockedTargets.add(target);
+    this.countHeld(target, HELD_OVERHEAD_BYTES);
+    this.tellBlock();
+  }
+
+  private checkAlarms(): void {
+    this.isCheckDue = false;
+    for (const target of [...this.blockedTargets.values()]) {
+      const alarm = this.context.peerAlarms.reasonFor(target.destination);
+      if (alarm === null) this.free(target);
+      else target.alarm = alarm;
+    }
+    // A paused publisher writes nothing, and would not learn why its queue does not answer.
+    if (!this.isFlowOpen && !this.isClosed) {
+      for (const target of this.targets.values()) if (target.outstanding > 0) this.checkAlarm(target);
+    }
+    this.tellBlock();
+  }
+
+  private hold(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    target.buffer(token, message);
+    target.heldCount++;
+    this.countHeld(target, message.memoryBytes);
+    return PublishOutcome.pending;
+  }
+
+  private countHeld(target: PublishTarget, bytes: number): void {
+    target.heldBytes += bytes;
+    this.context.peerAlarms.heldBytes += bytes;
+  }
+
+  private free(target: PublishTarget): void {
+    this.blockedTargets.delete(target);
+    this.countHeld(target, -target.heldBytes);
+    target.heldCount = 0;
+    target.alarm = null;
+    if (target.isMoved) return; // `flush` retries it
+    target.isMoved = true; // so that new messages wait behind the held ones
+    this.movedTargets.add(target);
+    this.askAgain(target);
+  }
+
+  private discardHeld({ what }: PeerBlock): void {
+    this.context.peerAlarms.reportLoss(what);
+    for (const target of [...this.blockedTargets.values()]) {
+      while (target.buffered.length > 0) this.answered(target.buffered.shift()!.token, true);
+      this.free(target);
+    }
+    this.tellBlock();
+  }
+
+  private tellBlock(): void {
+    const [first] = this.blockedTargets.values();
+    const what = first?.alarm ?? null;
+    if (what === (this.block?.what ?? null)) return;
+    if (this.block === null) this.isSurplus = this.context.peerAlarms.isFull;
+    this.block = what === null ? null : { what, sinceMs: this.block?.sinceMs ?? this.context.clock.wallMs() };
+    this.updateWatch();
+    if (what === null || !this.isClosed) this.sink.onBlocked?.(this.block);
+  }
+
+  private updateWatch(): void {
+    if (this.block !== null || !(this.isFlowOpen || this.isClosed)) this.peerAlarms?.watch(this);
+    else this.peerAlarms?.unwatch(this);
   }
 
   // Cold: back-pressure.
@@ -292,13 +399,14 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     const isOpen = this.closedTargets === 0 && !this.isOverLimit;
     if (isOpen === this.isFlowOpen) return;
     this.isFlowOpen = isOpen;
+    this.updateWatch();
     if (!this.isClosed) this.sink.onPublisherFlow(isOpen);
   }
 
   /** Removes idle targets of deleted queues, so that publishing to many temporary queues does not leak memory. */
   private prune(): void {
     for (const [id, target] of this.targets.entries()) {
-      if (target.destination.isGone && target.isIdle) this.targets.delete(id);
+      if (target.destination.isGone && target.isIdle && target.alarm === null) this.targets.delete(id);
     }
     this.lastQueue = null;
     this.lastTarget = null;

@@ -15,6 +15,7 @@ import type { Message } from '../../proto/entry/message.ts';
 import type { Rights } from '../access/access.ts';
 import type { ClientEvents } from './client-events.ts';
 import type { MessageStamp } from './message-stamp.ts';
+import type { PeerBlock } from './peer-alarms.ts';
 import type { ConsumerSink, Queue } from './queue/queue.ts';
 import type { Refusal } from './refusal.ts';
 
@@ -100,6 +101,11 @@ export interface PublisherSink {
    * that it has already read may still be published.
    */
   onPublisherFlow(isOpen: boolean): void;
+  /**
+   * If a sink has this method, its messages wait on this node while the alarm of another node blocks their queue. The
+   * protocol must then stop reading publishes until it gets null. That call also follows after `Publisher.close`.
+   */
+  onBlocked?(block: PeerBlock | null): void;
 }
 
 /** Publishes the messages of one channel. They reach each queue in the order of the `publish` calls. */
@@ -132,9 +138,11 @@ export interface Publisher {
    * @param message null if it is not known yet; the result is then true for a route that depends on it
    */
   wouldRoute(route: Route, message: Message | null): boolean;
+  /** Returns the alarm of another node that blocks a queue of the message, or null. */
+  alarmFor(route: Route, message: Message): string | null;
   /** Returns false only if it is certain that no queue of the route stores the message durably. */
   mayStore(route: Route, message: Message): boolean;
-  /** Stops calls of the sink. Pending messages still go to their queues. */
+  /** Stops calls of the sink. Pending messages still go to their queues, except as `HELD_BYTES_MAX` says. */
   close(): void;
 }
 

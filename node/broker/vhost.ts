@@ -24,6 +24,8 @@ export class QueueDestination {
   /** True if the queue serves only subscriptions that promise "at most once". See best-effort.ts. */
   isBestEffort: boolean;
   bestEffortInput: BestEffortInput | null;
+  /** For an inlet: returns the queue that stores its messages. */
+  findStore: (() => QueueDestination | null) | null;
   private qos0Members: number;
 
   constructor(queue: LiveQueue) {
@@ -33,6 +35,7 @@ export class QueueDestination {
     this.lastAddress = null;
     this.isBestEffort = sessionOfQueue(queue.definition.name)?.isQos0 === true;
     this.bestEffortInput = null;
+    this.findStore = null;
     this.qos0Members = 0;
   }
 

@@ -12,6 +12,7 @@ import { HeapLimit } from '../alarms/heap-limit.ts';
 import { memoryLimits } from '../alarms/memory-monitor.ts';
 import { MetadataWarnings } from '../alarms/metadata-warnings.ts';
 import { NodeAlarms } from '../alarms/node-alarms.ts';
+import { watchPeerAlarms } from '../alarms/peer-alarm-watch.ts';
 import { SCRUB_TICK_MS, Scrubber } from '../alarms/scrubber.ts';
 import { totalMemoryBytes } from '../alarms/total-memory.ts';
 import { UserWarnings } from '../alarms/user-warnings.ts';
@@ -104,6 +105,7 @@ export async function loadBroker(
   stops.add(exchangeTypes.subscribe((type) => metadataWarnings.checkAgain(type === null ? 'policies' : 'exchanges')));
   for (const _ of metadataWarnings.load()) await new Promise<void>((resolve) => setImmediate(resolve));
   if (broker.leaderships !== null) node.replicate(broker.leaderships, broker.alarms);
+  if (node.health !== null) watchPeerAlarms(node, node.health, broker.peerAlarms);
   stops.own(brokerClock).start(broker);
   return { broker, permissions };
 }

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HELD_BYTES_MAX } from '../../node/broker/peer-alarms.ts';
 import { BLOCKED_PROBE_MS } from '../../node/network/input/reading-gate.ts';
 import { openClient, TestClient } from './support/client.ts';
 
@@ -45,6 +46,36 @@ test('a blocked client that closes a channel is answered, and its later messages
   client.broker.alarms.raise(null);
   assert.deepEqual(await client.names(), ['0 connection.unblocked']);
   assert.deepEqual(bodiesOf(client), ['a', 'b']);
+});
+
+const peerBlock = { what: 'low on disk on node rabbit@b', sinceMs: 0 };
+
+test('the alarm of another node blocks a client until its message is passed on, even if the channel has closed', async () => {
+  const client = await (await openClient()).openChannel(2);
+  client.publish(1, 'held');
+  const { sink } = client.session.publishers[0]!;
+  sink.onBlocked!(peerBlock);
+  client.send(1, channelClose);
+  client.publish(2, 'next');
+  client.broker.alarms.raise('low on memory');
+  client.broker.alarms.raise(null);
+  assert.deepEqual(await client.names(), ['0 connection.blocked', '1 channel.close-ok']);
+  assert.deepEqual(bodiesOf(client), ['held']);
+  sink.onBlocked!(null);
+  assert.deepEqual(await client.names(), ['0 connection.unblocked']);
+  assert.deepEqual(bodiesOf(client), ['held', 'next']);
+});
+
+test('a client cannot close while the node has no room for its message to a blocked queue', async () => {
+  const client = await openClient();
+  client.broker.peerAlarms.heldBytes = HELD_BYTES_MAX + 1;
+  client.publish(1, 'held');
+  const { sink } = client.session.publishers[0]!;
+  sink.onBlocked!(peerBlock);
+  client.send(1, channelClose);
+  assert.deepEqual(await client.names(), ['0 connection.blocked']);
+  sink.onBlocked!(null);
+  assert.deepEqual(await client.names(), ['0 connection.unblocked', '1 channel.close-ok']);
 });
 
 test('a client that uses a channel for each message gets about 64 KiB through each alarm', async () => {

@@ -173,7 +173,7 @@ export class NodeExplainOperations implements ExplainOperations {
     const alarms = await this.alarms();
     const explanation = explainConnection({
       ...state,
-      alarms: alarms.filter((node) => node.nodeName === state.nodeName),
+      alarms: alarms.filter((node) => node.nodeName === state.nodeName || state.heldBy?.endsWith(` ${node.nodeName}`)),
     });
     return nameApplications(explanation, this.parts.objects);
   }

@@ -17,6 +17,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'leader-down': 'Unavailable',
     'lost-disk': 'Lost disk',
     'messages-lost': 'Possible loss',
+    'memory-alarm': 'Alarm',
     minority: 'Minority',
     'no-consumers': 'No consumers',
     'no-credit': 'No credit',

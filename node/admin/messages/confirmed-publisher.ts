@@ -1,13 +1,16 @@
 /** A `Publisher` that returns a promise for each confirm, for callers on the control plane. */
 import type { Message } from '../../../proto/entry/message.ts';
+import type { PeerBlock } from '../../broker/peer-alarms.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
 
 export class ConfirmedPublisher implements PublisherSink {
   readonly publisher: Publisher;
   private readonly pending = new Map<number, (result: PublishResult) => void>();
   private lastToken = 0;
-  /** This promise is resolved whenever no queue applies back-pressure. */
+  /** This promise is resolved whenever no queue applies back-pressure or is blocked. */
   whenOpen = Promise.resolve();
+  peerBlock: PeerBlock | null = null;
+  private isFlowOpen = true;
   private open: (() => void) | null = null;
 
   constructor(session: Session, channelNumber = 0) {
@@ -37,10 +40,17 @@ export class ConfirmedPublisher implements PublisherSink {
     this.pending.delete(token);
   }
 
+  onBlocked(block: PeerBlock | null): void {
+    this.peerBlock = block;
+    this.onPublisherFlow(this.isFlowOpen);
+  }
+
   onPublisherFlow(isOpen: boolean): void {
+    this.isFlowOpen = isOpen;
+    if (this.isOpen === (isOpen && this.peerBlock === null)) return;
     this.open?.();
     this.open = null;
-    if (isOpen) return;
+    if (isOpen && this.peerBlock === null) return;
     this.whenOpen = new Promise((resolve) => {
       this.open = resolve;
     });

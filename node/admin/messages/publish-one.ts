@@ -33,6 +33,8 @@ export async function publishOne(session: Session, request: PublishRequest, budg
     false,
   );
   if (message instanceof Refusal) throw message;
+  const alarm = confirmed.publisher.alarmFor(route, message);
+  if (alarm !== null) throw unavailable(`publishing is blocked: ${alarm}`);
   const { memoryBytes } = message;
   budget.bytes += memoryBytes;
   const published = confirmed.publish(route, message);

@@ -67,6 +67,15 @@ export class TransferTarget {
       : null;
   }
 
+  /** Returns the alarm of another node that blocks a queue of these copies, or null. */
+  alarmFor(copies: readonly Copy[]): string | null {
+    for (const { route, message } of copies) {
+      const alarm = this.confirmed.publisher.alarmFor(route, message);
+      if (alarm !== null) return alarm;
+    }
+    return null;
+  }
+
   /** Resolves with true when the copy is safe in its queues. */
   async publish({ route, message }: Copy): Promise<boolean> {
     const current = this.currentRoute(route);

@@ -87,13 +87,13 @@ export class Transfer {
       until = answer.until;
       nextBatchMs = startMs + (1000 * answer.messages.length) / rate;
     }
-    return 'finished';
+    return status.state === 'blocked' ? 'cancelled' : 'finished';
   }
 
   /** Waits for the given time, and for the end of alarms and back-pressure. */
-  private async waitUntil(atMs: number): Promise<void> {
+  private async waitUntil(atMs: number, copies: readonly Copy[] = []): Promise<void> {
     while (!this.isCancelled) {
-      const reason = this.whyBlocked();
+      const reason = this.whyBlocked(copies);
       this.status.state = reason === null ? 'running' : 'blocked';
       this.status.reason = reason ?? '';
       const waitMs = reason === null ? atMs - performance.now() : RETRY_MS;
@@ -102,15 +102,18 @@ export class Transfer {
     }
   }
 
-  private whyBlocked(): string | null {
+  private whyBlocked(copies: readonly Copy[]): string | null {
     if (this.target === null || this.request.isDryRun) return null;
-    return this.alarms.reason ?? (this.target.isOpen ? null : 'the target applies back-pressure');
+    const alarm = this.alarms.reason ?? this.target.alarmFor(copies);
+    return alarm ?? (this.target.isOpen ? null : 'the target applies back-pressure');
   }
 
   private async publish(target: TransferTarget, messages: readonly PeekedMessage[]): Promise<void> {
     // All checks come first, so that a refusal does not leave half a batch in both queues.
     const copies = await this.copiesOf(target, messages);
     if (this.request.isDryRun) return;
+    await this.waitUntil(0, [...copies.values()]);
+    if (this.status.state === 'blocked') return; // cancelled while it waited
     const confirmed: string[] = [];
     const confirms = [...copies].map(async ([id, copy]) => {
       if (await target.publish(copy)) confirmed.push(id);

@@ -39,7 +39,7 @@ export interface ChannelHost {
   nextHolderId(): HolderId;
   send(channelNumber: number, method: Method): void;
   /** Notified of publishes, so that it can pause the connection during an alarm. */
-  readonly alarmBlocker: Pick<AlarmBlocker, 'onPublishing' | 'onBody'>;
+  readonly alarmBlocker: Pick<AlarmBlocker, 'onPublishing' | 'onBody' | 'onPeerBlock'>;
   /**
    * Stops reading the client's socket until `resumeReading` has been called for every `reason` given. `what` is shown
    * to operators.

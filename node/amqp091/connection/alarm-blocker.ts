@@ -3,6 +3,9 @@
  * is paused and gets `connection.blocked`. Connections that do not publish continue. Also reports when memory is
  * critical.
  *
+ * The alarm of another node applies in the same way, from the first publish to a queue that it blocks until that message
+ * can be passed on.
+ *
  * The node reads a little more input from a blocked connection, to detect that the client is closing. If it finds
  * `connection.close` or a step before it (`basic.cancel`, `channel.close`), the frames up to there are processed and the
  * client gets its answer, unless memory is critical. A client may go on publishing after such a step, so the bytes that
@@ -14,8 +17,11 @@
  * Source: behaviour 150.
  */
 import { CloseSearch } from '../../../proto/amqp091/close-search.ts';
+import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { every, type TimerHandle } from '../../base/timers.ts';
 import type { AlarmBoard, AlarmListener } from '../../broker/front-end.ts';
+import type { PeerBlock } from '../../broker/peer-alarms.ts';
+import type { PublisherSink } from '../../broker/session.ts';
 import { BLOCKED_PROBE_MS } from '../../network/input/reading-gate.ts';
 import type { Connection } from './connection.ts';
 
@@ -23,12 +29,17 @@ import type { Connection } from './connection.ts';
 const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
 /** When this many bytes have passed before closing steps during one alarm, further steps wait. */
 const PASSED_BYTES_MAX = 64 * 1024;
+/** The reason in connection.blocked is a short string. Names of nodes are ASCII. */
+const REASON_LENGTH_MAX = 255;
 
 export class AlarmBlocker implements AlarmListener {
   isBlocked = false;
   isMemoryCritical = false;
   private readonly connection: Connection;
   private readonly board: AlarmBoard;
+  /** The channels, open or closed, whose messages wait for another node. */
+  private readonly peerBlocks = new LazyMap<PublisherSink, PeerBlock>();
+  private isStopped = false;
   private isAlarmed = false;
   private isBlockedSaid = false;
   private probe: TimerHandle | null = null;
@@ -43,6 +54,21 @@ export class AlarmBlocker implements AlarmListener {
     this.board = board;
   }
 
+  /** The oldest alarm of another node for which a message of this connection waits. */
+  get peerBlock(): PeerBlock | null {
+    const [first] = this.peerBlocks.values();
+    return first ?? null;
+  }
+
+  private get reason(): string | null {
+    return this.board.reason ?? this.peerBlock?.what ?? null;
+  }
+
+  /** True if a blocked client may not leave more messages behind, even if it closes. */
+  private get isOutOfRoom(): boolean {
+    return this.isMemoryCritical || (this.peerBlocks.size > 0 && this.connection.context.broker.peerAlarms.isFull);
+  }
+
   /** Starts to apply the alarms. Call it when the connection is open. */
   start(): void {
     this.board.subscribe(this);
@@ -52,13 +78,25 @@ export class AlarmBlocker implements AlarmListener {
 
   stop(): void {
     this.board.unsubscribe(this);
+    this.isStopped = true;
     this.isAlarmed = false;
     this.unblock(); // the client may have to answer connection.close
   }
 
-  onAlarm(reason: string | null): void {
-    this.isAlarmed = reason !== null;
-    if (reason === null) this.onAlarmEnd();
+  onPeerBlock(channel: PublisherSink, block: PeerBlock | null): void {
+    if (this.isStopped) return;
+    if (block === null) this.peerBlocks.delete(channel);
+    else this.peerBlocks.set(channel, block);
+    this.onAlarm();
+    if (block === null) return;
+    // The client may send nothing more until it has its confirm.
+    this.sayBlocked();
+    if (!this.isBlocked && this.connection.context.broker.peerAlarms.isFull) this.startBlocking(null);
+  }
+
+  onAlarm(): void {
+    this.isAlarmed = this.reason !== null;
+    if (!this.isAlarmed) this.onAlarmEnd();
     const { isMemoryCritical } = this.board;
     if (isMemoryCritical === this.isMemoryCritical) return;
     this.isMemoryCritical = isMemoryCritical;
@@ -83,7 +121,7 @@ export class AlarmBlocker implements AlarmListener {
 
   /** Called for basic.cancel and channel.close. The alarm applies to the publishes after them. */
   onClosingStep(): void {
-    this.isAlarmed = this.board.reason !== null;
+    this.isAlarmed = this.reason !== null;
   }
 
   /** Like `onPublishing`, for a part of a large body. The part is still accepted. */
@@ -115,7 +153,7 @@ export class AlarmBlocker implements AlarmListener {
 
   /** Suspends the alarm and returns true, if the input may be processed up to the method that the search has found. */
   private passIfClosing({ isFound, stepAt }: CloseSearch): boolean {
-    if (this.isMemoryCritical || !(isFound || (stepAt >= 0 && this.passedBytes < PASSED_BYTES_MAX))) return false;
+    if (this.isOutOfRoom || !(isFound || (stepAt >= 0 && this.passedBytes < PASSED_BYTES_MAX))) return false;
     if (stepAt >= 0) this.passedBytes += this.publishBytes + stepAt;
     this.isAlarmed = false;
     return true;
@@ -123,17 +161,21 @@ export class AlarmBlocker implements AlarmListener {
 
   private startBlocking(search: CloseSearch | null): void {
     const { connection } = this;
-    const reason = this.board.reason ?? '';
     this.isBlocked = true;
     this.search = search;
-    connection.pauseReading('alarm', reason);
+    connection.pauseReading('alarm', this.reason ?? '');
     if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) connection.socket.resume();
     if (connection.heartbeatSeconds === 0) {
       this.probe = every(connection.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
     }
+    this.sayBlocked();
+  }
+
+  private sayBlocked(): void {
+    const { connection } = this;
     if (!connection.capabilities.connectionBlocked || this.isBlockedSaid) return;
     this.isBlockedSaid = true;
-    connection.sendMethod({ name: 'connection.blocked', reason });
+    connection.sendMethod({ name: 'connection.blocked', reason: (this.reason ?? '').slice(0, REASON_LENGTH_MAX) });
   }
 
   private unblock(): void {

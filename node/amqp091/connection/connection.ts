@@ -345,7 +345,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
       protocol: `AMQP ${this.version}`,
       authMechanism: this.handshake.mechanism,
       state: this.listedState(),
-      heldBy: this.gate.heldBy,
+      heldBy: this.alarmBlocker.peerBlock ?? this.gate.heldBy,
       heartbeatSeconds: this.heartbeatSeconds,
       frameMax: this.tunedFrameMax,
       channelMax: this.channelMax,
@@ -357,7 +357,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
 
   private listedState(): ConnectionStatus['state'] {
     if (this.state !== 'running') return this.state === 'handshake' ? 'starting' : 'closing';
-    if (this.alarmBlocker.isBlocked) return 'blocked';
+    if (this.alarmBlocker.isBlocked || this.alarmBlocker.peerBlock !== null) return 'blocked';
     if (this.context.broker.alarms.reason !== null) return 'blocking';
     return this.gate.isOpen ? 'running' : 'flow';
   }

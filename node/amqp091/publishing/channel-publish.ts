@@ -15,6 +15,7 @@ import type { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { Undecided } from '../../access/access.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
+import type { PeerBlock } from '../../broker/peer-alarms.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult } from '../../broker/session.ts';
 import { CachedRoute, RouteCache } from '../../network/input/route-cache.ts';
@@ -247,6 +248,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     const { host, number } = this.channel;
     if (isOpen) host.resumeReading(`flow:${number}`);
     else host.pauseReading(`flow:${number}`, `a queue that channel ${number} publishes to`);
+  }
+
+  onBlocked(block: PeerBlock | null): void {
+    this.channel.host.alarmBlocker.onPeerBlock(this, block);
   }
 
   onConfirmsSent(): void {

@@ -7,6 +7,8 @@
  * counted if it has no exchange or queue, would cycle for ever, or has a full x-death. An exchange that cannot route it
  * counts as a target that rejects its copy.
  *
+ * If the alarm of another node blocks a target, its copies wait. Only their sources stop, at their own limits.
+ *
  * A target can overflow and dead-letter in turn. Such nested calls are queued, which bounds the depth of the stack.
  */
 
@@ -29,6 +31,7 @@ const SHORT_STRING_BYTES_MAX = 255;
 const TOLD_MAX = 1000;
 
 const REFUSED = 'a queue that they go to refuses them: it is full, or its node is down';
+const BLOCKED = 'their own queue has refused them, and an alarm blocks a queue that they go to';
 const NOT_ROUTED = 'the type of an exchange that they go through is missing on this node, or has failed';
 
 interface DeadMessage {
@@ -56,6 +59,7 @@ interface WaitingLetter {
 
 export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   private readonly clock: QueueWriterContext['clock'];
+  private readonly peerAlarms: QueueWriterContext['peerAlarms'];
   private readonly topology: Topology;
   private readonly router: Router;
   private readonly writer: QueueWriter;
@@ -78,6 +82,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   ) {
     this.onNote = onNote;
     this.clock = context.clock;
+    this.peerAlarms = context.peerAlarms;
     this.topology = topology;
     this.router = router;
     this.writer = new QueueWriter(context, this, true);
@@ -116,6 +121,8 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     this.isWriterOpen = isOpen;
     this.tellRoom();
   }
+
+  onBlocked(): void {}
 
   private tellRoom(): void {
     if (!this.isOpen) return;
@@ -192,7 +199,11 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     if (settings.isDeadLetterKept && sink !== null) {
       return this.patient.send(destinations, copy.message, sink, dead.token) ? 'patient' : 'done';
     }
-    const targets = destinations.map((destination) => this.writer.target(destination));
+    // Without a sink, no source limits the copies that would wait.
+    const free = sink === null ? destinations.filter((it) => this.peerAlarms.reasonFor(it) === null) : destinations;
+    if (free.length < destinations.length) this.lose(dead.queue, BLOCKED);
+    if (free.length === 0) return 'done';
+    const targets = free.map((destination) => this.writer.target(destination));
     const result = this.writer.write(targets, copy.message, token);
     if (result === PublishResult.rejected) return this.lose(dead.queue, REFUSED);
     return result === PublishResult.pending ? 'pending' : 'done';

@@ -84,6 +84,9 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
     this.tellRoom();
   }
 
+  /** Copies for a blocked queue wait, and their sources stop at their own limits. */
+  onBlocked(): void {}
+
   /** Retries the refused copies. */
   advance(): void {
     const copies = this.refused;

@@ -41,6 +41,7 @@ export class Inlet extends UnusableQueue {
     this.queues = queues;
     this.exchange = exchange;
     this.name = name;
+    this.destination.findStore = () => this.find();
   }
 
   /** Returns the internal queue, or null if it does not exist. */

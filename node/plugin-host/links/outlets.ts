@@ -130,7 +130,7 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   }
 
   get isBlocked(): boolean {
-    return this.run.context.broker.alarms.reason !== null;
+    return this.run.context.broker.alarms.reason !== null || this.writer.isBlocked;
   }
 
   send(item: Item): void {

@@ -211,11 +211,12 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
 
   protected describe(): OwnStatus {
     const { node, protocol, socket } = this.connection;
-    const { held } = this;
+    const { peerBlock } = this.confirmed;
+    const held = peerBlock ?? this.held;
     return {
       protocol,
       authMechanism: this.mechanism,
-      state: runningState(node.broker.alarms.reason !== null, held !== null),
+      state: runningState(node.broker.alarms.reason !== null || peerBlock !== null, held !== null),
       heldBy: held === null ? null : { what: held.what, sinceMs: held.sinceMs },
       sendPendingBytes: socket.writableLength,
       clientProperties: {},

@@ -1,5 +1,6 @@
 /** Gives the messages of one run to their queues, in order, and returns a promise for each result. */
 import type { Message } from '../../../proto/entry/message.ts';
+import type { PeerBlock } from '../../broker/peer-alarms.ts';
 import { QueueWriter } from '../../broker/queue-writer.ts';
 import { type PublisherSink, PublishResult } from '../../broker/session.ts';
 import type { QueueDestination } from '../../broker/vhost.ts';
@@ -12,8 +13,9 @@ const CALLS_MAX = 100_000;
 const CALL_BYTES_MAX = 256 * 1024 * 1024;
 
 export class TaskWriter implements PublisherSink {
-  /** False while a queue applies back-pressure. */
-  isFlowOpen = true;
+  /** True while a message waits because of the alarm of another node. */
+  isBlocked = false;
+  private hasRoom = true;
   private readonly run: TaskRun;
   private readonly writer: QueueWriter;
   private readonly line: Line;
@@ -27,6 +29,11 @@ export class TaskWriter implements PublisherSink {
     this.line = new Line(run);
     this.writer = new QueueWriter(run.context.broker.exchangeQueues.context, this);
     run.onEnd(() => this.writer.close());
+  }
+
+  /** False while a queue applies back-pressure or is blocked. */
+  get isFlowOpen(): boolean {
+    return this.hasRoom && !this.isBlocked;
   }
 
   /** @param route called when `isOpen` is true; returns null to reject the message */
@@ -65,6 +72,10 @@ export class TaskWriter implements PublisherSink {
   }
 
   onPublisherFlow(isOpen: boolean): void {
-    this.isFlowOpen = isOpen;
+    this.hasRoom = isOpen;
+  }
+
+  onBlocked(block: PeerBlock | null): void {
+    this.isBlocked = block !== null;
   }
 }

@@ -87,6 +87,8 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
     }
     const route = this.routeOf(target);
     const message = this.messageOf(route, content);
+    const alarm = this.publisher.alarmFor(route, message);
+    if (alarm !== null) throw new HttpRefusal(503, `publishing is blocked by an alarm: ${alarm}`);
     if (keyDigest !== null) {
       if (!hasFeature(context.view, 'idempotency_keys')) {
         throw new HttpRefusal(503, 'Idempotency-Key needs the feature idempotency_keys: upgrade all nodes');

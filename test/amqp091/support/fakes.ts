@@ -3,12 +3,8 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Access, AuthResult, Rights } from '../../../node/access/access.ts';
 import type { TimerHandle, Timers } from '../../../node/base/timers.ts';
 import { ClientEvents } from '../../../node/broker/client-events.ts';
-import type {
-  AlarmBoard,
-  AlarmListener,
-  BrokerForFrontEnds,
-  ClientConnection,
-} from '../../../node/broker/front-end.ts';
+import type { BrokerForFrontEnds, ClientConnection } from '../../../node/broker/front-end.ts';
+import { PeerAlarms } from '../../../node/broker/peer-alarms.ts';
 import {
   type ConsumerSink,
   type HolderId,
@@ -36,6 +32,7 @@ import type { ClientSocket, SocketListener } from '../../../node/network/client-
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { FakeAlarms } from './fake-alarms.ts';
 
 export class FakeTimers implements Timers {
   nowMs = 0;
@@ -307,6 +304,10 @@ export class FakePublisher implements Publisher {
     return this.isStoring;
   }
 
+  alarmFor(): null {
+    return null;
+  }
+
   wouldRoute(): boolean {
     return true;
   }
@@ -420,29 +421,11 @@ export class FakeSession implements Session {
   }
 }
 
-export class FakeAlarms implements AlarmBoard {
-  reason: string | null = null;
-  isMemoryCritical = false;
-  private readonly listeners = new Set<AlarmListener>();
-
-  subscribe(listener: AlarmListener): void {
-    this.listeners.add(listener);
-  }
-
-  unsubscribe(listener: AlarmListener): void {
-    this.listeners.delete(listener);
-  }
-
-  raise(reason: string | null): void {
-    this.reason = reason;
-    for (const listener of this.listeners) listener.onAlarm(reason);
-  }
-}
-
 export class FakeBroker implements BrokerForFrontEnds {
   readonly clock: { monotonicMs(): number; wallMs(): number };
   readonly turn: TurnQueue;
   readonly alarms = new FakeAlarms();
+  readonly peerAlarms = new PeerAlarms(() => {});
   readonly events = new ClientEvents();
   readonly open = new Set<ClientConnection>();
   readonly connections;

@@ -65,7 +65,7 @@ function held({ state, heldBy, heldMs, alarms, sessions }: ConnectionState): Fin
     const alarm = explainAlarms(alarms);
     const text =
       state === 'blocked'
-        ? `The connection is blocked: it published while the node had a resource alarm${since(heldMs)}.`
+        ? `The connection is blocked: it published while its node, or that of a queue, had a resource alarm${since(heldMs)}.`
         : 'The connection will be blocked as soon as it publishes: the node has a resource alarm.';
     const advice = alarm?.advice ?? 'Check the alarms with status.';
     return (state === 'blocked' ? problem : warning)(

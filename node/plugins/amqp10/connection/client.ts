@@ -176,12 +176,17 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     const { socket, outbox, frameBytesMax } = this.connection;
     const { node, settings } = this.context;
     let heldBy: ConnectionStatus['heldBy'] = null;
-    for (const link of this.links.values()) if (link instanceof PublishingLink) heldBy ??= link.heldBy;
+    let peerBlock: ConnectionStatus['heldBy'] = null;
+    for (const link of this.links.values()) {
+      if (!(link instanceof PublishingLink)) continue;
+      heldBy ??= link.heldBy;
+      peerBlock ??= link.peerBlock;
+    }
     return connectionStatus(this, socket, {
       protocol: socket.isWebSocket === true ? 'Web AMQP 1-0' : 'AMQP 1-0',
       authMechanism: this.mechanism,
-      state: runningState(node.broker.alarms.reason !== null, heldBy !== null),
-      heldBy,
+      state: runningState(node.broker.alarms.reason !== null || peerBlock !== null, heldBy !== null),
+      heldBy: peerBlock ?? heldBy,
       heartbeatSeconds: node.settings.heartbeatSeconds,
       frameMax: frameBytesMax,
       channelMax: settings.sessionsMax - 1,

@@ -15,6 +15,7 @@ import { Descriptor } from '../../../../proto/amqp10/values.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { IncomingLinkStatus } from '../../../broker/front-end.ts';
+import type { PeerBlock } from '../../../broker/peer-alarms.ts';
 import { Refusal, resourceText } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
@@ -36,6 +37,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
   readonly messageBytesMax: number;
   /** The tag is the token of a publish, and the position is its delivery id. */
   readonly unconfirmed = new DeliveryTags<PublishingLink>();
+  peerBlock: PeerBlock | null = null;
   private readonly target: Target;
   private readonly publisher: Publisher;
   /** By `to` or by routing key. */
@@ -51,7 +53,12 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
 
   get heldBy(): HoldReason | null {
     const { reason } = this.client.context.node.broker.alarms;
-    return reason === null ? this.backPressure : { what: reason, sinceMs: this.session.blockedAtMs };
+    return reason === null ? this.pause : { what: reason, sinceMs: this.session.blockedAtMs };
+  }
+
+  /** Why the link gets no more credit. */
+  private get pause(): HoldReason | null {
+    return this.peerBlock ?? this.backPressure;
   }
 
   /** Hot path. */
@@ -71,7 +78,16 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
   onPublisherFlow(isOpen: boolean): void {
     const sinceMs = this.client.context.node.broker.clock.wallMs();
     this.backPressure = isOpen ? null : { what: 'back-pressure from a queue', sinceMs };
-    if (isOpen) this.client.surplus.relieve();
+    this.onPauseChanged();
+  }
+
+  onBlocked(block: PeerBlock | null): void {
+    this.peerBlock = block;
+    if (!this.isEnded) this.onPauseChanged();
+  }
+
+  private onPauseChanged(): void {
+    if (this.pause === null) this.client.surplus.relieve();
     this.renewCredit();
   }
 
@@ -90,14 +106,14 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
 
   protected wantedCredit(): number {
     const { linkCredit } = this.client.context.settings;
-    return this.backPressure === null && this.unconfirmed.count < linkCredit ? linkCredit : 0;
+    return this.pause === null && this.unconfirmed.count < linkCredit ? linkCredit : 0;
   }
 
   protected override close(): void {
     super.close();
     this.publisher.close();
     this.target.close();
-    if (this.backPressure !== null) this.client.surplus.relieve();
+    if (this.pause !== null) this.client.surplus.relieve();
   }
 
   /** Hot path. */

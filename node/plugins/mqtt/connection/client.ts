@@ -162,9 +162,10 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
 
   protected describe(): OwnStatus {
     const { connection, terms } = this;
-    const { heldBy } = this.requests;
+    const { peerBlock } = this.publishing;
+    const heldBy = peerBlock ?? this.requests.heldBy;
     const isRunning = connection.state === 'running';
-    const hasAlarm = this.context.node.broker.alarms.reason !== null;
+    const hasAlarm = this.context.node.broker.alarms.reason !== null || peerBlock !== null;
     const subscriptions = () => (connection.state === 'running' ? [...this.session.subscriptions()] : []);
     return {
       protocol: `${connection.socket.isWebSocket === true ? 'Web MQTT' : 'MQTT'} ${VERSION_NAMES[terms.version]}`,

@@ -13,6 +13,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { type AckType, PacketType, type PublishView, type Qos, type Will } from '../../../../proto/mqtt/packets.ts';
 import type { ChannelCounters } from '../../../broker/front-end.ts';
+import type { PeerBlock } from '../../../broker/peer-alarms.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
@@ -33,6 +34,7 @@ const PENDING_BYTES_MAX = 4 * 1024 * 1024;
 
 export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublishing {
   readonly publisher: Publisher;
+  peerBlock: PeerBlock | null = null;
   private readonly client: MqttClient;
   private readonly counters: ChannelCounters;
   private readonly routes: TopicRoutes;
@@ -61,9 +63,11 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
     return this.client.terms.version < 5;
   }
 
-  /** False during back-pressure. */
+  /** False during back-pressure, and while a message waits for another node. */
   get hasRoom(): boolean {
-    return this.isFlowOpen && this.isExactlyOnceOpen && this.pendingBytes < PENDING_BYTES_MAX;
+    return (
+      this.peerBlock === null && this.isFlowOpen && this.isExactlyOnceOpen && this.pendingBytes < PENDING_BYTES_MAX
+    );
   }
 
   get unconfirmedCount(): number {
@@ -154,6 +158,11 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
   onPublisherFlow(isOpen: boolean): void {
     this.isFlowOpen = isOpen;
     if (isOpen) this.client.requests.proceed();
+  }
+
+  onBlocked(block: PeerBlock | null): void {
+    this.peerBlock = block;
+    if (block === null && !this.client.connection.isEnded) this.client.requests.proceed();
   }
 
   private publishTracked(route: Route, message: Message, qos: Qos, packetId: number, isRetained: boolean): void {

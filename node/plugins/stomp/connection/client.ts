@@ -144,11 +144,12 @@ export class StompClient extends SingleChannelClient {
   protected describe(): OwnStatus {
     const { connection, terms } = this;
     const { node, settings } = this.context;
-    const { heldBy } = this.publishing;
+    const { peerBlock } = this.publishing;
+    const heldBy = peerBlock ?? this.publishing.heldBy;
     return {
       protocol: `${connection.socket.isWebSocket === true ? 'Web STOMP' : 'STOMP'} ${terms.version}`,
       authMechanism: this.mechanism,
-      state: runningState(node.broker.alarms.reason !== null, heldBy !== null),
+      state: runningState(node.broker.alarms.reason !== null || peerBlock !== null, heldBy !== null),
       heldBy,
       heartbeatSeconds: Math.ceil(Math.max(terms.sendMs, terms.receiveMs) / 1000),
       frameMax: settings.frameBytesMax,

@@ -12,6 +12,7 @@ import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
 import { every, type TimerHandle } from '../../../base/timers.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
 import { MessageValidator } from '../../../broker/message-validator.ts';
+import type { PeerBlock } from '../../../broker/peer-alarms.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
@@ -41,6 +42,7 @@ export class Publishing implements PublisherSink, AlarmListener {
   readonly publisher: Publisher;
   /** The alarm or back-pressure for which a frame waits. */
   heldBy: HoldReason | null = null;
+  peerBlock: PeerBlock | null = null;
   private readonly client: StompClient;
   private readonly validator: MessageValidator;
   private readonly targets = new LazyMap<string, Target>();
@@ -89,7 +91,7 @@ export class Publishing implements PublisherSink, AlarmListener {
    */
   whenUnblocked(): Promise<void> | null {
     const { alarms, clock } = this.client.context.node.broker;
-    if (this.isFlowOpen && alarms.reason === null) return null;
+    if (this.isFlowOpen && alarms.reason === null && this.peerBlock === null) return null;
     if (this.client.connection.input.endCause !== null) {
       this.client.session.checkRoom('message');
       return null;
@@ -133,6 +135,11 @@ export class Publishing implements PublisherSink, AlarmListener {
   onPublisherFlow(isOpen: boolean): void {
     this.isFlowOpen = isOpen;
     if (isOpen) this.wake();
+  }
+
+  onBlocked(block: PeerBlock | null): void {
+    this.peerBlock = block;
+    if (block === null) this.wake();
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {

@@ -127,11 +127,11 @@ export class Client extends SingleChannelClient {
 
   protected describe(): OwnStatus {
     const { handshake, outbox } = this.connection;
-    const { heldBy, publishers } = this.publishing;
+    const { heldBy, isBlocked, publishers } = this.publishing;
     return {
       protocol: PROTOCOL,
       authMechanism: handshake.mechanism,
-      state: runningState(this.context.node.broker.alarms.reason !== null, heldBy !== null),
+      state: runningState(this.context.node.broker.alarms.reason !== null || isBlocked, heldBy !== null),
       heldBy,
       heartbeatSeconds: handshake.heartbeatSeconds,
       frameMax: handshake.frameMax,

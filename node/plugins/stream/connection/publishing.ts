@@ -15,6 +15,7 @@ import { every } from '../../../base/timers.ts';
 import { permissionRefusal } from '../../../broker/declare/permissions.ts';
 import type { AlarmListener, ConnectionStatus } from '../../../broker/front-end.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
+import type { PeerAlarmWatcher } from '../../../broker/peer-alarms.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';
 import type { Refusal } from '../../../broker/refusal.ts';
 import { APPEND_ENTRIES_MAX, type Stream } from '../../../broker/stream/stream.ts';
@@ -29,7 +30,7 @@ const ANSWER_HEAD_BYTES = 13;
 /** Maximum size of these frames, unless the client has asked for less. */
 const ANSWER_BYTES_MAX = 64 * 1024;
 
-export class Publishing implements AlarmListener {
+export class Publishing implements AlarmListener, PeerAlarmWatcher {
   readonly publishers = new Map<number, Publisher>();
   readonly client: Client;
   readonly meters: PublishMeters;
@@ -39,6 +40,8 @@ export class Publishing implements AlarmListener {
   /** Publishers whose stream has asked for a pause. */
   readonly paused = new Set<Publisher>();
   private isThrottled = false;
+  /** The stream for which a Publish waits during the alarm of another node. */
+  private blockedStream: Stream | null = null;
   private endBlock: (() => void) | null = null;
 
   constructor(client: Client) {
@@ -82,6 +85,8 @@ export class Publishing implements AlarmListener {
     const frame = readPublish(version, bytes, start, end, node.settings.maxMessageBytes);
     const { publisherId, places, filterValues, refused } = frame;
     const publisher = this.publishers.get(publisherId);
+    const peerAlarm = publisher === undefined ? null : this.peerAlarmOf(publisher.stream);
+    if (peerAlarm !== null) return this.block(peerAlarm, publisher!.stream);
     const refusal = publisher === undefined ? noPublisher(publisherId) : publisher.refusal();
     if (refused !== null) {
       this.client.connection.codeOf(new StreamError(refused.codes[0]!, refused.text));
@@ -164,23 +169,41 @@ export class Publishing implements AlarmListener {
 
   close(): void {
     for (const publisher of this.publishers.values()) publisher.close();
-    this.onAlarm(null);
+    this.unblock();
   }
 
   onAlarm(reason: string | null): void {
+    if (reason === null) this.unblock();
+  }
+
+  onPeerAlarms(): void {
+    if (this.blockedStream === null || this.peerAlarmOf(this.blockedStream) === null) this.unblock();
+  }
+
+  /** Hot path. */
+  private peerAlarmOf({ definition }: Stream): string | null {
+    const { peerAlarms, topology } = this.client.context.parts.broker;
+    return peerAlarms.isAny ? peerAlarms.reasonFor(topology.queuesById.get(definition.id) ?? null) : null;
+  }
+
+  private unblock(): void {
     const { endBlock } = this;
-    if (reason !== null || endBlock === null) return;
-    this.client.context.node.broker.alarms.unsubscribe(this);
+    if (endBlock === null) return;
+    const { alarms, peerAlarms } = this.client.context.node.broker;
+    alarms.unsubscribe(this);
+    peerAlarms.unwatch(this);
     this.endBlock = null;
     this.heldBy = null;
     endBlock();
   }
 
-  private block(what: string): Promise<void> {
+  private block(what: string, stream: Stream | null = null): Promise<void> {
     const { context, connection } = this.client;
-    const { alarms, clock } = context.node.broker;
+    const { alarms, peerAlarms, clock } = context.node.broker;
     this.heldBy = { what, sinceMs: clock.wallMs() };
-    alarms.subscribe(this);
+    this.blockedStream = stream;
+    if (stream === null) alarms.subscribe(this);
+    else peerAlarms.watch(this);
     const probe = every(context.node.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
     return new Promise((resolve) => {
       this.endBlock = () => {
