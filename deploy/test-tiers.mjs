@@ -127,6 +127,7 @@ export const longTests = [
   'clustered/starved',
   'clustered/stateful-exchanges',
   'clustered/streams',
+  'clustered/stream-loss',
   'clustered/stream-operations',
   'discovery/stateful-set',
   'fixtures/data-formats',

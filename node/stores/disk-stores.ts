@@ -4,21 +4,21 @@
  * A fault of any store stops the node (`options.onFatal`). A full disk is reported once to the listener of
  * `tellSpace`, even if it affects several stores. `stores.ts` loads this module on demand, because it imports LevelDB.
  */
-import type { MetadataTables, NodeDefinition, TableName } from '../../cluster/metadata/definitions.ts';
+import type { MetadataTables, NodeDefinition, QueueDefinition, TableName } from '../../cluster/metadata/definitions.ts';
 import { fromJson } from '../../cluster/metadata/json-text.ts';
 import { canBeLost, queueNames, rowsLeftBehind } from '../../cluster/metadata/lost-rows.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { lowerBackgroundThread } from '../../storage/database/background-thread.ts';
 import { PAUSE_MS, type Patience } from '../../storage/database/commit-gathering.ts';
 import { StallWatch } from '../../storage/database/stall-watch.ts';
-import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../storage/directory/data-dir.ts';
+import { DATA_DIR_DEFAULTS, type DataDir, openDataDir, STREAM_LIST_VERSION } from '../../storage/directory/data-dir.ts';
 import { TimeFile } from '../../storage/directory/time-notes.ts';
 import { LevelMessageStore } from '../../storage/messages/level-message-store.ts';
 import type { MessageStoreEvents } from '../../storage/messages/message-store.ts';
 import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
-import { openDiskStreams } from './disk-streams.ts';
+import { type DiskStreamEvents, openDiskStreams, streamsExpected } from './disk-streams.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
 import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } from './stores.ts';
 
@@ -94,7 +94,11 @@ async function openIn(
     dataDir.incarnation,
   );
   const replicas = await LevelReplicaStore.open(database, messages);
-  const streams = await openDiskStreams(dataDir, turn, {
+  const cluster = knownCluster(raft.loadedRows, dataDir.diskId, note);
+  const queues = () => parsedRows(raft.loadedRows, 'queues') as QueueDefinition[];
+  const stored = { nodeId: dataDir.diskId, hasOthers: cluster.others.length > 0, queues };
+  const expected = streamsExpected(dataDir.hasStreamList, stored, (text) => options.log.error(text));
+  const streamEvents: DiskStreamEvents = {
     acceptDamage,
     onLoss,
     onDamage: (text) =>
@@ -103,12 +107,16 @@ async function openIn(
     onNoSpace: (error) => space.begin('streams', error),
     onSpaceBack: () => space.end('streams'),
     onWrite: (bytes) => space.onWrite(bytes),
+  };
+  const streams = await openDiskStreams(dataDir, turn, streamEvents, expected).catch(async (error: unknown) => {
+    // Damage or a fault. The other stores have begun work, which must end before their databases close.
+    await Promise.allSettled([messages.close(), raft.close()]);
+    throw error;
   });
   // A failed compaction of the messages may hold the space that another store is waiting for.
   const stopProbing = dataDir.messagesSpace.everySecond(() => space.isFull && messages.database.probe());
   let raising = Promise.resolve();
   const timeNotes = await TimeFile.open(dataDir.path);
-  const cluster = knownCluster(raft.loadedRows, dataDir.diskId, note);
   setTimeout(lowerBackgroundThread, cluster.others.length > 0 ? CATCHING_UP_MS : 0, dataDir.backgroundThread).unref();
   return {
     nodeId: dataDir.diskId,
@@ -118,11 +126,15 @@ async function openIn(
     cluster,
     keepMembers: () => {}, // not needed: the metadata has the members
     keepFeatureLevel: (level) => {
-      raising = dataDir.raiseVersion(level).catch((error: unknown) => {
-        // A fault of the disk. The directory still works, but it is not marked as newer, so an older release could open
-        // it.
-        options.log.warn(`the format of ${dataDir.path} was not written down: ${String(error)}`);
-      });
+      const needsList = level >= STREAM_LIST_VERSION || dataDir.hasStreamList;
+      raising = raising
+        .then(() => (needsList ? streams.store.keepList() : undefined))
+        .then(() => dataDir.raiseVersion(level))
+        .catch((error: unknown) => {
+          // A fault of the disk. The directory still works, but it is not marked as newer, so an older release could open
+          // it.
+          options.log.warn(`the format of ${dataDir.path} was not written down: ${String(error)}`);
+        });
     },
     timeNotes,
     writeBufferBytes,
@@ -151,11 +163,14 @@ async function openIn(
   };
 }
 
+/** A cast of the result is safe: this node wrote the rows, and the store has verified their checksums. */
+function parsedRows(rows: RaftLoaded['rows'], table: TableName): unknown[] {
+  return [...(rows.get(table)?.values() ?? [])].map(fromJson);
+}
+
 function knownCluster(rows: RaftLoaded['rows'], diskId: string, note: MembershipNote | null): KnownCluster {
-  // The casts are safe: this node wrote the rows, and the store has verified their checksums.
-  const parsed = (table: TableName): unknown[] => [...(rows.get(table)?.values() ?? [])].map(fromJson);
-  const nodes = parsed('nodes') as NodeDefinition[];
-  const [cluster] = parsed('cluster') as MetadataTables['cluster'][];
+  const nodes = parsedRows(rows, 'nodes') as NodeDefinition[];
+  const [cluster] = parsedRows(rows, 'cluster') as MetadataTables['cluster'][];
   return clusterOfRows(cluster?.clusterId ?? null, nodes, diskId, note);
 }
 

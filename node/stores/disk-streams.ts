@@ -4,24 +4,77 @@
  * exists again.
  */
 import { join } from 'node:path';
+import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { membersOf } from '../../cluster/metadata/members.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { DataDir } from '../../storage/directory/data-dir.ts';
 import { STREAMS_FOLDER } from '../../storage/directory/data-layout.ts';
 import { DiskFiles } from '../../storage/segments/disk-files.ts';
-import { type SegmentEvents, SegmentStore, STORE_TICK_MS } from '../../storage/segments/segment-store.ts';
+import {
+  type SegmentEvents,
+  SegmentStore,
+  STORE_TICK_MS,
+  type StreamsExpected,
+} from '../../storage/segments/segment-store.ts';
 
 export interface DiskStreams {
   readonly store: SegmentStore;
   close(): Promise<void>;
 }
 
+export interface DiskStreamEvents extends SegmentEvents {
+  onSpaceBack(): void;
+  onWrite(bytes: number): void;
+}
+
+/** The metadata as this node has stored it. */
+export interface StoredCluster {
+  readonly nodeId: string;
+  readonly hasOthers: boolean;
+  queues(): readonly QueueDefinition[];
+}
+
+/**
+ * A replica with a loss may start if another one was in sync. Its open sync keeps it from being elected (rule 45).
+ * @param warn logs the loss
+ */
+export function streamsExpected(
+  hasList: boolean,
+  cluster: StoredCluster,
+  warn: (text: string) => void,
+): StreamsExpected {
+  const { nodeId } = cluster;
+  let known: readonly QueueDefinition[] | null = null;
+  const streams = (): readonly QueueDefinition[] =>
+    (known ??= cluster.queues().filter(({ type }) => type === 'stream'));
+  return {
+    hasList,
+    queueIds: () => streams().flatMap((stream) => (membersOf(stream).includes(nodeId) ? stream.id : [])),
+    repairs: (text, queueId) => {
+      const stream = streams().find(({ id }) => id === queueId);
+      if (stream?.replication?.inSync.some((other) => other !== nodeId) === true) {
+        warn(
+          `queue '${stream.name}' in vhost '${stream.vhost}': ${text}; this replica will fetch the messages from another one`,
+        );
+      } else if (queueId === null && cluster.hasOthers) warn(text);
+      else return false;
+      return true;
+    },
+  };
+}
+
 /** @throws DamageError, or an I/O error */
 export async function openDiskStreams(
   { path, reserve }: Pick<DataDir, 'path' | 'reserve'>,
   turn: TurnQueue,
-  events: SegmentEvents & { onSpaceBack(): void; onWrite(bytes: number): void },
+  events: DiskStreamEvents,
+  expected: StreamsExpected,
 ): Promise<DiskStreams> {
-  const files = await DiskFiles.open(join(path, STREAMS_FOLDER));
+  // Half of the descriptors that no connection may take. LevelDB needs the others.
+  const { total, links } = ownDescriptorLimits();
+  const descriptors = Number.isFinite(total) ? Math.floor((total - links) / 2) : total;
+  const files = await DiskFiles.open(join(path, STREAMS_FOLDER), descriptors);
   files.beforeWrite = async (name, bytes) => {
     events.onWrite(bytes);
     if (!name.endsWith('.segment') || (await reserve.admits(bytes))) return;
@@ -36,7 +89,7 @@ export async function openDiskStreams(
   };
   let store: SegmentStore;
   try {
-    store = new SegmentStore(files, turn, { ...events, onNoSpace });
+    store = new SegmentStore(files, turn, { ...events, onNoSpace }, expected);
   } catch (error) {
     await files.close(); // damage or a fault
     throw error;

@@ -48,7 +48,9 @@ import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 export const DATA_VERSION = 9;
 /** The first format with a journal. Only on Linux does a write with O_DSYNC reach the disk for certain. */
 const JOURNAL_VERSION = process.platform === 'linux' ? 7 : Infinity;
-const STREAMS_VERSION = 8;
+/** The format with streams but without their list, whose absence shows the loss of the folder in later formats. */
+const UNLISTED_STREAMS_VERSION = 8;
+export const STREAM_LIST_VERSION = 9;
 /** The first format that must have the file `last-commits`. Before it, an older release may have run since its last write. */
 const LAST_COMMITS_VERSION = 9;
 const FIRST_DATA_VERSION = 1;
@@ -79,6 +81,8 @@ export interface DataDir {
   readonly diskId: string;
   readonly incarnation: number;
   readonly isNew: boolean;
+  /** Whether the folder `streams` must have its list. */
+  readonly hasStreamList: boolean;
   /** The id of the thread that compacts the databases, if it is known. */
   readonly backgroundThread: number | null;
   readonly messages: JournaledDatabase<LevelDatabase>;
@@ -153,7 +157,7 @@ async function openLocked(
   let version = isNew ? FIRST_DATA_VERSION : await readVersion(path, policy);
   const knownVersion = missing.includes('version') ? FIRST_DATA_VERSION : version;
   const streams = join(path, STREAMS_FOLDER);
-  if (knownVersion >= STREAMS_VERSION && !existsSync(streams)) {
+  if (knownVersion === UNLISTED_STREAMS_VERSION && !existsSync(streams)) {
     reportDamage(policy, `${streams} is missing: the messages of all streams are gone`);
   }
   const raft = await openDatabase(join(path, 'raft'), isNew, RAFT_WRITE_BUFFER_BYTES, true, policy);
@@ -189,7 +193,8 @@ async function openLocked(
     await closeDatabase(lock);
   };
   const databases = { messages, raft, reserve, messagesSpace, raftSpace };
-  return { path, diskId, isNew, ...run, ...databases, accepted, raiseVersion, unlock };
+  const hasStreamList = version >= STREAM_LIST_VERSION;
+  return { path, diskId, isNew, hasStreamList, ...run, ...databases, accepted, raiseVersion, unlock };
 }
 
 /**

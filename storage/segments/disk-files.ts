@@ -8,7 +8,8 @@ import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Done, Files } from './files.ts';
 
-export const OPEN_FILES_MAX = 64;
+/** Maximum number of open files, if the process has enough descriptors. */
+const OPEN_FILES_MAX = 64;
 
 interface OpenFile {
   readonly handle: Promise<FileHandle>;
@@ -20,19 +21,24 @@ export class DiskFiles implements Files {
   /** A write waits for this call, and fails with its error. */
   beforeWrite = async (_name: string, _bytes: number): Promise<void> => {};
   private readonly folder: FileHandle;
+  private readonly openMax: number;
   /** In the order of their last use. */
   private readonly opened = new Map<string, OpenFile>();
 
-  private constructor(path: string, folder: FileHandle) {
+  private constructor(path: string, folder: FileHandle, openMax: number) {
     this.path = path;
     this.folder = folder;
+    this.openMax = openMax;
   }
 
-  /** Opens an existing folder, and syncs it: a killed process may have left names that are not durable. */
-  static async open(path: string): Promise<DiskFiles> {
+  /**
+   * Opens an existing folder, and syncs it: a killed process may have left names that are not durable.
+   * @param descriptors the share of the reserved descriptors that open files may take
+   */
+  static async open(path: string, descriptors = OPEN_FILES_MAX): Promise<DiskFiles> {
     const folder = await open(path, 'r');
     await folder.sync();
-    return new DiskFiles(path, folder);
+    return new DiskFiles(path, folder, Math.max(1, Math.min(descriptors, OPEN_FILES_MAX)));
   }
 
   list(): ReadonlyMap<string, number> {
@@ -99,7 +105,7 @@ export class DiskFiles implements Files {
     this.opened.delete(name);
     this.opened.set(name, file);
     file.users++;
-    if (this.opened.size > OPEN_FILES_MAX) this.forget(this.opened.keys().next().value!);
+    if (this.opened.size > this.openMax) this.forget(this.opened.keys().next().value!);
     try {
       return await work(await file.handle);
     } catch (error) {
@@ -111,7 +117,7 @@ export class DiskFiles implements Files {
   }
 
   /** Closes the file, at once or when its last user has finished. */
-  private forget(name: string): void {
+  forget(name: string): void {
     const file = this.opened.get(name);
     this.opened.delete(name);
     if (file?.users === 0) void closeFile(file);

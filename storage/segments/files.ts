@@ -1,6 +1,7 @@
 /**
  * The folder that holds the files of all streams, on disk or in memory, and the names of these files:
  *
+ *   list                the streams that have files (stream-list.ts)
  *   ID.state            the state of one log, which lists its segments (log-state.ts)
  *   ID.new              the next state, while it is written
  *   ID.removed          the state of a log whose files are being deleted
@@ -24,6 +25,8 @@ export interface Files {
   sync(name: string | null, done: Done): void;
   /** Does nothing if the file does not exist. @param to null removes it */
   move(name: string, to: string | null, done: Done): void;
+  /** Closes the file. An open file stays readable although somebody has deleted it. */
+  forget?(name: string): void;
   /** Returns a number of 48 bits that clients cannot predict. */
   newMarker(): number;
 }

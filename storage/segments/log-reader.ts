@@ -54,7 +54,7 @@ export class LogReader {
         const now = extents.from(from);
         if (now?.file !== file || Math.max(from, now.first) !== first) return again();
         const records = found.slice(0, now.last - first + 1);
-        if (records.length === 0) return this.fail(extent, first, error, done);
+        if (records.length === 0) return this.fail(extent, first, error, () => done(null));
         this.host.reads.remember(file, first + records.length, records.at(-1)!.end);
         done(records.map(({ operation }) => storedEntry(operation.position, operation.entry)));
       });
@@ -73,7 +73,7 @@ export class LogReader {
   }
 
   /** Like `StreamLog.find`, in the extents that end at or after `from`. `done` may run inside the call. */
-  find(key: EntryKey, value: number, from: number, last: number, done: (position: number | null) => void): void {
+  find(key: EntryKey, value: number, from: number, last: number, done: (position: number) => void): void {
     const { extents } = this.writer.state;
     const index = KEYS.indexOf(key);
     const extent = extents.all.find((one) => one.last >= from && one.keys[index]! >= Math.max(value, 0));
@@ -86,7 +86,7 @@ export class LogReader {
       this.run(findKey(writtenPart(extent), key, value, until), ({ record, next }, error) => {
         if (next > until) return until === last ? done(last + 1) : this.find(key, value, until + 1, last, done);
         if (extents.at(next)?.file !== file) return again();
-        if (record === null) return this.fail(extent, next, error, done);
+        if (record === null) return this.fail(extent, next, error, () => done(next));
         this.host.reads.remember(file, next, record.start);
         done(next);
       });
@@ -106,9 +106,9 @@ export class LogReader {
     this.writer.whenWritten(() => this.host.later(call));
   }
 
-  private fail(extent: Extent, position: number, error: Error | null, done: (result: null) => void): void {
+  private fail(extent: Extent, position: number, error: Error | null, done: () => void): void {
     this.host.onDamaged(extent, position, error);
-    this.host.later(() => done(null));
+    this.host.later(done);
   }
 }
 

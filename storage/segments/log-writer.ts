@@ -13,6 +13,7 @@ import { emptyExtent, extend, Segment } from './extents.ts';
 import { type Done, type Files, stateName } from './files.ts';
 import { LogState } from './log-state.ts';
 import { recordHead } from './record.ts';
+import type { StreamList } from './stream-list.ts';
 
 /** Maximum size of a segment, if no entry begins a new one before. */
 const SEGMENT_BYTES_MAX = 64 * 1024 * 1024;
@@ -34,6 +35,7 @@ type Round = Generator<Step, void, void>;
 
 export interface WriterHost {
   readonly files: Files;
+  readonly list: StreamList;
   unwrittenBytes: number;
   newSerial(): number;
   /** Asks for a call of `nextStep`. */
@@ -232,12 +234,13 @@ export class LogWriter {
     yield { isSync: false, run: (done) => this.host.files.write(name, 0, [bytes], done) };
     yield this.sync(name);
     yield this.move(name, stateName(queueId));
-    this.hasFiles = true;
     this.saveCount++;
     yield this.sync(null);
+    this.hasFiles = true;
+    if (this.host.list.lacks(queueId)) yield this.saveList();
   }
 
-  /** Needs no free space. After a crash, the renamed state tells the next start to continue. */
+  /** Needs no free space until the segments are gone. After a crash, the renamed state tells the next start to continue. */
   private *deleteAll(segments: readonly string[]): Round {
     const { queueId } = this.state;
     yield this.move(stateName(queueId), stateName(queueId, 'removed'));
@@ -245,6 +248,7 @@ export class LogWriter {
     yield this.sync(null);
     for (const name of [...segments, stateName(queueId, 'new')]) yield this.move(name, null);
     yield this.sync(null);
+    if (this.host.list.isKept) yield this.saveList();
     yield this.move(stateName(queueId, 'removed'), null);
     yield this.sync(null);
     this.removed = null;
@@ -258,6 +262,10 @@ export class LogWriter {
       if (stored !== NOTHING) this.onStored?.(stored);
       for (const done of waiting) done();
     });
+  }
+
+  private saveList(): Step {
+    return { isSync: false, run: (done) => this.host.list.save(done) };
   }
 
   private sync(name: string | null): Step {

@@ -1,20 +1,40 @@
 /**
- * Loads the log of a stream at the start. After a clean stop, this reads only the state file. After a crash, it also
- * reads the records above the saved watermark, and the end of the tail segment.
+ * Loads the log of a stream at the start. After a clean stop, this reads the state file and the last bytes. After a
+ * crash, it also reads the records above the saved watermark, and the end of the tail segment.
  *
  * An invalid record at the end of the tail is a torn write, unless a later record says that it had been synced.
- * If damage is accepted, every record is read. Lost positions become holes, and a sync is open (rule 45).
+ * If damage is accepted, every record is read. If it is accepted or another replica can repair it, lost positions become
+ * holes, and a sync is open (rule 45).
  */
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { Operation } from '../../proto/entry/operation.ts';
-import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import { isNoSpace } from '../database/key-value.ts';
-import { emptyExtent, extend, Segment } from './extents.ts';
+import { type Extent, emptyExtent, extend, Segment } from './extents.ts';
 import { type Files, segmentName, stateName } from './files.ts';
 import { LogState, missingIn } from './log-state.ts';
 import { NO_BYTES } from './read-queue.ts';
 import { MARKER_BYTES, type Reading, type StoredRecord, WINDOW_BYTES_MAX, walk } from './record.ts';
 import { readRecords, survey } from './search.ts';
+
+/** Number of zeros at the end of a log from which its last record is checked. */
+const ZEROED_BYTES = 8;
+
+export interface LossPolicy {
+  readonly readsAll: boolean;
+  /** @throws DamageError if the start must fail */
+  onLoss(text: string): void;
+}
+
+/** Reads a whole file. Returns no bytes if that fails. @throws a fault that says nothing about the contents */
+export function readWhole(files: Files, name: string, bytes: number): Buffer {
+  const result = checked(files.readNow(name, 0, bytes));
+  return result instanceof Error ? NO_BYTES : result;
+}
+
+function checked(result: Buffer | Error): Buffer | Error {
+  if (result instanceof Error && (isNoSpace(result) || ('code' in result && result.code === 'EACCES'))) throw result;
+  return result;
+}
 
 export function damageText(files: Files, queueId: number, name: string, what: string, error: Error | null): string {
   return `${files.path}/${name} of stream ${queueId} ${what}${error === null ? '' : ` (${error.message})`}`;
@@ -28,7 +48,7 @@ export class Recovery {
   isChanged = false;
   private readonly files: Files;
   private readonly sizes: ReadonlyMap<string, number>;
-  private readonly policy: DamagePolicy;
+  private readonly policy: LossPolicy;
   private readonly queueId: number;
   /** The last failure of a read. */
   private error: Error | null = null;
@@ -40,7 +60,7 @@ export class Recovery {
   constructor(
     files: Files,
     sizes: ReadonlyMap<string, number>,
-    policy: DamagePolicy,
+    policy: LossPolicy,
     queueId: number,
     serials: readonly number[],
   ) {
@@ -50,7 +70,8 @@ export class Recovery {
     this.queueId = queueId;
     const name = stateName(queueId);
     const saved = sizes.has(name) ? LogState.decode(queueId, this.read(name, 0, sizes.get(name)!), sizes) : null;
-    if (saved === null) this.report(name, sizes.has(name) ? 'is damaged' : 'is missing');
+    const missing = serials.length > 0 ? 'is missing' : 'is missing, and so are its segments';
+    if (saved === null) this.report(name, sizes.has(name) ? 'is damaged' : missing);
     this.state = saved ?? new LogState(queueId);
     if (saved === null) this.rebuild(serials);
     else {
@@ -68,8 +89,8 @@ export class Recovery {
     const { state } = this;
     for (const extent of [...state.extents.all]) {
       const { file, first, last, end } = extent;
-      if (file.bytes >= end && !this.policy.acceptDamage) continue;
-      const parts = this.policy.acceptDamage ? this.run(survey(extent)) : [];
+      if (file.bytes >= end && !this.policy.readsAll && (last < state.last || !this.isZeroed(extent))) continue;
+      const parts = this.run(survey(extent));
       const lost = missingIn(extent, parts);
       if (lost.isEmpty && file.bytes >= end) continue;
       const short = this.sizes.has(file.name) ? `has ${file.bytes} bytes instead of ${end}` : 'is missing';
@@ -78,6 +99,13 @@ export class Recovery {
       for (const { epoch: _, ...part } of parts) state.extents.add(part);
       if (lost.has(last)) state.lostEndOffset = Math.max(state.lostEndOffset, extent.keys[0]!);
     }
+  }
+
+  /** An incomplete copy may have the right size, and end with zeros. */
+  private isZeroed(extent: Extent): boolean {
+    const { file, last, end } = extent;
+    if (this.read(file.name, end - ZEROED_BYTES, ZEROED_BYTES).some((byte) => byte !== 0)) return false;
+    return this.run(readRecords(extent, last, last, 1, -1)).length === 0;
   }
 
   private readTail(file: Segment, from: number): void {
@@ -144,9 +172,7 @@ export class Recovery {
   }
 
   private report(name: string, what: string): void {
-    const { acceptDamage, onLoss } = this.policy;
-    const policy = { acceptDamage, onLoss: (text: string) => onLoss(text, this.queueId) };
-    reportDamage(policy, damageText(this.files, this.queueId, name, what, this.error));
+    this.policy.onLoss(damageText(this.files, this.queueId, name, what, this.error));
     this.error = null;
     this.isChanged = true;
   }
@@ -163,9 +189,8 @@ export class Recovery {
 
   /** @throws a fault that says nothing about the contents of the file */
   private read(name: string, at: number, bytes: number): Buffer {
-    const result = this.sizes.has(name) ? this.files.readNow(name, at, bytes) : NO_BYTES;
+    const result = this.sizes.has(name) ? checked(this.files.readNow(name, at, bytes)) : NO_BYTES;
     if (!(result instanceof Error)) return result;
-    if (isNoSpace(result) || ('code' in result && result.code === 'EACCES')) throw result;
     this.error = result;
     return NO_BYTES;
   }

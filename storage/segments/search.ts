@@ -34,7 +34,7 @@ export function* readRecords(
   const isAtStart = first === extent.first && extent.count === extent.last - first + 1;
   let start = isAtStart ? extent.start : knownStart;
   const skippedBytes = start < 0 ? SCAN_BYTES : 0;
-  if (start < 0) start = yield* locate(extent, ({ operation }) => operation.position <= first);
+  if (start < 0) start = yield* locatePosition(extent, first);
   const average = averageBytes(extent);
   const expectedBytes =
     skippedBytes + Math.min(Math.ceil(bytesMax / average), last - first + 1) * average + SLACK_BYTES;
@@ -82,6 +82,19 @@ export function* survey(extent: Extent): Reading<(Extent & { readonly epoch: num
     return true;
   });
   return parts;
+}
+
+/** Returns a byte shortly before a position. If the records have similar sizes, one probe finds it. */
+function* locatePosition(extent: Extent, position: number): Reading<number> {
+  const average = averageBytes(extent);
+  const guess = Math.max(extent.start, Math.floor(extent.end - (extent.last - position + 2) * average));
+  let start = -1;
+  yield* walk(extent.file, guess, extent.end, 2 * average, (record) => {
+    const distance = position - record.operation.position;
+    if (distance >= 0 && distance <= Math.max(2, SCAN_BYTES / average)) start = record.start;
+    return false;
+  });
+  return start >= 0 ? start : yield* locate(extent, ({ operation }) => operation.position <= position);
 }
 
 /**

@@ -4,7 +4,7 @@
  *
  *   before `onStored`   new records, a new segment, a truncation, the start and end of a diff sync
  *   in the next round   a settle that frees a segment; a watermark that is far ahead of the saved one
- *   within seconds      other settles and watermarks, and the progress of a diff sync
+ *   within seconds      other settles and watermarks, the end of the tail, and the progress of a diff sync
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
@@ -113,6 +113,7 @@ export class SegmentLog implements StreamLog {
     } else {
       state.tail = this.writer.add(operation, state.tail);
       this.host.recent.add(this.reader.recent, storedEntry(position, operation.entry));
+      this.host.saveLater(this.writer); // a start can only miss the records that the state lists
     }
   }
 
@@ -248,7 +249,7 @@ export class SegmentLog implements StreamLog {
     this.later(() => this.reader.read(first, last, bytesMax, done));
   }
 
-  find(key: EntryKey, value: number, last: number, done: (position: number | null) => void): void {
+  find(key: EntryKey, value: number, last: number, done: (position: number) => void): void {
     this.later(() => this.reader.find(key, value, 0, last, done));
   }
 
@@ -280,10 +281,12 @@ export class SegmentLog implements StreamLog {
     this.host.report(() => this.isOpen && call());
   }
 
-  private onDamaged({ file }: Extent, position: number, error: Error | null): void {
+  private onDamaged({ file, keys }: Extent, position: number, error: Error | null): void {
     const { queueId } = this.state;
     const text = damageText(this.host.files, queueId, file.name, `is damaged at position ${position}`, error);
-    if (!this.listener.onDamaged(text)) this.host.onDamage(text, queueId);
+    if (this.listener.onDamaged(text)) return;
+    this.state.lostEndOffset = Math.max(this.state.lostEndOffset, keys[0]!);
+    this.host.onDamage(text, queueId);
   }
 }
 

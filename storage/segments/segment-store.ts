@@ -7,7 +7,7 @@
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
-import type { DamagePolicy } from '../database/damage.ts';
+import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import { isNoSpace } from '../database/key-value.ts';
 import type { ReplicaLogListener } from '../replicas/replica-store.ts';
 import { Segment } from './extents.ts';
@@ -16,8 +16,9 @@ import { LogState } from './log-state.ts';
 import { LogWriter, type WriterHost } from './log-writer.ts';
 import { ReadQueue } from './read-queue.ts';
 import { RecentEntries } from './recent-entries.ts';
-import { Recovery } from './recovery.ts';
+import { Recovery, readWhole } from './recovery.ts';
 import { type LogHost, SegmentLog } from './segment-log.ts';
+import { decodeList, LIST_NAME, StreamList } from './stream-list.ts';
 import type { StreamLog, StreamStore } from './stream-store.ts';
 import { TurnCalls } from './turn-calls.ts';
 
@@ -38,6 +39,21 @@ export interface SegmentEvents extends DamagePolicy {
   onFatal(error: Error): void;
 }
 
+/** What the rest of the data directory says about the streams, at the start. */
+export interface StreamsExpected {
+  /** Whether the format of the directory has the list of streams. */
+  readonly hasList: boolean;
+  /** Returns the streams with a replica on this node. It is only called if the list is lost. */
+  queueIds(): readonly number[];
+  /**
+   * Reports a loss that other nodes can repair. Returns false if they cannot.
+   * @param queueId null for the list
+   */
+  repairs(text: string, queueId: number | null): boolean;
+}
+
+const NOTHING_EXPECTED: StreamsExpected = { hasList: false, queueIds: () => [], repairs: () => false };
+
 /** The place for one running round. It is a `CommitProgress`. */
 interface Slot {
   writer: LogWriter | null;
@@ -50,6 +66,7 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
   isDirty = false;
   unwrittenBytes = 0;
   readonly files: Files;
+  readonly list: StreamList;
   readonly reads: ReadQueue;
   readonly recent = new RecentEntries();
   readonly slots: readonly Slot[] = Array.from({ length: ROUNDS_MAX }, () => ({
@@ -60,6 +77,7 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
   readonly writers = new Map<number, LogWriter>();
   private readonly turn: TurnQueue;
   private readonly events: SegmentEvents;
+  private readonly expected: StreamsExpected;
   private readonly results: TurnCalls;
   /** The writers that wait for a slot, for space, and for a tick that saves their state. Oldest first. */
   private readonly ready = new Set<LogWriter>();
@@ -71,36 +89,77 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
   private onIdle: (() => void) | null = null;
 
   /** Loads the logs, with blocking reads. @throws DamageError, or an I/O error */
-  constructor(files: Files, turn: TurnQueue, events: SegmentEvents) {
+  constructor(files: Files, turn: TurnQueue, events: SegmentEvents, expected = NOTHING_EXPECTED) {
     this.files = files;
     this.turn = turn;
     this.events = events;
+    this.expected = expected;
+    this.list = new StreamList(files, () => [...this.writers].flatMap(([id, { hasFiles }]) => (hasFiles ? id : [])));
     this.reads = new ReadQueue(files);
     this.results = new TurnCalls(turn, TurnStage.stores);
     const sizes = files.list();
-    const serialsOf = new Map<number, number[]>();
+    const listed = new Set(expected.hasList ? this.loadList(sizes) : []);
+    const serialsOf = new Map<number, number[]>([...listed].map((queueId) => [queueId, []]));
     for (const { queueId, serial } of [...sizes.keys()].flatMap((name) => parseName(name) ?? [])) {
       if (!serialsOf.has(queueId)) serialsOf.set(queueId, []);
       if (serial !== null) serialsOf.get(queueId)!.push(serial);
       this.serial = Math.max(this.serial, serial ?? 0);
     }
     // No file is changed before all logs are loaded, because damage in any of them refuses the start.
-    for (const begin of [...serialsOf].map(([queueId, serials]) => this.load(queueId, serials, sizes))) begin();
+    const begins = [...serialsOf].map(([queueId, serials]) => this.load(queueId, serials, sizes, listed.has(queueId)));
+    for (const begin of begins) begin();
+  }
+
+  /** Returns the streams that must have files. */
+  private loadList(sizes: ReadonlyMap<string, number>): Iterable<number> {
+    const { files, list } = this;
+    list.isKept = true;
+    list.saved = decodeList(readWhole(files, LIST_NAME, sizes.get(LIST_NAME) ?? 0));
+    if (list.saved !== null) return list.saved;
+    const what = `${files.path}/${LIST_NAME} is ${sizes.has(LIST_NAME) ? 'damaged' : 'missing'}`;
+    this.onLoss(
+      sizes.size > 0 ? what : `${files.path} is missing or empty: the messages of all streams are gone`,
+      null,
+    );
+    return this.expected.queueIds();
+  }
+
+  /** @throws DamageError unless the loss is repaired or accepted */
+  private onLoss(text: string, queueId: number | null): void {
+    if (this.expected.repairs(text, queueId)) return;
+    const { acceptDamage, onLoss } = this.events;
+    reportDamage({ acceptDamage, onLoss: () => onLoss(text, queueId) }, text);
+  }
+
+  /** Writes the list of streams unless it exists, and keeps it from then on. @throws the error of the write */
+  keepList(): Promise<void> {
+    const { list } = this;
+    list.isKept = true;
+    return new Promise((resolve, reject) => {
+      if (list.saved !== null) resolve();
+      else list.save((error) => (error === null ? resolve() : reject(error)));
+    });
   }
 
   /** Returns the function that begins the remaining work of this log. */
-  private load(queueId: number, serials: readonly number[], sizes: ReadonlyMap<string, number>): () => void {
-    const isEmpty = serials.length === 0 && !sizes.has(stateName(queueId));
+  private load(
+    queueId: number,
+    serials: readonly number[],
+    sizes: ReadonlyMap<string, number>,
+    isListed: boolean,
+  ): () => void {
+    const isEmpty = serials.length === 0 && !sizes.has(stateName(queueId)) && !isListed;
     if (isEmpty || sizes.has(stateName(queueId, 'removed'))) {
       const writer = this.addWriter(new LogState(queueId), false);
       for (const serial of serials) writer.state.files.add(new Segment(queueId, serial, 0, 0));
       return () => writer.remove();
     }
-    const { state, grown, isChanged } = new Recovery(this.files, sizes, this.events, queueId, serials);
+    const policy = { readsAll: this.events.acceptDamage, onLoss: (text: string) => this.onLoss(text, queueId) };
+    const { state, grown, isChanged } = new Recovery(this.files, sizes, policy, queueId, serials);
     const writer = this.addWriter(state, true);
     return () => {
       if (grown !== null) writer.writeTo(grown);
-      if (isChanged) writer.saveFirst();
+      if (isChanged || this.list.lacks(queueId)) writer.saveFirst();
     };
   }
 

@@ -17,7 +17,7 @@ export interface StreamLog extends ReplicaLog {
   readonly segmentCount: number;
   /** The size of all files. */
   readonly diskBytes: number;
-  /** The highest `endOffset` that is known of entries that `--accept-damage` gave up, or 0. Do not reuse lower offsets. */
+  /** The highest `endOffset` that is known of lost or damaged entries, or 0. Do not reuse lower offsets. */
   readonly lostEndOffset: number;
   /**
    * Reads the live entries from `first` to `last` in order: about `bytesMax`, and at least one if there is any. `last`
@@ -33,9 +33,10 @@ export interface StreamLog extends ReplicaLog {
   /**
    * Finds the first live entry up to `last` whose key is at least `value`. Empty entries have no key. `last` must be
    * stored.
-   * @param done receives its position, or `last + 1` if there is none, or null after damage or a failed read
+   * @param done receives its position, or `last + 1` if there is none. If an unreadable record may be that entry, it
+   * receives the position of this record
    */
-  find(key: EntryKey, value: number, last: number, done: (position: number | null) => void): void;
+  find(key: EntryKey, value: number, last: number, done: (position: number) => void): void;
   /** Ends the use of this object, and keeps the data. No other call may follow. */
   close(): void;
 }

@@ -1,35 +1,9 @@
 /** Streams on three real nodes: failovers, replicas that catch up, and nodes without a replica. */
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { eventually, waitFor } from '../support/wait-for.ts';
-import { bodies, clientOf, control, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
-
-const STREAM = { 'x-queue-type': 'stream', 'x-stream-max-segment-size-bytes': 200_000 };
-
-/** Starts a consumer. The list gets `offset body` for each delivery. */
-async function follow(context: TestContext, node: LocalNode, queue: string): Promise<string[]> {
-  const { channel } = await clientOf(context, node);
-  const seen: string[] = [];
-  await channel.prefetch(200);
-  await channel.consume(
-    queue,
-    (message) => {
-      seen.push(`${message?.properties.headers?.['x-stream-offset']} ${message?.content.toString().trimEnd()}`);
-      if (message !== null) channel.ack(message);
-    },
-    { arguments: { 'x-stream-offset': 'first' } },
-  );
-  return seen;
-}
-
-const numbered = (texts: readonly string[]): string[] => texts.map((text, offset) => `${offset} ${text}`);
-
-/** Returns the name of the leader's node, and the number of replicas that are online. */
-async function placeOf(node: LocalNode, queue: string): Promise<{ leader: string; isComplete: boolean }> {
-  const rows = JSON.parse(await control(node, 'list_queues', '--formatter=json', 'name', 'leader', 'online', 'state'));
-  const { leader, online, state } = rows.find(({ name }: { name: string }) => name === queue);
-  return { leader, isComplete: online?.length === 3 && state === 'running' };
-}
+import { bodies, clientOf, LocalCluster, publish } from './support/local-cluster.ts';
+import { follow, numbered, placeOf, STREAM } from './support/streams.ts';
 
 test('each leader in turn is killed: clients of the other nodes get every message once, at the same offset', async (t) => {
   const cluster = new LocalCluster(t);

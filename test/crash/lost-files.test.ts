@@ -53,7 +53,7 @@ const ROWS: readonly Row[] = [
   { files: /^(messages|raft)\/CURRENT$/, harms: ['outdated'], result: 'refused' },
   { files: /^(messages|raft)$/, harms: ['deleted', 'outdated'], result: 'refused', afterCrash: true },
   { files: /^streams$/, harms: ['deleted'], result: 'refused' },
-  { files: /^(last-commits|disk-id)$/, harms: LOST, result: 'refused' },
+  { files: /^(last-commits|disk-id|streams\/list)$/, harms: LOST, result: 'refused' },
   { files: /^(last-commits|incarnation)$/, harms: ['outdated'], result: 'refused' },
   { files: /^(version|incarnation)$/, harms: ['deleted', 'emptied', 'zeroed'], result: 'refused' }, // one digit each
   { files: /^(node-name|message-time)$/, harms: LOST, result: 'warned' },

@@ -106,8 +106,10 @@ test('damage is named, and after --accept-damage a stream continues with new off
   assert.deepEqual(await readAll(node.address), [...[0, 1, 2, 3, 5].map((number) => [number, number]), [9, -1]]);
   await node.stop();
 
+  for (const name of readdirSync(folder)) if (name !== 'list') rmSync(join(folder, name));
+  await assert.rejects(started(t, dataDir), /state of stream \d+ is missing, and so are its segments/);
   rmSync(folder, { recursive: true });
-  await assert.rejects(started(t, dataDir), /streams is missing: the messages of all streams are gone/);
+  await assert.rejects(started(t, dataDir), /streams is missing or empty: the messages of all streams are gone/);
 });
 
 test('on a full disk, appends wait until another stream is deleted', { skip: reasonNotToMount() }, async (t) => {

@@ -8,10 +8,8 @@ import type { PositionSet } from '../../../proto/base/position-set.ts';
 import { Operation } from '../../../proto/entry/operation.ts';
 import { EntryKey } from '../../../proto/stream/entry.ts';
 import { DamageError } from '../../../storage/database/key-value.ts';
-import type { Finding } from '../../../storage/directory/scrub.ts';
-import { scrubStreams } from '../../../storage/segments/scrub-streams.ts';
 import { fault } from '../../support/storage/sim-files.ts';
-import { Bench, entryAt, flip, RECORD_HEAD_BYTES, range } from './support.ts';
+import { Bench, entryAt, flip, RECORD_HEAD_BYTES, range, scrubbed } from './support.ts';
 
 const RECORD_BYTES = 100 + RECORD_HEAD_BYTES;
 const inRecord = (position: number): number => (position % 10) * RECORD_BYTES + 60;
@@ -22,18 +20,6 @@ function written(): Bench {
 
 function restarted(): Bench {
   return new Bench({ after: written().files }).save(29);
-}
-
-async function scrubbed(bench: Bench): Promise<Finding[]> {
-  const findings: Finding[] = [];
-  let isDone = false;
-  const listener = { onRead: () => Promise.resolve(), onFinding: (finding: Finding) => findings.push(finding) };
-  const scrub = scrubStreams(bench.store, listener).finally(() => {
-    isDone = true;
-  });
-  while (!isDone) await Promise.resolve(bench.drain());
-  await scrub;
-  return findings;
 }
 
 const AT_START = [
@@ -124,7 +110,7 @@ test('a wrong bit anywhere in a record fails only the reads and searches that ne
     bench.files.damage('7-2.segment', flip(at));
     const reads = [10, 14, 15, 14].map((first) => bench.read(first, 19)?.length);
     const found = [13, 14, 15, 16].map((position) => bench.find(EntryKey.endOffset, 10 * position + 1, 29));
-    assert.deepEqual({ reads, found }, { reads: [4, undefined, 5, undefined], found: [13, null, null, 16] });
+    assert.deepEqual({ reads, found }, { reads: [4, undefined, 5, undefined], found: [13, 14, 14, 16] });
     assert.deepEqual(bench.told, ['damage: streams/7-2.segment of stream 7 is damaged at position 14']);
     assert.equal(bench.append(30, 30).listener.stored, 30);
   }

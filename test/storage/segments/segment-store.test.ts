@@ -8,7 +8,7 @@ import { Operation } from '../../../proto/entry/operation.ts';
 import { EntryKey, PART_BYTES } from '../../../proto/stream/entry.ts';
 import { StallWatch } from '../../../storage/database/stall-watch.ts';
 import type { StoredEntry } from '../../../storage/replicas/replica-store.ts';
-import { DiskFiles, OPEN_FILES_MAX } from '../../../storage/segments/disk-files.ts';
+import { DiskFiles } from '../../../storage/segments/disk-files.ts';
 import { SMALL_SEGMENTS_MAX } from '../../../storage/segments/log-writer.ts';
 import { RECENT_BYTES_MAX } from '../../../storage/segments/recent-entries.ts';
 import { UNSAVED_BYTES_MAX } from '../../../storage/segments/segment-log.ts';
@@ -71,12 +71,12 @@ test('a small entry counts with the whole block of memory that it keeps', () => 
 });
 
 for (const bytes of [110, 5000, PART_BYTES]) {
-  test(`with entries of ${bytes} bytes, a start reads no segment, a search little, and a replay each byte once`, () => {
+  test(`with entries of ${bytes} bytes, a start reads only the last bytes, a search little, and a replay each byte once`, () => {
     const last = Math.floor(8_000_000 / (bytes + RECORD_HEAD_BYTES));
     const written = new Bench().append(0, last, { bytes, segmentLength: Math.ceil(last * 0.6) }).save(last);
     const bench = new Bench({ after: written.files }).drain();
     const { counts } = bench.files;
-    assert.deepEqual(counts, { read: 1, write: 0, sync: 0, move: 0 });
+    assert.deepEqual(counts, { read: 2, write: 0, sync: 0, move: 0 });
     for (const position of range(0, 40).map((i) => Math.floor((i * last) / 40))) {
       counts.read = 0;
       assert.equal(bench.find(EntryKey.endOffset, 10 * position + 3, last), position);
@@ -258,13 +258,14 @@ test('a follower learns that inserted entries are written only after their sync'
 
 test('on a real disk, more streams than open files are written, and read after a restart', async () => {
   const path = temporaryFolder('segments');
-  const ids = range(1, OPEN_FILES_MAX + 30);
+  const openMax = 8;
+  const ids = range(1, openMax + 30);
   const fail = (cause: unknown): void => assert.fail(String(cause));
   const events = { acceptDamage: false, onLoss: fail, onDamage: fail, onNoSpace: fail, onFatal: fail };
   const openCount = (): number => (process.platform === 'linux' ? readdirSync('/proc/self/fd').length : 0);
   const before = openCount();
   for (const position of [0, 1]) {
-    const files = await DiskFiles.open(path);
+    const files = await DiskFiles.open(path, openMax);
     const store = new SegmentStore(files, new TurnQueue(setImmediate), events);
     const listeners = ids.map(() => new Listener());
     const logs = ids.map((id, i) => store.open(id, listeners[i]!));
@@ -275,7 +276,7 @@ test('on a real disk, more streams than open files are written, and read after a
       assert.deepEqual(entries?.[0]?.entry, entryAt(0, { bytes: 100 + i }));
       if (position === 1) log.remove();
     }
-    assert.ok(openCount() - before < OPEN_FILES_MAX + 10);
+    assert.ok(openCount() - before < openMax + 10);
     await store.close();
     await files.close();
   }

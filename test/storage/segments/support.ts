@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Operation } from '../../../proto/entry/operation.ts';
 import { ENTRY_HEAD_BYTES, type EntryKey, EntryKind, writeEntryHead } from '../../../proto/stream/entry.ts';
+import type { Finding } from '../../../storage/directory/scrub.ts';
 import type { ReplicaLogListener, StoredEntry } from '../../../storage/replicas/replica-store.ts';
-import { SegmentStore } from '../../../storage/segments/segment-store.ts';
+import { scrubStreams } from '../../../storage/segments/scrub-streams.ts';
+import { SegmentStore, type StreamsExpected } from '../../../storage/segments/segment-store.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
 import { SimFiles } from '../../support/storage/sim-files.ts';
 
@@ -54,6 +56,7 @@ export interface Start {
   readonly random?: (() => number) | null;
   readonly acceptDamage?: boolean;
   readonly queueId?: number;
+  readonly expected?: StreamsExpected;
 }
 
 export class Bench {
@@ -67,16 +70,21 @@ export class Bench {
   log: StreamLog;
 
   /** @throws DamageError */
-  constructor({ after, random = null, acceptDamage = false, queueId = STREAM }: Start = {}) {
+  constructor({ after, random = null, acceptDamage = false, queueId = STREAM, expected }: Start = {}) {
     const defer = (run: () => void): void => void this.events.push(run);
     this.files = after?.afterCrash(defer, random) ?? new SimFiles(defer);
-    this.store = new SegmentStore(this.files, new TurnQueue(defer), {
-      acceptDamage,
-      onLoss: (text) => this.told.push(`loss: ${text}`),
-      onDamage: (text) => this.told.push(`damage: ${text}`),
-      onNoSpace: () => this.told.push('no space'),
-      onFatal: (error) => this.told.push(`fatal: ${error.message}`),
-    });
+    this.store = new SegmentStore(
+      this.files,
+      new TurnQueue(defer),
+      {
+        acceptDamage,
+        onLoss: (text) => this.told.push(`loss: ${text}`),
+        onDamage: (text) => this.told.push(`damage: ${text}`),
+        onNoSpace: () => this.told.push('no space'),
+        onFatal: (error) => this.told.push(`fatal: ${error.message}`),
+      },
+      expected,
+    );
     this.log = this.store.open(queueId, this.listener);
   }
 
@@ -110,7 +118,7 @@ export class Bench {
     return this.result((done) => this.log.readEntries(first, last, bytesMax, done));
   }
 
-  find(key: EntryKey, value: number, last: number): number | null {
+  find(key: EntryKey, value: number, last: number): number {
     return this.result((done) => this.log.find(key, value, last, done));
   }
 
@@ -138,6 +146,18 @@ export class Bench {
     assert.equal(results.length, 1);
     return results[0]!;
   }
+}
+
+export async function scrubbed(bench: Bench): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  let isDone = false;
+  const listener = { onRead: () => Promise.resolve(), onFinding: (finding: Finding) => findings.push(finding) };
+  const scrub = scrubStreams(bench.store, listener).finally(() => {
+    isDone = true;
+  });
+  while (!isDone) await Promise.resolve(bench.drain());
+  await scrub;
+  return findings;
 }
 
 export function range(first: number, last: number): number[] {
