@@ -43,6 +43,7 @@ const FEATURES = {
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   sick_nodes: { level: 9, description: 'A slow or full node leaves the in-sync sets and leads no queue' },
   steady_expiry: { level: 9, description: 'Streams and MQTT messages expire independently of the clocks' },
+  stream_checkpoints: { level: 9, description: 'A new leader of a stream reads only its latest entries' },
   stream_filtering: { level: 8, description: 'Consumers of streams can select messages by a filter value' },
   stream_group_leases: {
     level: 9,

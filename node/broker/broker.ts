@@ -55,6 +55,7 @@ import { type MessageSource, Republishing } from './republishing.ts';
 import type { Identity, Session } from './session.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './session-context.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
+import { ReadBudget } from './stream/read-budget.ts';
 import { recoverChunks } from './stream/recovering.ts';
 import { SoloLog } from './stream/solo-log.ts';
 import { StreamClient } from './stream/stream-client.ts';
@@ -167,6 +168,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),
+      streamReads: new ReadBudget(clock, deadlines, this.connections),
       deliveries: new DeliveryBudget(parts.unsettledMax),
       meters: this.meters,
       limits: parts.limits,

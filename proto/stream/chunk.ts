@@ -38,6 +38,12 @@ export function readChunk(payload: Buffer): Chunk {
   };
 }
 
+/** Returns the size of a payload, of which the beginning is enough. */
+export function payloadBytes(payload: Buffer): number {
+  const { bytes } = readChunk(payload);
+  return payload.length - bytes.length + CHUNK_HEADER_BYTES + readU32BE(bytes, ChunkField.data);
+}
+
 /** Returns the end of the message or sub-entry at `at`. */
 export function chunkEntryEnd(bytes: Buffer, at: number): number {
   return bytes[at]! < 0x80 ? at + 4 + readU32BE(bytes, at) : at + SUB_ENTRY_HEAD_BYTES + readU32BE(bytes, at + 7);

@@ -8,14 +8,14 @@
  *   part, hasMore   a payload above PART_BYTES is split over consecutive entries. Parts without a last one are ignored
  *   endOffset       the offset of the first message after this entry
  *   endBytes        the size of the payloads of all chunks up to this entry, since the stream was declared
- *   snapshotAt      the position of the latest snapshot, or 0
+ *   snapshotAt      the position of the latest snapshot or checkpoint, or 0
  *
  * The payload of a chunk is described in chunk.ts, and the others in tracking.ts. Part 0 of a snapshot begins a new
  * segment on every replica. An empty entry stands for an operation other than a publish. Big endian.
  */
 import { readU48BE } from '../base/integers.ts';
 
-export const EntryKind = { chunk: 1, offsets: 2, snapshot: 3 } as const;
+export const EntryKind = { chunk: 1, offsets: 2, snapshot: 3, checkpoint: 4 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
 export const ENTRY_HEAD_BYTES = 28;

@@ -1,8 +1,11 @@
 /**
  * The stored offsets of a stream and the highest ids of its named publishers. Both follow from the entries of its log,
- * beginning with the latest snapshot. The payload of a snapshot has all rows, and that of other entries the changes.
+ * beginning with the latest snapshot or checkpoint. Their payloads have all rows, and those of other entries the changes.
  *
- *   row   [type u8][nameBytes u8] name [value u64]       type 1: offset, 2: deleted offset, 3: publisher
+ *   row          [type u8][nameBytes u8] name [value u64]       type 1: offset, 2: deleted offset, 3: publisher
+ *   checkpoint   [segmentAt u48][segmentBytes u48][lastChunkId + 1 u48][timestampMs u48] rows
+ *
+ * A checkpoint is a snapshot that does not begin a segment. It needs the feature `stream_checkpoints`.
  */
 import { ByteReader } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
@@ -14,6 +17,23 @@ export const TRACKED_NAMES_MAX = 10_000;
 
 const Row = { offset: 1, deleted: 2, writer: 3 } as const;
 
+/** What a checkpoint says besides its rows. */
+export interface Checkpoint {
+  /** The position of the snapshot that began the segment, and the size of the entries since. */
+  readonly segmentAt: number;
+  readonly segmentBytes: number;
+  /** The first offset and the timestamp of the last chunk. */
+  readonly lastChunkId: number;
+  readonly timestampMs: number;
+}
+
+const CHECKPOINT_HEAD_BYTES = 24;
+
+export function readCheckpoint(payload: Buffer): Checkpoint {
+  const field = (index: number): number => payload.readUIntBE(6 * index, 6);
+  return { segmentAt: field(0), segmentBytes: field(1), lastChunkId: field(2) - 1, timestampMs: field(3) };
+}
+
 export class Tracking {
   readonly offsets = new Map<string, bigint>();
   readonly writers = new Map<string, bigint>();
@@ -23,7 +43,7 @@ export class Tracking {
       if (payload[0] !== 0) put(this.writers, writerOf(payload), lastIdOf(payload));
       return;
     }
-    readRows(payload, (type, name, value) => {
+    readRows(payload.subarray(kind === EntryKind.checkpoint ? CHECKPOINT_HEAD_BYTES : 0), (type, name, value) => {
       if (type === Row.deleted) this.offsets.delete(name);
       else put(type === Row.writer ? this.writers : this.offsets, name, value);
     });
@@ -37,6 +57,13 @@ export class Tracking {
       else if (value >= (this.offsets.get(name) ?? 0n) || !isKept(name)) changes.set(name, value);
     });
     return offsetsBatch(changes);
+  }
+
+  checkpoint({ segmentAt, segmentBytes, lastChunkId, timestampMs }: Checkpoint): Buffer {
+    const head = Buffer.allocUnsafe(CHECKPOINT_HEAD_BYTES);
+    for (const [i, value] of [segmentAt, segmentBytes, lastChunkId + 1, timestampMs].entries())
+      head.writeUIntBE(value, 6 * i, 6);
+    return Buffer.concat([head, this.snapshot()]);
   }
 
   snapshot(): Buffer {

@@ -55,6 +55,7 @@ export class LogReader {
         if (now?.file !== file || Math.max(from, now.first) !== first) return again();
         const records = found.slice(0, now.last - first + 1);
         if (records.length === 0) return this.fail(extent, first, error, () => done(null));
+        this.host.reads.remember(file, first, records[0]!.start);
         this.host.reads.remember(file, first + records.length, records.at(-1)!.end);
         done(records.map(({ operation }) => storedEntry(operation.position, operation.entry)));
       });

@@ -2,7 +2,7 @@
  * Runs the reads of all streams, one at a time and in turns. So replays use only one thread of the pool that they share
  * with commits, and a long search does not delay other readers.
  *
- * It also remembers where recent reads have ended, so that a reader that continues needs no search.
+ * It also remembers where recent reads began and ended, so that a reader that follows or continues needs no search.
  */
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { isNoSpace } from '../database/key-value.ts';

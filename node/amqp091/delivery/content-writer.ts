@@ -117,6 +117,9 @@ function writeHeader(
   outbox.wroteContent(length);
 }
 
+/** Small frames are faster to copy than to refer to. A larger body would take too much memory for each consumer. */
+const COPIED_BODY_BYTES_MAX = 2 * 1024 * 1024;
+
 /** Body frames whose payloads may span parts of the message. */
 function writeBody(outbox: Outbox, channel: number, frameMax: number, message: Message): void {
   const payloadBytesMax = frameMax - FRAME_OVERHEAD_BYTES;
@@ -134,7 +137,7 @@ function writeBody(outbox: Outbox, channel: number, frameMax: number, message: M
         partEnd = part.length;
       }
       const pieceEnd = Math.min(partAt + frameLeft, partEnd);
-      outbox.appendContent(part, partAt, pieceEnd);
+      outbox.appendContent(part, partAt, pieceEnd, message.bodyBytes > COPIED_BODY_BYTES_MAX);
       frameLeft -= pieceEnd - partAt;
       partAt = pieceEnd;
     }

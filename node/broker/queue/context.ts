@@ -8,6 +8,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { LogPositions, MessageStore } from '../../../storage/messages/message-store.ts';
 import type { StreamStore } from '../../../storage/segments/stream-store.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
+import type { ReadBudget } from '../stream/read-budget.ts';
 import type { DeliveryBudget } from './delivery-budget.ts';
 import type { FirstReads } from './first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
@@ -99,6 +100,7 @@ export interface QueueContext {
   readonly owner: QueueOwner;
   readonly deadlines: Deadlines;
   readonly firstReads: FirstReads;
+  readonly streamReads: ReadBudget;
   readonly deliveries: DeliveryBudget;
   readonly meters: BrokerMeters;
   readonly limits: QueueMemoryLimits;

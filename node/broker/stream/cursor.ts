@@ -1,26 +1,26 @@
 /**
  * Reads the chunks of a stream for one consumer, on the consumer's node. It fetches from the leader, a little ahead of
  * the consumer. It names its position in each question, so a change of leader neither repeats nor skips a chunk.
+ * It borrows a large chunk from the node (read-budget.ts) when the consumer asks for it.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import { type Chunk, readChunk } from '../../../proto/stream/chunk.ts';
+import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { filterHash } from '../../../proto/stream/filter.ts';
 import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
 import { GroupMember } from './group-member.ts';
 import type { LeaderCalls } from './leader-calls.ts';
-import { partsOf, type Questions, type StreamEnd } from './questions.ts';
+import { type Fetched, fetchedOf, type Place, type Questions, type StreamEnd } from './questions.ts';
+import { type Borrower, type Loan, WINDOW_BYTES_MIN } from './read-budget.ts';
 import type { ChunkReader, ChunkSink, ReadRequest, StreamStart } from './stream.ts';
 
-/** Fetches begin small, and grow while the consumer takes their chunks quickly. */
-const FETCH_BYTES_MIN = 32 * 1024;
-const FETCH_BYTES_MAX = 1024 * 1024;
+/** The window grows while the consumer is behind, and takes the chunks of a fetch within this time. */
 const QUICK_MS = 200;
 /** The delay after which the leader learns of a consumer's progress. */
 const REPORT_MS = 500;
 
-export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
+export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   committedChunkId = -1;
@@ -39,7 +39,12 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
   private position = -1;
   private fetchedOffset = 0;
   private nextOffset = 0;
-  private fetchBytes = FETCH_BYTES_MIN;
+  private windowBytes = WINDOW_BYTES_MIN;
+  /** The size of the chunk at `position` if the leader has only announced it, or 0. */
+  private largeBytes = 0;
+  /** The large chunk that this cursor waits for or has, and the place before it. */
+  private lent: (Place & { readonly loan: Loan; isTaken: boolean }) | null = null;
+  private refusedAt = -1;
   private fetchedAtMs = 0;
   private isFetching = false;
   /** Increases with each `stop`, so that answers to earlier questions are ignored. */
@@ -108,12 +113,20 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
     this.isFetching = false;
     this.chunks.clear();
     this.chunkBytes = 0;
+    this.largeBytes = 0;
+    this.resize(0);
+    this.giveBack();
   }
 
   next(): Chunk | null {
+    if (this.lent?.isTaken === true) this.giveBack();
     if (this.member?.mayRead === false) return null;
     const chunk = this.chunks.shift();
-    if (chunk === null) return null;
+    if (chunk === null) {
+      if (this.largeBytes > 0 && this.lent === null) this.borrow();
+      return null;
+    }
+    if (this.lent !== null) this.lent.isTaken = true;
     this.chunkBytes -= chunk.bytes.length;
     this.offset = this.chunks.length === 0 ? this.fetchedOffset : chunk.firstOffset + chunk.records;
     this.delivered += chunk.records;
@@ -123,31 +136,90 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
   }
 
   private fetch(): void {
-    if (this.isFetching || this.position < 0 || this.chunkBytes > this.fetchBytes / 2) return;
+    if (this.isFetching || this.position < 0 || this.largeBytes > 0 || this.chunkBytes > this.windowBytes / 2) return;
     this.isFetching = true;
     const { round, position, filter, calls } = this;
     const { clock } = calls.context;
-    if (clock.monotonicMs() - this.fetchedAtMs > QUICK_MS)
-      this.fetchBytes = Math.max(this.fetchBytes / 2, FETCH_BYTES_MIN);
-    else this.fetchBytes = Math.min(this.fetchBytes * 2, FETCH_BYTES_MAX);
-    const question = { position, bytesMax: this.fetchBytes, waits: true, filter };
-    calls.ask('fetch', question, this.request.holder, this).then(({ answer, message }) => {
+    const isQuick = clock.monotonicMs() - this.fetchedAtMs <= QUICK_MS;
+    this.resize(this.fetchedOffset < this.nextOffset ? this.windowBytes * (isQuick ? 2 : 0.5) : 0);
+    const question = { position, bytesMax: this.windowBytes, chunkBytesMax: 2 * this.windowBytes, waits: true, filter };
+    calls.ask('fetch', question, this.request.holder, this).then((reply) => {
       if (round !== this.round) return;
       this.isFetching = false;
-      this.fetchedAtMs = clock.monotonicMs();
-      this.position = answer.position;
-      this.fetchedOffset = Math.max(this.fetchedOffset, answer.offset);
-      const wasEmpty = this.chunks.length === 0;
-      for (const payload of partsOf(message!, answer.sizes)) {
-        const chunk = readChunk(payload);
-        this.chunks.push(chunk);
-        this.chunkBytes += chunk.bytes.length;
-      }
-      if (this.chunks.length === 0) this.offset = this.fetchedOffset;
-      this.onEnd(answer);
-      if (wasEmpty) this.sink.onReadable();
-      this.fetch();
+      this.onEnd(reply.answer);
+      this.onFetched(fetchedOf(reply));
     }, this.fail);
+  }
+
+  private resize(wanted: number): void {
+    this.windowBytes = this.calls.context.streamReads.resize(this.windowBytes, wanted);
+  }
+
+  private onFetched({ position, offset, chunks, largeBytes = 0 }: Fetched): void {
+    this.fetchedAtMs = this.calls.context.clock.monotonicMs();
+    this.position = position;
+    this.fetchedOffset = Math.max(this.fetchedOffset, offset);
+    this.largeBytes = largeBytes;
+    const wasEmpty = this.chunks.length === 0;
+    for (const chunk of chunks) {
+      this.chunks.push(chunk);
+      this.chunkBytes += chunk.bytes.length;
+    }
+    if (this.chunks.length === 0) this.offset = this.fetchedOffset;
+    if (wasEmpty) this.sink.onReadable();
+    this.fetch();
+  }
+
+  // Large chunks
+
+  private borrow(): void {
+    const { calls, position, offset, largeBytes } = this;
+    const loan = calls.context.streamReads.borrow(
+      this,
+      `${calls.streamId} ${position}`,
+      largeBytes,
+      fetchOf(calls, position),
+    );
+    this.lent = { loan, position, offset, isTaken: false };
+  }
+
+  private giveBack(): void {
+    const { lent } = this;
+    this.lent = null;
+    if (lent !== null) this.calls.context.streamReads.giveBack(this, lent.loan);
+  }
+
+  get connectionName(): string {
+    return this.request.description.connectionName;
+  }
+
+  get isSending(): boolean {
+    return this.lent?.isTaken === true && this.sink.isBlocked === true;
+  }
+
+  onLent(fetched: Fetched | null): void {
+    if (fetched?.chunks.length === 0) this.giveBack(); // a former leader has failed between two parts
+    if (fetched !== null) this.onFetched(fetched);
+    // The reader's own fetch waits for a leader. If the chunk is refused again after that, it cannot be read.
+    else if (this.refusedAt === this.position) this.end(this.calls.isDeleted ? 'queue-deleted' : 'unavailable');
+    else {
+      this.refusedAt = this.position;
+      this.returnTo(this.lent!);
+    }
+  }
+
+  onRecalled(): void {
+    const lent = this.lent!;
+    if (lent.isTaken && this.sink.dropChunk?.() !== true) this.giveBack();
+    else this.returnTo(lent);
+  }
+
+  private returnTo({ position, offset }: Place): void {
+    this.stop();
+    this.position = position;
+    this.offset = offset;
+    this.fetchedOffset = offset;
+    this.fetch();
   }
 
   private onEnd({ nextOffset, lastChunkId }: StreamEnd): void {
@@ -206,4 +278,13 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem {
   onDelivery(): void {}
 
   onAckTimeout(): void {}
+}
+
+/** The fetch belongs to no reader, because all readers of the node share it. */
+function fetchOf(calls: LeaderCalls, position: number): Loan['fetch'] {
+  return () =>
+    calls.ask('fetch', { position, bytesMax: 1, waits: false, filter: null }).then(fetchedOf, (error: unknown) => {
+      if (error instanceof Refusal) return null;
+      throw error;
+    });
 }

@@ -1,5 +1,12 @@
 /** Reads whole entries from the log of a stream, and searches it. Cold, except for one call per fetch. */
-import { ENTRY_HEAD_BYTES, type EntryHead, type EntryKey, readEntryHead } from '../../../proto/stream/entry.ts';
+import { payloadBytes } from '../../../proto/stream/chunk.ts';
+import {
+  ENTRY_HEAD_BYTES,
+  type EntryHead,
+  type EntryKey,
+  EntryKind,
+  readEntryHead,
+} from '../../../proto/stream/entry.ts';
 import type { StoredEntry } from '../../../storage/replicas/replica-store.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
 import { Refusal } from '../refusal.ts';
@@ -11,7 +18,31 @@ export interface WholeEntry {
   readonly payload: Buffer;
 }
 
-/** The promises are rejected with a Refusal if the files can't be read. They stay pending once the log is closed. */
+export interface EntriesRead {
+  readonly entries: readonly WholeEntry[];
+  /** The position at which to continue. */
+  readonly next: number;
+  /** The first part of the chunk at `next`, if that was too large to be read. */
+  readonly large: WholeEntry | null;
+}
+
+export class Unreadable extends Refusal {
+  /** The first position that could not be read. */
+  readonly position: number;
+
+  constructor(name: string, position: number) {
+    super('unavailable', `a file of ${name} can't be read, see the log of its node`);
+    this.position = position;
+  }
+}
+
+/** Returns the position of a failed read. @throws any other error */
+export function unreadableAt(error: unknown): number {
+  if (error instanceof Unreadable) return error.position;
+  throw error;
+}
+
+/** The promises are rejected with `Unreadable` if the files can't be read. They stay pending once the log is closed. */
 export class EntryReader {
   /** Set when the leadership has ended, because the log may be removed then. */
   isEnded = false;
@@ -23,8 +54,11 @@ export class EntryReader {
     this.name = name;
   }
 
-  /** Returns about `bytesMax` of entries from `first` to `last`, and the position at which to continue. */
-  async read(first: number, last: number, bytesMax: number): Promise<{ entries: WholeEntry[]; next: number }> {
+  /**
+   * Returns about `bytesMax` of entries from `first` to `last`.
+   * @param chunkBytesMax the read ends at a larger chunk, if that has several parts
+   */
+  async read(first: number, last: number, bytesMax: number, chunkBytesMax = Infinity): Promise<EntriesRead> {
     const entries: WholeEntry[] = [];
     let parts: Buffer[] = [];
     let next = first;
@@ -36,18 +70,22 @@ export class EntryReader {
         if (head === null || position !== next || head.part !== parts.length) parts = [];
         next = position + 1;
         if (head === null || head.part !== parts.length) continue;
-        parts.push(entry.subarray(ENTRY_HEAD_BYTES));
+        const payload = entry.subarray(ENTRY_HEAD_BYTES);
+        if (head.hasMore && head.part === 0 && head.kind === EntryKind.chunk && payloadBytes(payload) > chunkBytesMax) {
+          return { entries, next: position, large: { position, head, payload } };
+        }
+        parts.push(payload);
         if (head.hasMore) continue;
         entries.push({
           position: position - head.part,
           head,
-          payload: head.part === 0 ? parts[0]! : Buffer.concat(parts),
+          payload: head.part === 0 ? payload : Buffer.concat(parts),
         });
         parts = [];
       }
       if (stored.length === 0) next = last + 1;
     }
-    return { entries, next: entries.length > 0 ? next - parts.length : next };
+    return { entries, next: entries.length > 0 ? next - parts.length : next, large: null };
   }
 
   /** Returns the position of the first entry whose key is at least `value`, or `last + 1`. */
@@ -57,21 +95,21 @@ export class EntryReader {
     return position - (head?.part ?? 0);
   }
 
-  /** Returns the first whole entry from `first` to `last`, or null. */
+  /** Returns the first entry from `first` to `last`, or null. Of a chunk, only the first part is read. */
   async firstFrom(first: number, last: number): Promise<WholeEntry | null> {
     while (first <= last) {
-      const { entries, next } = await this.read(first, last, 1);
-      if (entries.length > 0) return entries[0]!;
+      const { entries, next, large } = await this.read(first, last, 1, 0);
+      if (entries.length > 0 || large !== null) return entries[0] ?? large;
       first = next;
     }
     return null;
   }
 
-  /** Returns the head of the last entry up to `last`, or null. */
-  async lastHead(last: number): Promise<EntryHead | null> {
+  /** Returns the head of the last entry up to `last`, or null. @param skip throws unless an entry may be passed over */
+  async lastHead(last: number, skip: (error: unknown) => void): Promise<EntryHead | null> {
     for (let position = last; position >= this.log.first; position--) {
-      const head = await this.headAt(position);
-      if (head !== null) return head;
+      const head = await this.headAt(position).catch(skip);
+      if (head != null) return head;
     }
     return null;
   }
@@ -81,18 +119,17 @@ export class EntryReader {
     return found === undefined || found.entry.length === 0 ? null : readEntryHead(found.entry);
   }
 
-  private stored(first: number, last: number, bytesMax: number): Promise<readonly StoredEntry[]> {
-    return this.call((done) => this.log.readEntries(first, last, bytesMax, done));
+  private async stored(first: number, last: number, bytesMax: number): Promise<readonly StoredEntry[]> {
+    const entries = await this.call<readonly StoredEntry[] | null>((done) =>
+      this.log.readEntries(first, last, bytesMax, done),
+    );
+    if (entries === null) throw new Unreadable(this.name, first);
+    return entries;
   }
 
-  private call<T>(start: (done: (result: T | null) => void) => void): Promise<T> {
-    return new Promise((resolve, reject) => {
-      if (this.isEnded) return;
-      start((result) => {
-        if (this.isEnded) return;
-        if (result !== null) resolve(result);
-        else reject(new Refusal('unavailable', `a file of ${this.name} can't be read, see the log of its node`));
-      });
+  private call<T>(start: (done: (result: T) => void) => void): Promise<T> {
+    return new Promise((resolve) => {
+      if (!this.isEnded) start((result) => this.isEnded || resolve(result));
     });
   }
 }

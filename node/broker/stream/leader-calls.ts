@@ -34,6 +34,10 @@ export class LeaderCalls implements DeadlineItem {
     this.context = context;
   }
 
+  get streamId(): number {
+    return this.owner.upstream.id;
+  }
+
   /** @param reader the request is not repeated once this reader is closed. @throws Refusal */
   async ask<T extends Topic>(
     topic: T,

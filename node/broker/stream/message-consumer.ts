@@ -30,7 +30,7 @@ export class MessageConsumer implements ChunkSink, Flushable {
   private readonly sink: ConsumerSink;
   private readonly cursor: Cursor;
   private walk: ChunkWalk | null = null;
-  /** The offset at which the consumer began. */
+  /** Messages below this offset are passed over. */
   private from = 0;
   /** The offset below which all messages were delivered or passed over. */
   private reached = 0;
@@ -161,7 +161,7 @@ export class MessageConsumer implements ChunkSink, Flushable {
     if (this.walk?.hasMore === true) return this.walk;
     const chunk = this.cursor.next();
     this.walk = chunk && new ChunkWalk(chunk, this.from);
-    if (chunk === null) this.reached = this.cursor.offset;
+    if (chunk === null) this.reached = Math.max(this.reached, this.cursor.offset);
     return this.walk;
   }
 
@@ -219,6 +219,17 @@ export class MessageConsumer implements ChunkSink, Flushable {
     if (trackingName === null || end <= this.storedEnd) return;
     this.storedEnd = end;
     this.stream.storeOffset(trackingName, BigInt(end - 1));
+  }
+
+  get isBlocked(): boolean {
+    return !this.isOpen;
+  }
+
+  dropChunk(): boolean {
+    const hasMore = this.walk?.hasMore === true;
+    this.walk = null;
+    this.from = this.reached;
+    return hasMore;
   }
 
   onReadable(): void {

@@ -4,6 +4,7 @@
  */
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, plainMessage } from '../../../proto/entry/message.ts';
+import { type Chunk, readChunk } from '../../../proto/stream/chunk.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { HolderId, QueueReplySink } from '../queue/queue.ts';
 import type { StreamStart, StreamStatus } from './stream.ts';
@@ -34,6 +35,8 @@ export interface Questions {
   fetch: {
     readonly position: number;
     readonly bytesMax: number;
+    /** A larger chunk may be announced instead of sent. Release 0.8.0 neither sends nor reads this field. */
+    readonly chunkBytesMax?: number;
     /** If there is no chunk yet, the answer waits for one. */
     readonly waits: boolean;
     readonly filter: { readonly hashes: readonly number[]; readonly matchesUnfiltered: boolean } | null;
@@ -51,12 +54,19 @@ export interface Questions {
 export interface Answers {
   status: StreamStatus;
   seek: Place & StreamEnd;
-  /** The place after the chunks, and the size of each payload in the message. */
-  fetch: Place & StreamEnd & { readonly sizes: readonly number[] };
+  /** The place after the chunks, and the size of each payload in the message, and that of an announced chunk at the place. */
+  fetch: Place & StreamEnd & { readonly sizes: readonly number[]; readonly largeBytes?: number };
   tracked: { readonly rows: readonly (readonly [name: string, value: string])[] };
   turn: object;
   lease: { readonly isGranted: boolean };
   report: object;
+}
+
+/** The answer to a fetch, with its chunks. */
+export type Fetched = Answers['fetch'] & { readonly chunks: readonly Chunk[] };
+
+export function fetchedOf({ answer, message }: { answer: Answers['fetch']; message: Message | null }): Fetched {
+  return { ...answer, chunks: partsOf(message!, answer.sizes).map(readChunk) };
 }
 
 export type Topic = keyof Questions;

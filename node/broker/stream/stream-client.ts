@@ -4,7 +4,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { type Chunk, readChunk } from '../../../proto/stream/chunk.ts';
+import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { type QueueSettings, streamSettings } from '../queue/arguments.ts';
 import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
@@ -26,7 +26,7 @@ import { Appender, type AppenderOwner } from './appender.ts';
 import { Cursor } from './cursor.ts';
 import { type CallsOwner, LeaderCalls } from './leader-calls.ts';
 import { MessageConsumer } from './message-consumer.ts';
-import { partsOf, type Questions, type Upstream } from './questions.ts';
+import { fetchedOf, type Questions, type Upstream } from './questions.ts';
 import type {
   Append,
   ChunkReader,
@@ -188,10 +188,9 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
   async browse(start: StreamStart, bytesMax: number): Promise<readonly Chunk[]> {
     let { position } = (await this.calls.ask('seek', { start })).answer;
     for (;;) {
-      const { answer, message } = await this.calls.ask('fetch', { position, bytesMax, waits: false, filter: null });
-      if (answer.sizes.length > 0 || answer.offset >= answer.nextOffset)
-        return partsOf(message!, answer.sizes).map(readChunk);
-      position = answer.position;
+      const fetched = fetchedOf(await this.calls.ask('fetch', { position, bytesMax, waits: false, filter: null }));
+      if (fetched.chunks.length > 0 || fetched.offset >= fetched.nextOffset) return fetched.chunks;
+      position = fetched.position;
     }
   }
 

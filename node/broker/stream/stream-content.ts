@@ -1,6 +1,6 @@
 /**
  * The content of a stream on its leader: appends chunks and stored offsets to the log, tracks the committed end, and
- * applies the retention. It keeps no message in memory. A new leader restores the state from the last segment.
+ * applies the retention. It keeps no message in memory. A new leader restores the state from the last checkpoint.
  *
  * Readers see only committed entries. So an offset never refers to two different messages.
  *
@@ -9,20 +9,25 @@
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { payloadOf, stampChunk, writerOf } from '../../../proto/stream/batch.ts';
-import { readChunk } from '../../../proto/stream/chunk.ts';
+import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { ENTRY_HEAD_BYTES, EntryKey, EntryKind, PART_BYTES, writeEntryHead } from '../../../proto/stream/entry.ts';
-import { Tracking } from '../../../proto/stream/tracking.ts';
+import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
 import type { StreamSettings } from '../queue/arguments.ts';
-import { EntryReader, type WholeEntry } from './entry-reader.ts';
+import { type EntriesRead, EntryReader, Unreadable, unreadableAt } from './entry-reader.ts';
 import type { Place, StreamEnd } from './questions.ts';
 import type { LogWriter } from './solo-log.ts';
 import type { StreamStart, StreamStatus } from './stream.ts';
 
-/** Limits of the size of a segment. A new leader reads the whole last one. */
+/** Limits of the size of a segment. */
 export const SEGMENT_BYTES_MAX = 32 * 1024 * 1024;
 const SEGMENT_BYTES_MIN = 4096;
 const SCAN_BYTES = 1024 * 1024;
+/** Size of the entries between two checkpoints, which a new leader reads: this, or that multiple of a large checkpoint. */
+const CHECKPOINT_BYTES = 256 * 1024;
+const CHECKPOINT_FACTOR = 16;
+/** Maximum number of failed reads that a recovery passes over. */
+const SKIPS_MAX = 16;
 
 /** The end of the log after an entry. */
 interface End extends StreamEnd {
@@ -40,6 +45,21 @@ interface Oldest {
   readonly endBytes: number;
 }
 
+/** Lower bounds. The retention searches its way past the damage. */
+const UNREADABLE_OLDEST: Oldest = {
+  offset: 0,
+  timestampMs: 0,
+  timeMs: 0,
+  hasMessageTime: false,
+  startBytes: 0,
+  endBytes: 0,
+};
+
+type LastChunk = Pick<Checkpoint, 'lastChunkId' | 'timestampMs'>;
+const NO_CHUNK: LastChunk = { lastChunkId: -1, timestampMs: 0 };
+
+export type ContentRead = EntriesRead & { readonly place: Place };
+
 export class StreamContent {
   readonly tracking = new Tracking();
   readonly reader: EntryReader;
@@ -56,8 +76,14 @@ export class StreamContent {
   private timestampMs = 0;
   private timeMs = 0;
   private hasMessageTime = false;
+  /** The snapshot that began the last segment. */
   private snapshot = { position: 0, bytes: 0 };
   private bytesSinceSnapshot = 0;
+  /** The latest snapshot or checkpoint. */
+  private checkpoint = this.snapshot;
+  private bytesSinceCheckpoint = 0;
+  /** The running reads, which fetches of the same place share. */
+  private readonly reads = new Map<string, Promise<ContentRead>>();
 
   constructor(writer: LogWriter, name: string, settings: StreamSettings) {
     this.writer = writer;
@@ -69,22 +95,57 @@ export class StreamContent {
   /** Restores the state. The whole log must be committed, and nothing may be appended meanwhile. @throws Refusal */
   async recover(): Promise<void> {
     const last = this.writer.watermark;
-    const head = await this.reader.lastHead(last);
-    for (let position = head?.snapshotAt ?? last + 1; position <= last; ) {
-      const { entries, next } = await this.reader.read(position, last, SCAN_BYTES);
-      for (const { position: at, head, payload } of entries) this.note(head.kind, payload, at);
-      position = next;
-    }
+    // Another replica takes over a damaged log. Without one, the stream continues without what the entries said.
+    let skipsLeft = this.writer.isAlone ? SKIPS_MAX : 0;
+    const skip = (error: unknown): void => {
+      if (!(error instanceof Unreadable) || skipsLeft-- === 0) throw error;
+    };
+    const head = await this.reader.lastHead(last, skip);
+    const replayed = await this.replay(head?.snapshotAt ?? last + 1, last, skip);
     const endOffset = head?.endOffset ?? 0;
+    const { lastChunkId, timestampMs } = replayed ?? (await this.lastChunk(endOffset, last).catch(skip)) ?? NO_CHUNK;
+    this.oldest = await this.oldestFrom(this.log.first, last).catch((error: unknown) => {
+      if (!(error instanceof Unreadable)) throw error;
+      return UNREADABLE_OLDEST;
+    });
     const nextOffset = Math.max(endOffset, this.log.lostEndOffset);
-    const lastChunk = endOffset === 0 ? null : await this.chunkWith(endOffset - 1, last);
-    const lastChunkId = lastChunk === null ? -1 : readChunk(lastChunk.payload).firstOffset;
-    this.oldest = await this.oldestFrom(this.log.first, last);
     this.first = this.log.first;
-    this.timestampMs = lastChunk === null ? 0 : readChunk(lastChunk.payload).timeMs;
+    this.timestampMs = timestampMs;
     this.timeMs = head?.timeMs ?? 0;
     this.committed = { position: last, nextOffset, lastChunkId, bytes: head?.endBytes ?? 0 };
     this.appended = this.committed;
+  }
+
+  /** Applies the entries from a checkpoint on. Returns null if they do not tell the last chunk. */
+  private async replay(from: number, last: number, skip: (error: unknown) => void): Promise<LastChunk | null> {
+    let lastChunk: LastChunk | null = null;
+    for (let position = from; position <= last; ) {
+      try {
+        const { entries, next } = await this.reader.read(position, last, SCAN_BYTES);
+        for (const { position: at, head, payload } of entries) {
+          this.note(head.kind, payload, at);
+          if (head.kind === EntryKind.chunk) lastChunk = lastChunkOf(payload);
+          else if (head.kind === EntryKind.checkpoint) lastChunk = readCheckpoint(payload);
+        }
+        position = next;
+      } catch (error) {
+        skip(error);
+        if (position > from || from === 0) position = unreadableAt(error) + 1;
+        else {
+          // The checkpoint itself is damaged. Without an earlier one, all stored offsets would be lost.
+          const earlier = (await this.reader.lastHead(from - 1, skip))?.snapshotAt ?? -1;
+          if (earlier < this.log.first) throw error;
+          return this.replay(earlier, last, skip);
+        }
+      }
+    }
+    return lastChunk;
+  }
+
+  private async lastChunk(endOffset: number, last: number): Promise<LastChunk | null> {
+    if (endOffset === 0) return null;
+    const entry = await this.reader.firstFrom(await this.reader.find(EntryKey.endOffset, endOffset, last), last);
+    return entry?.head.kind === EntryKind.chunk ? lastChunkOf(entry.payload) : null;
   }
 
   /**
@@ -106,6 +167,19 @@ export class StreamContent {
     const before = this.appended.nextOffset;
     this.write(kind, payload, publisherId, sequence);
     return this.appended.nextOffset - before;
+  }
+
+  /** Appends a checkpoint if enough has followed the last one. Needs the feature `stream_checkpoints`. */
+  checkpointIfDue(): void {
+    if (this.bytesSinceCheckpoint < Math.max(CHECKPOINT_BYTES, CHECKPOINT_FACTOR * this.checkpoint.bytes)) return;
+    const {
+      snapshot,
+      bytesSinceSnapshot: segmentBytes,
+      appended: { lastChunkId },
+      timestampMs,
+    } = this;
+    const payload = this.tracking.checkpoint({ segmentAt: snapshot.position, segmentBytes, lastChunkId, timestampMs });
+    this.write(EntryKind.checkpoint, payload, 0, 0);
   }
 
   private beginSegment(): void {
@@ -134,7 +208,7 @@ export class StreamContent {
       // Only the last part changes the stream, because the leader may fail before it.
       if (!hasMore) this.note(kind, payload, position);
       const { nextOffset: endOffset, bytes: endBytes } = hasMore ? before : after;
-      const snapshotAt = this.snapshot.position;
+      const snapshotAt = this.checkpoint.position;
       writeEntryHead(entry, { kind, hasMore, hasMessageTime, part, endOffset, timeMs, endBytes, snapshotAt });
       writer.publish(true, hasMore ? 0 : publisherId, hasMore ? 0 : sequence, entry);
     }
@@ -149,9 +223,13 @@ export class StreamContent {
   private note(kind: EntryKind, payload: Buffer, position: number): void {
     this.tracking.apply(kind, payload);
     this.bytesSinceSnapshot += ENTRY_HEAD_BYTES + payload.length;
-    if (kind !== EntryKind.snapshot) return;
-    this.snapshot = { position, bytes: payload.length };
-    this.bytesSinceSnapshot = 0;
+    this.bytesSinceCheckpoint += ENTRY_HEAD_BYTES + payload.length;
+    if (kind !== EntryKind.snapshot && kind !== EntryKind.checkpoint) return;
+    const segment = kind === EntryKind.snapshot ? { segmentAt: position, segmentBytes: 0 } : readCheckpoint(payload);
+    this.snapshot = { position: segment.segmentAt, bytes: payload.length };
+    this.bytesSinceSnapshot = segment.segmentBytes;
+    this.checkpoint = { position, bytes: payload.length };
+    this.bytesSinceCheckpoint = 0;
   }
 
   onCommitted(watermark: number): void {
@@ -172,15 +250,38 @@ export class StreamContent {
     }
     const asked = start.type === 'offset' ? start.offset : start.type === 'last' ? lastChunkId : 0;
     const offset = Math.min(Math.max(asked, firstOffset), nextOffset);
-    return { position: await this.reader.find(EntryKey.endOffset, offset + 1, last), offset };
+    return {
+      position: offset === firstOffset && offset < nextOffset ? this.first : await this.positionOf(offset, last),
+      offset,
+    };
   }
 
-  /** Returns committed entries from `position` on, and the place after them. @throws Refusal */
-  async read(position: number, bytesMax: number): Promise<{ entries: readonly WholeEntry[]; place: Place }> {
+  private async positionOf(offset: number, last: number): Promise<number> {
+    try {
+      return await this.reader.find(EntryKey.endOffset, offset + 1, last);
+    } catch (error) {
+      // The search cannot rule out a damaged entry directly before the wanted one.
+      const position = unreadableAt(error) + 1;
+      if (((await this.oldestFrom(position, last))?.offset ?? this.committed.nextOffset) > offset) throw error;
+      return position;
+    }
+  }
+
+  /** Returns committed entries from `position` on, and the place after them. See `EntryReader.read`. @throws Refusal */
+  read(position: number, bytesMax: number, chunkBytesMax = Infinity): Promise<ContentRead> {
     const { position: last, nextOffset } = this.committed;
-    const { entries, next } = await this.reader.read(Math.max(position, this.first), last, bytesMax);
-    const offset = next > last ? nextOffset : (entries.at(-1)?.head.endOffset ?? 0);
-    return { entries, place: { position: Math.min(next, last + 1), offset } };
+    const key = `${position} ${bytesMax} ${chunkBytesMax}`;
+    const reading =
+      this.reads.get(key) ??
+      this.reader
+        .read(Math.max(position, this.first), last, bytesMax, chunkBytesMax)
+        .then((read) => {
+          const offset = read.next > last ? nextOffset : ((read.large ?? read.entries.at(-1))?.head.endOffset ?? 0);
+          return { ...read, place: { position: Math.min(read.next, last + 1), offset } };
+        })
+        .finally(() => this.reads.delete(key));
+    this.reads.set(key, reading);
+    return reading;
   }
 
   /** Returns the offset of the first chunk with at least this timestamp, or null. A binary search over the positions. */
@@ -195,22 +296,21 @@ export class StreamContent {
     return offset;
   }
 
-  private async chunkWith(offset: number, last: number): Promise<WholeEntry | null> {
-    const entry = await this.reader.firstFrom(await this.reader.find(EntryKey.endOffset, offset + 1, last), last);
-    return entry?.head.kind === EntryKind.chunk ? entry : null;
-  }
-
   /** Returns the first chunk from `position` to `last`, or null. */
   private async oldestFrom(position: number, last: number): Promise<Oldest | null> {
-    let entry = await this.reader.firstFrom(position, last);
+    const { reader } = this;
+    let entry = await reader.firstFrom(position, last);
+    // A chunk usually follows directly, which saves the search.
+    if (entry !== null && entry.head.kind !== EntryKind.chunk) entry = await reader.firstFrom(entry.position + 1, last);
     while (entry !== null && entry.head.kind !== EntryKind.chunk) {
-      const found = await this.reader.find(EntryKey.endOffset, entry.head.endOffset + 1, last);
-      entry = await this.reader.firstFrom(found, last);
+      entry = await reader.firstFrom(await reader.find(EntryKey.endOffset, entry.head.endOffset + 1, last), last);
     }
     if (entry === null) return null;
-    const { timeMs, hasMessageTime, endBytes } = entry.head;
-    const { firstOffset: offset, timeMs: timestampMs } = readChunk(entry.payload);
-    return { offset, timestampMs, timeMs, hasMessageTime, startBytes: endBytes - entry.payload.length, endBytes };
+    const { head, payload } = entry;
+    const { timeMs, hasMessageTime } = head;
+    const { firstOffset: offset, timeMs: timestampMs } = readChunk(payload);
+    const startBytes = head.hasMore ? head.endBytes : head.endBytes - payload.length;
+    return { offset, timestampMs, timeMs, hasMessageTime, startBytes, endBytes: startBytes + payloadBytes(payload) };
   }
 
   /** The size of the committed chunks that are retained. */
@@ -225,7 +325,7 @@ export class StreamContent {
       firstOffset: oldest?.offset ?? nextOffset,
       nextOffset,
       lastChunkId: oldest === null ? -1 : lastChunkId,
-      firstTimeMs: oldest?.timestampMs ?? null,
+      firstTimeMs: oldest === null || oldest === UNREADABLE_OLDEST ? null : oldest.timestampMs,
       diskBytes: this.log.diskBytes,
       segments: this.log.segmentCount,
     };
@@ -264,4 +364,9 @@ export class StreamContent {
     this.first = first;
     this.oldest = next;
   }
+}
+
+function lastChunkOf(payload: Buffer): LastChunk {
+  const { firstOffset, timeMs } = readChunk(payload);
+  return { lastChunkId: firstOffset, timestampMs: timeMs };
 }

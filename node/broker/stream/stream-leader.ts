@@ -8,7 +8,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { readChunk } from '../../../proto/stream/chunk.ts';
+import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
 import { mayMatch } from '../../../proto/stream/filter.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
@@ -32,6 +32,7 @@ import {
 import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
 import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
+import type { WholeEntry } from './entry-reader.ts';
 import { leaseMsOf } from './groups.ts';
 import {
   type Answers,
@@ -136,6 +137,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
       else if (nowMs >= ask.untilMs) this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
     }
     if (this.isBusy) return;
+    if (this.isOpen) this.checkpoint();
     const { clock, messageTime } = this.context;
     this.work(this.isOpen ? this.content.retain(clock.wallMs(), messageTime.nowMs()) : this.content.recover());
   }
@@ -213,6 +215,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
       const { clock, cluster, messageTime } = this.context;
       const timeMs = cluster.hasFeature('steady_expiry') ? messageTime.nowMs() : null;
       const count = isRepeated ? 0 : this.content.append(batch, publisherId, sequence, clock.wallMs(), timeMs);
+      this.checkpoint();
       this.counters.publish += count;
       this.afterCommit(() => {
         this.counters.confirm += count;
@@ -220,6 +223,10 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
       });
     });
     return PublishOutcome.pending;
+  }
+
+  private checkpoint(): void {
+    if (!this.isRetired && this.context.cluster.hasFeature('stream_checkpoints')) this.content.checkpointIfDue();
   }
 
   private whenOpen(run: (failure: Refusal | null) => void): void {
@@ -343,23 +350,27 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
   }
 
   private fetch(ask: Ask, question: Questions['fetch']): void {
-    const { position, bytesMax, waits, filter } = question;
+    const { position, bytesMax, chunkBytesMax, waits, filter } = question;
     if (waits && position > this.content.committed.position) {
       if (this.asks.has(ask)) this.tailing.set(ask, question);
       return;
     }
-    this.content.read(position, bytesMax).then(
-      ({ entries, place }) => {
-        const payloads: Buffer[] = [];
-        for (const { head, payload } of entries) {
-          if (head.kind !== EntryKind.chunk) continue;
-          if (filter === null || mayMatch(readChunk(payload).filter, filter.hashes, filter.matchesUnfiltered)) {
-            payloads.push(payload);
-          }
-        }
+    const isWanted = ({ head, payload }: WholeEntry): boolean =>
+      head.kind === EntryKind.chunk &&
+      (filter === null || mayMatch(readChunk(payload).filter, filter.hashes, filter.matchesUnfiltered));
+    this.content.read(position, bytesMax, chunkBytesMax).then(
+      ({ entries, large, place }) => {
+        const payloads = entries.filter(isWanted).map(({ payload }) => payload);
+        const largeBytes = large !== null && isWanted(large) ? payloadBytes(large.payload) : 0;
+        // A read that begins after the first part of a chunk passes over the others.
+        const next = large !== null && largeBytes === 0 ? place.position + 1 : place.position;
         const { nextOffset, lastChunkId } = this.content.committed;
         const sizes = payloads.map(({ length }) => length);
-        this.answer<'fetch'>(ask, { ...place, nextOffset, lastChunkId, sizes }, carrierOf(payloads));
+        this.answer<'fetch'>(
+          ask,
+          { ...place, position: next, nextOffset, lastChunkId, sizes, largeBytes },
+          carrierOf(payloads),
+        );
       },
       (error) => this.fail(ask, error),
     );

@@ -70,6 +70,10 @@ export interface ChunkSink {
    * `stepDown` when the client has stopped, so that another member can begin.
    */
   onActive(isActive: boolean): void;
+  /** True while the client takes no more output. The last chunk may then still be in memory. */
+  readonly isBlocked?: boolean;
+  /** Forgets the last chunk. Returns true if `next` must return it again. */
+  dropChunk?(): boolean;
   /** Called when the broker has ended the reader. */
   onEnded(reason: CancelReason): void;
 }
@@ -82,7 +86,7 @@ export interface ChunkReader {
   readonly lag: number;
   /** Begins to read. Resolves when the start is fixed: a later message is then certain to be read. */
   seek(start: StreamStart): Promise<void>;
-  /** Returns the next chunk, or null. The first one may begin before the start. Hot path. */
+  /** Returns the next chunk, or null. The first one may begin before the start. Call it only if the client takes output. Hot path. */
   next(): Chunk | null;
   stepDown(): void;
   close(): void;

@@ -15,6 +15,7 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import { type BufferPool, LARGE_BUFFER_BYTES } from './buffer-pool.ts';
+import { PacedWrites, type SocketOutput } from './paced-writes.ts';
 
 /** Unsent bytes above which consumers are paused. A fast client reads this much in two to four turns. */
 export const HIGH_WATER_BYTES = 512 * 1024;
@@ -69,7 +70,7 @@ export class Outbox implements Flushable {
   isFlowOpen = true;
   isAnswerFlowOpen = true;
 
-  private readonly socket: ClientSocket;
+  private readonly socket: SocketOutput;
   private readonly turn: TurnQueue;
   private readonly owner: OutboxOwner;
   private pieceStart = 0;
@@ -83,7 +84,7 @@ export class Outbox implements Flushable {
   private state: 'open' | 'ending' | 'overflown' | 'closed' = 'open';
 
   constructor(socket: ClientSocket, pool: BufferPool, turn: TurnQueue, owner: OutboxOwner) {
-    this.socket = socket;
+    this.socket = socket.isTls ? new PacedWrites(socket) : socket;
     this.pool = pool;
     this.turn = turn;
     this.owner = owner;
@@ -116,16 +117,19 @@ export class Outbox implements Flushable {
     this.wrote(frame.length);
   }
 
-  /** Appends message content. A large range is not copied, so `bytes` must never change. */
-  appendContent(bytes: Buffer, start: number, end: number): void {
+  /**
+   * Appends message content. A large range is not copied, so `bytes` must never change.
+   * @param isShared nor is a small one
+   */
+  appendContent(bytes: Buffer, start: number, end: number, isShared = false): void {
     const length = end - start;
-    if (length >= BORROWED_PIECE_BYTES_MIN) {
+    if (length === 0) return;
+    if (length >= BORROWED_PIECE_BYTES_MIN || isShared) {
       this.sealPiece();
       this.pieces.push(bytes.subarray(start, end));
       this.count(length);
       return;
     }
-    if (length === 0) return;
     this.reserve(length);
     bytes.copy(this.buffer, this.at, start, end);
     this.wroteContent(length);

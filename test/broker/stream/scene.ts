@@ -98,9 +98,11 @@ export class Scene implements PublishSink {
   /** Returns all that the reader has, as `offset:text`. */
   async take(reader: ChunkReader): Promise<string[]> {
     const texts: string[] = [];
-    for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) {
-      texts.push(...textsOf(chunk));
-      await this.settle();
+    // The first call that finds nothing may ask for a large chunk.
+    for (let misses = 0; misses < 2; await this.settle()) {
+      const chunk = reader.next();
+      misses = chunk === null ? misses + 1 : 0;
+      if (chunk !== null) texts.push(...textsOf(chunk));
     }
     return texts;
   }

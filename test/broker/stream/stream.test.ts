@@ -5,22 +5,18 @@ import { crc32 } from 'node:zlib';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
 import { UNANSWERED_BYTES_MAX } from '../../../node/broker/stream/appender.ts';
 import { recoverChunks } from '../../../node/broker/stream/recovering.ts';
-import { SoloLog } from '../../../node/broker/stream/solo-log.ts';
 import type { StreamClient } from '../../../node/broker/stream/stream-client.ts';
-import { StreamContent } from '../../../node/broker/stream/stream-content.ts';
+import type { StreamContent } from '../../../node/broker/stream/stream-content.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
-import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { KEYED_ID_MIN } from '../../../proto/entry/message.ts';
-import { BatchBuilder } from '../../../proto/stream/batch.ts';
-import { readChunk } from '../../../proto/stream/chunk.ts';
-import { EntryKind, PART_BYTES } from '../../../proto/stream/entry.ts';
+import { PART_BYTES } from '../../../proto/stream/entry.ts';
 import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
-import { memoryStreamStore } from '../../../storage/segments/memory-files.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
 import { Random } from '../../fuzz/core/random.ts';
 import { Client } from '../support/client.ts';
 import { message } from '../support/messages.ts';
-import { Scene, textsOf } from './scene.ts';
+import { batchOf, Leaders } from './leaders.ts';
+import { Scene } from './scene.ts';
 
 const FIRST = { type: 'first' } as const;
 
@@ -332,39 +328,6 @@ describe('groups', () => {
   });
 });
 
-/** A log in memory on which leaders follow each other. */
-class Leaders {
-  private readonly turns: (() => void)[] = [];
-  readonly log = new SoloLog(memoryStreamStore(new TurnQueue((run) => this.turns.push(run))), 1, 1);
-  content!: StreamContent;
-
-  async run<T>(promise: Promise<T>): Promise<T> {
-    let isDone = false;
-    void promise.finally(() => (isDone = true));
-    while (!isDone || this.turns.length > 0) {
-      this.turns.shift()?.();
-      await Promise.resolve();
-    }
-    return promise;
-  }
-
-  async elect(maxBytes: number | null): Promise<void> {
-    await this.run(Promise.resolve());
-    this.content = new StreamContent(this.log, 's', { maxAgeMs: null, maxBytes, segmentBytes: 5000, filterBytes: 16 });
-    this.log.onCommitted = (watermark) => this.content.onCommitted(watermark);
-    await this.run(this.content.recover());
-  }
-}
-
-function batchOf(name: string, id: number, text: string): Buffer {
-  const entry = Buffer.concat([Buffer.alloc(12), Buffer.from(text)]);
-  entry.writeUInt32BE(id, 4);
-  entry.writeUInt32BE(text.length, 8);
-  const builder = new BatchBuilder(name, 16, 0);
-  builder.copy(entry, 0, 8, entry.length, null);
-  return builder.finish();
-}
-
 for (let seed = 1; seed <= 5; seed++) {
   test(`a new leader finds the state of the former one, also if that failed within a large message (seed ${seed})`, async () => {
     const random = new Random(seed);
@@ -382,7 +345,7 @@ for (let seed = 1; seed <= 5; seed++) {
       const choice = random.below(20);
       if (choice < 12) {
         const text = `${step}`.padEnd(choice === 0 ? 2 * PART_BYTES : random.below(3000), '.');
-        content.append(batchOf(`p${random.below(3)}`, step, text), 0, 0, step, step);
+        leaders.append(batchOf(`p${random.below(3)}`, step, text), step);
         texts.push(`${texts.length}:${text}`);
       } else if (choice < 15)
         content.append(offsetsBatch(new Map([[`r${random.below(3)}`, BigInt(step)]])), 0, 0, step, step);
@@ -406,15 +369,8 @@ for (let seed = 1; seed <= 5; seed++) {
         assert.deepEqual(stateOf(leaders.content), before);
       }
     }
-    await leaders.run(Promise.resolve());
     const { content } = leaders;
-    const found: string[] = [];
-    for (let { position } = await leaders.run(content.seek(FIRST, 0)); position <= content.committed.position; ) {
-      const { entries, place } = await leaders.run(content.read(position, 4000));
-      for (const { head, payload } of entries)
-        if (head.kind === EntryKind.chunk) found.push(...textsOf(readChunk(payload)));
-      position = place.position;
-    }
+    const found = await leaders.texts(FIRST);
     assert.deepEqual(found, texts.slice(content.status().firstOffset));
     assert.equal(content.status().firstOffset > 0, maxBytes !== null);
   });

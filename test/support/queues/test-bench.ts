@@ -29,6 +29,7 @@ import type {
   SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
+import { ReadBudget } from '../../../node/broker/stream/read-budget.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
@@ -255,6 +256,7 @@ export class TestBench {
       deadlines: this.deadlines,
       meters: new BrokerMeters(),
       firstReads,
+      streamReads: new ReadBudget(this.clock, this.deadlines, { all: () => [].values() }),
       deliveries: new DeliveryBudget(),
       limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000, ...this.options.limits },
     };

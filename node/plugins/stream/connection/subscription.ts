@@ -134,6 +134,10 @@ export class Subscription implements ChunkSink {
     this.onReadable();
   }
 
+  get isBlocked(): boolean {
+    return !this.client.connection.outbox.isFlowOpen;
+  }
+
   addCredit(credit: number): void {
     this.credit += credit;
     this.onReadable();

@@ -1,0 +1,118 @@
+/** The memory of many readers: large chunks are shared and bounded, and stuck readers do not stop the others. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClientConnection } from '../../../node/broker/front-end.ts';
+import type { SubscribeRequest } from '../../../node/broker/queue/queue.ts';
+import {
+  LENT_BYTES_MAX,
+  ReadBudget,
+  WINDOW_BYTES_MIN,
+  WINDOWS_BYTES_MAX,
+} from '../../../node/broker/stream/read-budget.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { Client } from '../support/client.ts';
+import type { World } from '../support/world.ts';
+import { Scene } from './scene.ts';
+
+/** Four of them fit into the budget. */
+const LARGE = 'x'.repeat(LENT_BYTES_MAX / 4 - 1000);
+
+/** A consumer whose socket is full after its first large message, unless it reads. */
+class Reader extends Client {
+  readonly offsets: number[] = [];
+  /** The blocks of memory in which its large bodies are. */
+  readonly blocks = new Set<ArrayBufferLike>();
+  readonly holder: number;
+  isClosed = false;
+  private readonly isStuck: boolean;
+
+  constructor(world: World, offset: number, isStuck: boolean, options: Partial<SubscribeRequest> = {}) {
+    super(world);
+    this.isStuck = isStuck;
+    const identity = world.identity({ connectionName: `c${world.broker.nextHolderId()}` });
+    const description = { connectionName: identity.connectionName, channelNumber: 1, user: 'guest', arguments: {} };
+    const stream = { start: { type: 'offset', offset }, filter: null, matches: null, trackingName: null } as const;
+    this.holder = this.subscribe({ stream, description, ...options }, this.queue('s'));
+    const close = (): void => {
+      this.isClosed = true;
+      this.queue('s').release(this.holder);
+    };
+    const connection = { identity, close, status: () => ({ sendPendingBytes: isStuck ? 1 : 0 }) };
+    world.broker.connections.add(connection as unknown as ClientConnection);
+  }
+
+  override onDelivery(holder: number, _epoch: number, offset: number, { bodyTail }: Message): void {
+    this.offsets.push(offset);
+    for (const part of bodyTail) this.blocks.add(part.buffer);
+    if (this.isStuck && bodyTail.length > 0) this.queue('s').setFlow(holder, false);
+  }
+}
+
+const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+
+for (const node of ['a', 'b'] as const) {
+  test(`60 readers on node ${node} share one copy of a large message, and stuck ones stop nobody`, async () => {
+    const scene = new Scene();
+    for (const text of ['x'.repeat(2_000_000), 'small', 'y'.repeat(2_000_000)])
+      await scene.append(scene.on(), '', [text]);
+    const readers = times(60, (i) => new Reader(scene.two[node], 0, i < 30));
+    await scene.settle();
+    assert.deepEqual(
+      readers.map(({ offsets }) => offsets),
+      times(60, (i) => (i < 30 ? [0] : [0, 1, 2])),
+    );
+    assert.equal(new Set(readers.flatMap(({ blocks }) => [...blocks])).size, 2);
+  });
+}
+
+test('readers at different offsets wait for room, which idle readers give back and stuck ones lose', async () => {
+  const scene = new Scene();
+  const { a } = scene.two;
+  await scene.append(scene.on(), '', ['small'], [LARGE]);
+  for (let i = 0; i < 4; i++) await scene.append(scene.on(), '', [LARGE]);
+  await scene.append(scene.on(), '', ['last']);
+  const idle = new Reader(a, 0, false, { prefetch: 1 });
+  await scene.settle();
+  const stuck: Reader[] = [];
+  for (const offset of [2, 3, 4, 5]) {
+    stuck.push(new Reader(a, offset, true));
+    await scene.settle();
+  }
+  const ofSmall = new Reader(a, 6, false);
+  await scene.settle();
+  const offsets = (): string => [idle, ...stuck, ofSmall].map((reader) => reader.offsets.join('+')).join();
+  assert.equal(offsets(), '0,2,3,4,,6');
+  await scene.pass(2);
+  assert.equal(offsets(), '0,2,3,4,5,6');
+
+  await scene.pass(60);
+  assert.ok(!stuck.some(({ isClosed }) => isClosed), 'nobody waits, so nobody is closed');
+  idle.queue('s').settle(idle.holder, 1, 0, 0);
+  await scene.settle();
+  assert.equal(offsets(), '0,2,3,4,5,6');
+  await scene.pass(1);
+  assert.equal(offsets(), '0+1,2,3,4,5,6');
+  assert.deepEqual(
+    [idle, ...stuck].map(({ isClosed }) => isClosed),
+    [false, true, false, false, false],
+  );
+});
+
+test('a filter passes over a large chunk without fetching it', async () => {
+  const scene = new Scene();
+  await scene.append(scene.on(), '', ['x'.repeat(2_000_000), 0, 'red']);
+  await scene.append(scene.on(), '', ['b', 0, 'blue']);
+  const filter = { values: ['blue'], matchesUnfiltered: false };
+  const { reader } = await scene.reader(scene.two.b, { type: 'first' }, { filter });
+  assert.deepEqual(await scene.take(reader), ['1:b']);
+});
+
+test('the windows of all readers stay within their limit, and the room of a closed one returns', () => {
+  const budget = new ReadBudget(new Scene().two.a.clock, { set() {} }, { all: () => [].values() });
+  const grown = (): number => times(10, String).reduce((bytes) => budget.resize(bytes, 2 * bytes), WINDOW_BYTES_MIN);
+  const windows = times(1000, grown);
+  assert.ok(windows.reduce((sum, bytes) => sum + bytes - WINDOW_BYTES_MIN, 0) <= WINDOWS_BYTES_MAX);
+  assert.equal(windows.at(-1), WINDOW_BYTES_MIN);
+  for (const bytes of windows) budget.resize(bytes, 0);
+  assert.equal(grown(), 1024 * 1024);
+});
