@@ -168,7 +168,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),
-      streamReads: new ReadBudget(clock, deadlines, this.connections),
+      streamReads: new ReadBudget({ clock, deadlines, connections: this.connections }),
       deliveries: new DeliveryBudget(parts.unsettledMax),
       meters: this.meters,
       limits: parts.limits,

@@ -3,7 +3,7 @@ import { readU32BE } from '../../../proto/base/integers.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { CHUNK_HEADER_BYTES, type Chunk, chunkEntryEnd, chunkEntryRecords } from '../../../proto/stream/chunk.ts';
 import { StreamCodec } from '../../../proto/stream/conversion.ts';
-import { unpackSubEntry } from '../../../proto/stream/sub-entries.ts';
+import { UNPACKED_BYTES_MAX, unpackSubEntry } from '../../../proto/stream/sub-entries.ts';
 
 export const codec = new StreamCodec();
 
@@ -17,12 +17,14 @@ export class ChunkWalk {
   skipped = 0;
   /** The size of the sub-entries that were unpacked. */
   unpackedBytes = 0;
+  readonly chunk: Chunk;
   private readonly data: Buffer;
   private readonly from: number;
   private at = CHUNK_HEADER_BYTES;
 
   /** @param from sub-entries that end below this offset are not unpacked */
   constructor(chunk: Chunk, from: number) {
+    this.chunk = chunk;
     this.data = chunk.bytes;
     this.bytes = chunk.bytes;
     this.offset = chunk.firstOffset - 1;
@@ -31,18 +33,39 @@ export class ChunkWalk {
 
   /** True if the chunk has more entries. */
   get hasMore(): boolean {
-    return this.at < this.data.length || (this.bytes !== this.data && this.end < this.bytes.length);
+    return this.at < this.data.length || this.isInSubEntry;
   }
 
-  /** Goes to the next message. Returns false after a sub-entry that is skipped. Call it only with `hasMore`. Hot path. */
-  step(): boolean {
+  /** True if the current sub-entry has more messages. */
+  get isInSubEntry(): boolean {
+    return this.bytes !== this.data && this.end < this.bytes.length;
+  }
+
+  /** The memory that the next entry needs when it is unpacked. 0 if it is not compressed, or not wanted. Hot path. */
+  get nextPlainBytes(): number {
     const { data, at } = this;
-    if (this.bytes !== data && this.end < this.bytes.length) return this.goTo(this.bytes, this.end);
+    if (data[at]! < 0x90 || this.offset + chunkEntryRecords(data, at) < this.from) return 0;
+    return Math.min(readU32BE(data, at + 3), UNPACKED_BYTES_MAX);
+  }
+
+  /** Returns a function that unpacks the next entry. */
+  nextUnpacker(): () => Buffer | null {
+    const { data, at } = this;
+    return () => unpackSubEntry(data, at);
+  }
+
+  /**
+   * Goes to the next message. Returns false after a sub-entry that is skipped. Call it only with `hasMore`. Hot path.
+   * @param unpacked the result of `nextUnpacker`
+   */
+  step(unpacked?: Buffer | null): boolean {
+    const { data, at } = this;
+    if (this.isInSubEntry) return this.goTo(this.bytes, this.end);
     this.at = chunkEntryEnd(data, at);
     if (data[at]! < 0x80) return this.goTo(data, at);
     const records = chunkEntryRecords(data, at);
     const isWanted = this.offset + records >= this.from;
-    const plain = isWanted ? unpackSubEntry(data, at) : null;
+    const plain = unpacked !== undefined ? unpacked : isWanted ? unpackSubEntry(data, at) : null;
     if (isWanted) this.unpackedBytes += plain?.length ?? readU32BE(data, at + 3);
     if (plain !== null) return this.goTo(plain, 0);
     if (isWanted) this.skipped += records;

@@ -1,7 +1,7 @@
 /**
  * Reads the chunks of a stream for one consumer, on the consumer's node. It fetches from the leader, a little ahead of
  * the consumer. It names its position in each question, so a change of leader neither repeats nor skips a chunk.
- * It borrows a large chunk from the node (read-budget.ts) when the consumer asks for it.
+ * It borrows a large chunk from the node (loans.ts) when the consumer asks for it.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
@@ -11,8 +11,9 @@ import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queu
 import { Refusal } from '../refusal.ts';
 import { GroupMember } from './group-member.ts';
 import type { LeaderCalls } from './leader-calls.ts';
+import type { Borrower } from './loans.ts';
 import { type Fetched, fetchedOf, type Place, type Questions, type StreamEnd } from './questions.ts';
-import { type Borrower, type Loan, WINDOW_BYTES_MIN } from './read-budget.ts';
+import { WINDOW_BYTES_MIN } from './read-budget.ts';
 import type { ChunkReader, ChunkSink, ReadRequest, StreamStart } from './stream.ts';
 
 /** The window grows while the consumer is behind, and takes the chunks of a fetch within this time. */
@@ -20,7 +21,7 @@ const QUICK_MS = 200;
 /** The delay after which the leader learns of a consumer's progress. */
 const REPORT_MS = 500;
 
-export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower {
+export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower<Fetched> {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   committedChunkId = -1;
@@ -43,7 +44,7 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
   /** The size of the chunk at `position` if the leader has only announced it, or 0. */
   private largeBytes = 0;
   /** The large chunk that this cursor waits for or has, and the place before it. */
-  private lent: (Place & { readonly loan: Loan; isTaken: boolean }) | null = null;
+  private lent: (Place & { isTaken: boolean }) | null = null;
   private refusedAt = -1;
   private fetchedAtMs = 0;
   private isFetching = false;
@@ -174,19 +175,18 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
 
   private borrow(): void {
     const { calls, position, offset, largeBytes } = this;
-    const loan = calls.context.streamReads.borrow(
+    this.lent = { position, offset, isTaken: false };
+    calls.context.streamReads.chunks.borrow(
       this,
       `${calls.streamId} ${position}`,
       largeBytes,
       fetchOf(calls, position),
     );
-    this.lent = { loan, position, offset, isTaken: false };
   }
 
   private giveBack(): void {
-    const { lent } = this;
     this.lent = null;
-    if (lent !== null) this.calls.context.streamReads.giveBack(this, lent.loan);
+    this.calls.context.streamReads.chunks.giveBack(this);
   }
 
   get connectionName(): string {
@@ -281,7 +281,7 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
 }
 
 /** The fetch belongs to no reader, because all readers of the node share it. */
-function fetchOf(calls: LeaderCalls, position: number): Loan['fetch'] {
+function fetchOf(calls: LeaderCalls, position: number): () => Promise<Fetched | null> {
   return () =>
     calls.ask('fetch', { position, bytesMax: 1, waits: false, filter: null }).then(fetchedOf, (error: unknown) => {
       if (error instanceof Refusal) return null;

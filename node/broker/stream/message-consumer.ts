@@ -11,6 +11,7 @@ import { Cursor } from './cursor.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 import type { Questions } from './questions.ts';
 import type { ChunkSink, Stream, StreamConsuming } from './stream.ts';
+import { SubEntryLoan, type SubEntryUser } from './sub-entry-loan.ts';
 
 /** Limits of the work in one turn, including messages that a filter drops. */
 const STEPS_PER_TURN = 2000;
@@ -19,7 +20,7 @@ const BYTES_PER_TURN = 1024 * 1024;
 const EPOCH = 1;
 const FROM_NOW: StreamConsuming = { start: null, filter: null, matches: null, trackingName: null };
 
-export class MessageConsumer implements ChunkSink, Flushable {
+export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   private readonly stream: Stream;
@@ -29,6 +30,7 @@ export class MessageConsumer implements ChunkSink, Flushable {
   private readonly values: ReadonlySet<string> | null;
   private readonly sink: ConsumerSink;
   private readonly cursor: Cursor;
+  private readonly subEntries: SubEntryLoan;
   private walk: ChunkWalk | null = null;
   /** Messages below this offset are passed over. */
   private from = 0;
@@ -57,6 +59,8 @@ export class MessageConsumer implements ChunkSink, Flushable {
     this.values = filter && new Set(filter.values);
     this.limit = request.hasCredit === true ? 0 : Infinity;
     this.cursor = new Cursor(calls, { ...request, filter, group: null }, request.prefetch, request.isAutoAck, this);
+    const loans = calls.context.streamReads.subEntries;
+    this.subEntries = new SubEntryLoan(loans, stream.id, request.description.connectionName, this);
     this.cursor.progress = () => this.progress();
   }
 
@@ -89,7 +93,7 @@ export class MessageConsumer implements ChunkSink, Flushable {
 
   close(): void {
     this.cursor.close();
-    this.walk = null;
+    this.dropChunk();
   }
 
   setFlow(isOpen: boolean): void {
@@ -148,7 +152,9 @@ export class MessageConsumer implements ChunkSink, Flushable {
         break;
       }
       walk.unpackedBytes = 0;
-      if (walk.step()) this.offer(walk);
+      const isRead = this.subEntries.step(walk);
+      if (isRead === null) break;
+      if (isRead) this.offer(walk);
       else if (walk.skipped > 0) this.noteSkipped(walk.offset);
       this.reached = Math.max(this.reached, walk.offset + 1);
       bytes += walk.end - walk.start + walk.unpackedBytes;
@@ -159,6 +165,7 @@ export class MessageConsumer implements ChunkSink, Flushable {
 
   private currentWalk(): ChunkWalk | null {
     if (this.walk?.hasMore === true) return this.walk;
+    this.subEntries.giveBack();
     const chunk = this.cursor.next();
     this.walk = chunk && new ChunkWalk(chunk, this.from);
     if (chunk === null) this.reached = Math.max(this.reached, this.cursor.offset);
@@ -229,7 +236,14 @@ export class MessageConsumer implements ChunkSink, Flushable {
     const hasMore = this.walk?.hasMore === true;
     this.walk = null;
     this.from = this.reached;
+    this.subEntries.giveBack();
     return hasMore;
+  }
+
+  leaveSubEntry(): void {
+    this.from = this.reached;
+    this.walk &&= new ChunkWalk(this.walk.chunk, this.from);
+    this.wake();
   }
 
   onReadable(): void {
@@ -240,7 +254,7 @@ export class MessageConsumer implements ChunkSink, Flushable {
   onActive(): void {}
 
   onEnded(reason: CancelReason): void {
-    this.walk = null;
+    this.dropChunk();
     if (this.isStarted) this.sink.onCancelled(this.request.holder, reason);
   }
 }

@@ -1,14 +1,11 @@
 /** The memory of many readers: large chunks are shared and bounded, and stuck readers do not stop the others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import type { ClientConnection } from '../../../node/broker/front-end.ts';
 import type { SubscribeRequest } from '../../../node/broker/queue/queue.ts';
-import {
-  LENT_BYTES_MAX,
-  ReadBudget,
-  WINDOW_BYTES_MIN,
-  WINDOWS_BYTES_MAX,
-} from '../../../node/broker/stream/read-budget.ts';
+import { LENT_BYTES_MAX } from '../../../node/broker/stream/loans.ts';
+import { ReadBudget, WINDOW_BYTES_MIN, WINDOWS_BYTES_MAX } from '../../../node/broker/stream/read-budget.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Client } from '../support/client.ts';
 import type { World } from '../support/world.ts';
@@ -98,6 +95,35 @@ test('readers at different offsets wait for room, which idle readers give back a
   );
 });
 
+test('readers share a large sub-entry, and one that has to give it back continues at its next message', async () => {
+  const scene = new Scene();
+  const { a } = scene.two;
+  const plain = Buffer.alloc(2 * (4 + 1_000_000), 'x');
+  for (const at of [0, plain.length / 2]) plain.writeUInt32BE(1_000_000, at);
+  const packed = gzipSync(plain);
+  const head = Buffer.alloc(8 + 11); // the publishing id, and the head of a sub-entry with two messages
+  head.writeUIntBE(0x90_0002, 8, 3);
+  head.writeUInt32BE(LENT_BYTES_MAX / 4, 11);
+  head.writeUInt32BE(packed.length, 15);
+  const bytes = Buffer.concat([head, packed]);
+  for (let i = 0; i < 5; i++)
+    scene.on().append({ name: '', bytes, places: [0, 8, bytes.length], filterValues: null }, scene, 0);
+  await scene.settle();
+  const idle = times(20, (i) => new Reader(a, 2 * (i % 4), false, { prefetch: 1 }));
+  await scene.settle();
+  assert.equal(new Set(idle.flatMap(({ blocks }) => [...blocks])).size, 4);
+  const late = new Reader(a, 8, false);
+  await scene.settle();
+  assert.deepEqual(late.offsets, []);
+  await scene.pass(1);
+  for (const reader of idle) reader.queue('s').settle(reader.holder, 1, reader.offsets[0]!, 0);
+  await scene.settle();
+  assert.deepEqual(
+    [late, ...idle].map(({ offsets }) => offsets),
+    [[8, 9], ...times(20, (i) => [2 * (i % 4), 2 * (i % 4) + 1])],
+  );
+});
+
 test('a filter passes over a large chunk without fetching it', async () => {
   const scene = new Scene();
   await scene.append(scene.on(), '', ['x'.repeat(2_000_000), 0, 'red']);
@@ -108,7 +134,8 @@ test('a filter passes over a large chunk without fetching it', async () => {
 });
 
 test('the windows of all readers stay within their limit, and the room of a closed one returns', () => {
-  const budget = new ReadBudget(new Scene().two.a.clock, { set() {} }, { all: () => [].values() });
+  const { clock, connections } = new Scene().two.a.broker;
+  const budget = new ReadBudget({ clock, connections, deadlines: { set() {} } });
   const grown = (): number => times(10, String).reduce((bytes) => budget.resize(bytes, 2 * bytes), WINDOW_BYTES_MIN);
   const windows = times(1000, grown);
   assert.ok(windows.reduce((sum, bytes) => sum + bytes - WINDOW_BYTES_MIN, 0) <= WINDOWS_BYTES_MAX);

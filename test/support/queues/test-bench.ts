@@ -256,7 +256,11 @@ export class TestBench {
       deadlines: this.deadlines,
       meters: new BrokerMeters(),
       firstReads,
-      streamReads: new ReadBudget(this.clock, this.deadlines, { all: () => [].values() }),
+      streamReads: new ReadBudget({
+        clock: this.clock,
+        deadlines: this.deadlines,
+        connections: { all: () => [].values() },
+      }),
       deliveries: new DeliveryBudget(),
       limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000, ...this.options.limits },
     };
