@@ -50,8 +50,9 @@ export class SickLeaders implements PeerListener {
 
   /** Call this every 50 ms on the controller. */
   tick(nowMs: number): void {
-    const { metadata, events } = this.options;
-    if (this.isAsked || nowMs < this.lookAtMs) return;
+    const { metadata, liveness, events } = this.options;
+    // A controller whose disk hangs does not learn that it was replaced, but it loses its lease.
+    if (this.isAsked || nowMs < this.lookAtMs || !liveness.isLeaseHeld(nowMs)) return;
     const sick = this.sickNodes(nowMs);
     if (sick.size === 0) return;
     const moves: MoveLeader[] = [];

@@ -38,7 +38,7 @@ export class Withdrawal {
   async tick(): Promise<void> {
     const { frontEnds, health, warnings } = this;
     this.stalledMs = health.isDiskStalled ? this.stalledMs + WITHDRAWAL_TICK_MS : 0;
-    const isDue = this.stalledMs >= this.patienceMs && health.canOthersServe;
+    const isDue = this.stalledMs >= this.patienceMs && (this.isWithdrawn || health.canOthersServe);
     if (isDue === this.isWithdrawn) return;
     this.isWithdrawn = isDue;
     try {

@@ -5,7 +5,7 @@ import { Warnings } from '../../node/alarms/warnings.ts';
 import { WITHDRAWAL_TICK_MS, Withdrawal } from '../../node/network/withdrawal.ts';
 import type { Log } from '../../node/plugin-api/log.ts';
 
-test('a node withdraws only after a long stall, and only while other nodes can serve', async () => {
+test('a node withdraws only after a long stall, and only if other nodes can serve', async () => {
   const health = { isDiskStalled: false, canOthersServe: true };
   let isPortTaken = false;
   let calls: string[] = [];
@@ -28,6 +28,7 @@ test('a node withdraws only after a long stall, and only while other nodes can s
   assert.equal(await after(1, { isDiskStalled: false }), '');
   assert.equal(await after(9, { isDiskStalled: true, canOthersServe: false }), '');
   assert.equal(await after(9, { canOthersServe: true }), 'close ports, close clients');
+  assert.equal(await after(9, { canOthersServe: false }), '', 'a lost link does not bring the clients back');
   isPortTaken = true;
   assert.equal(await after(2, { isDiskStalled: false }), '');
   assert.deepEqual(warnings.list(), ['clients cannot connect: port in use']);

@@ -25,9 +25,10 @@ class World {
     metadata.subscribe(placement);
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => 0 };
     const health = { severityOf: () => 0 };
+    const liveness = { isLeaseHeld: () => true };
     const network = { subscribe() {}, linkOf: () => 1 };
     const node = { nodeId: 'A' };
-    const options = { metadata, placement, clock, health, network, node } as unknown as ReplicationOptions;
+    const options = { metadata, placement, clock, health, liveness, network, node } as unknown as ReplicationOptions;
     this.controller = new PlacementController(options, (moves) => {
       for (const { from, to } of moves) this.asked.push(`${from}>${to}`);
     });

@@ -18,6 +18,7 @@ test('leaderships move from a node with a stalled disk to members with working d
     metadata,
     node: { nodeId: 'C' },
     network: { subscribe() {}, linkOf: () => 1 },
+    liveness: { isLeaseHeld: () => true },
     health: { severityOf: (nodeId: string) => (stalled.has(nodeId) ? 3 : 0) },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
@@ -47,6 +48,7 @@ test('leaderships move from a node whose links lose data, unless another node re
     node: { nodeId: 'C' },
     network: { subscribe() {}, linkOf: (nodeId: string) => Number(linked.has(nodeId)) },
     clock: { monotonicMs: () => nowMs },
+    liveness: { isLeaseHeld: () => true },
     health: { severityOf: () => 0 },
     events: { warn() {} },
   } as unknown as ReplicationOptions;
@@ -85,6 +87,7 @@ test('a sick leader is replaced by the healthiest member, if that one is healthi
       metadata,
       node: { nodeId: 'C' },
       network: { subscribe() {}, linkOf: () => 1 },
+      liveness: { isLeaseHeld: () => true },
       health: { severityOf: (nodeId: string) => severities['ABC'.indexOf(nodeId)] },
       events: { warn() {} },
     } as unknown as ReplicationOptions;
