@@ -36,21 +36,24 @@ export class Withdrawal {
 
   /** Call it every `WITHDRAWAL_TICK_MS`. */
   async tick(): Promise<void> {
-    const { frontEnds, health, warnings } = this;
+    const { health } = this;
     this.stalledMs = health.isDiskStalled ? this.stalledMs + WITHDRAWAL_TICK_MS : 0;
     const isDue = this.stalledMs >= this.patienceMs && (this.isWithdrawn || health.canOthersServe);
-    if (isDue === this.isWithdrawn) return;
-    this.isWithdrawn = isDue;
+    if (isDue !== this.isWithdrawn) await this.setWithdrawn(isDue);
+    // On every tick, because some clients may still have been logging in.
+    if (isDue) await this.frontEnds.closeConnections('the disk of this node hangs; connect to another node');
+  }
+
+  private async setWithdrawn(isWithdrawn: boolean): Promise<void> {
+    this.isWithdrawn = isWithdrawn;
+    if (isWithdrawn) this.warnings.raise(NAME, TEXT);
     try {
-      await frontEnds.setWithdrawn(isDue);
+      await this.frontEnds.setWithdrawn(isWithdrawn);
+      if (!isWithdrawn) this.warnings.clear(NAME);
     } catch (error) {
       // A fault: another program has taken a port. The next tick tries again.
       this.isWithdrawn = true;
-      warnings.raise(NAME, `clients cannot connect: ${errorText(error)}`);
-      return;
+      this.warnings.raise(NAME, `clients cannot connect: ${errorText(error)}`);
     }
-    if (!isDue) return warnings.clear(NAME);
-    warnings.raise(NAME, TEXT);
-    await frontEnds.closeConnections('the disk of this node hangs; connect to another node');
   }
 }

@@ -27,8 +27,8 @@ test('a node withdraws only after a long stall, and only if other nodes can serv
   assert.equal(await after(2, { isDiskStalled: true }), '');
   assert.equal(await after(1, { isDiskStalled: false }), '');
   assert.equal(await after(9, { isDiskStalled: true, canOthersServe: false }), '');
-  assert.equal(await after(9, { canOthersServe: true }), 'close ports, close clients');
-  assert.equal(await after(9, { canOthersServe: false }), '', 'a lost link does not bring the clients back');
+  assert.equal(await after(1, { canOthersServe: true }), 'close ports, close clients');
+  assert.equal(await after(1, { canOthersServe: false }), 'close clients', 'a lost link opens no port');
   isPortTaken = true;
   assert.equal(await after(2, { isDiskStalled: false }), '');
   assert.deepEqual(warnings.list(), ['clients cannot connect: port in use']);
