@@ -241,9 +241,9 @@ export class ClusterMember {
     return true;
   }
 
-  /** Adds peers that were found while this node searches for a cluster. */
-  setPeerNames(names: readonly string[]): void {
-    this.discovery.setNames(names);
+  /** Call it when a peer has proved that it is a member of a cluster, although its broker is stopped. */
+  onStoppedMember(peer: Pick<PeerIdentity, 'nodeId' | 'name'>): void {
+    this.discovery.noteWitness(peer);
   }
 
   /** Replaces the configured peers while this node searches for a cluster. */
@@ -282,7 +282,7 @@ export class ClusterMember {
 
   private get isAlone(): boolean {
     const { peerNames, namesMin, node } = this.options;
-    return peerNames.length === 0 && namesMin <= 1 && node.kind === 'disc';
+    return peerNames.length === 0 && namesMin === 0 && node.kind === 'disc';
   }
 
   /** The configured peers that the metadata does not know. Empty unless this node is alone in its cluster. */
@@ -357,14 +357,14 @@ export class ClusterMember {
     if (!isMember && !isVoter) this.askToJoin();
   }
 
+  /** Peers hear of the new cluster only when it is on disk (`noteCluster`), because they never forget it. */
   private found(): void {
-    this.discovery.setCluster(this.options.founding.clusterId);
     this.beginMetadata(this.options.founding);
   }
 
   /**
-   * Asks to join the cluster until this node is admitted or refused. Meanwhile the search continues, because that
-   * cluster may have had only one disk, and lost it.
+   * Asks to join the cluster until this node is admitted or refused. Meanwhile the search continues, and logs why
+   * the node waits.
    */
   private askToJoin(): void {
     if (this.isJoining) return;

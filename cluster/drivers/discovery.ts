@@ -19,7 +19,13 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
-import { decideFounding, type FoundingPromise, type PeerAnswer } from './founding-decision.ts';
+import {
+  decideFounding,
+  type FoundingPromise,
+  type FoundingView,
+  isWitness,
+  type PeerAnswer,
+} from './founding-decision.ts';
 
 /** Ticks (50 ms each) between two questions. */
 const ASK_TICKS = 4;
@@ -39,9 +45,12 @@ export interface DiscoveryEvents {
   savePromise(text: string, done: () => void): void;
 }
 
-/** The nodes that may found a cluster, if discovery can give each node a different list. All of them must answer. */
+/** The nodes that may found a cluster, if discovery can give each node a different list. */
 export interface Founders {
+  /** With or without this node. */
   readonly names: readonly string[];
+  /** True if all of them must answer. Otherwise, a majority is enough. */
+  readonly needsAll: boolean;
   /**
    * Why the list is not reliable yet, or null. While there is an obstacle, the node may join a cluster but not found
    * one.
@@ -69,6 +78,7 @@ export class Discovery implements PeerListener, FrameHandler {
   private ticks = 0;
   private patienceMs = PATIENCE_MS;
   private obstacle: string | null = null;
+  private witness: FoundingView['witness'] = null;
 
   /**
    * @param names names of the configured peers, with or without this node
@@ -96,18 +106,15 @@ export class Discovery implements PeerListener, FrameHandler {
     network.handle(FrameKind.discovery, this);
   }
 
-  /** Sets the names of all peers, with or without this node. More may be found while the node searches. */
-  setNames(names: readonly string[]): void {
-    const all = [...new Set([...names, this.node.name])].sort();
-    if (all.join() === this.names.join()) return;
-    this.names = all;
-    this.startedAtMs = this.clock.monotonicMs(); // the new peers get the same time to answer
-  }
-
-  setFounders({ names, obstacle }: Founders): void {
+  setFounders({ names, needsAll, obstacle }: Founders): void {
     this.setNames(names);
     this.obstacle = obstacle;
-    this.patienceMs = Number.POSITIVE_INFINITY;
+    this.patienceMs = needsAll ? Number.POSITIVE_INFINITY : PATIENCE_MS;
+  }
+
+  /** Records that `peer` has shown that a cluster exists. May be called before `begin`. */
+  noteWitness(peer: Pick<PeerIdentity, 'nodeId' | 'name'>): void {
+    this.witness ??= peer;
   }
 
   /** Starts the search of a node with an empty disk. */
@@ -117,7 +124,7 @@ export class Discovery implements PeerListener, FrameHandler {
     this.decide();
   }
 
-  /** Sets the cluster that this node belongs to or founds. Ends the search. */
+  /** Sets the cluster that this node belongs to. Ends the search. */
   setCluster(clusterId: string): void {
     this.clusterId = clusterId;
     this.end();
@@ -138,6 +145,7 @@ export class Discovery implements PeerListener, FrameHandler {
 
   onLinkUp(peer: PeerIdentity, _link: number): void {
     this.linked.add(peer.nodeId);
+    if (peer.clusterId !== null) this.noteWitness(peer);
     if (this.isSearching) this.sendState(peer.nodeId, true);
   }
 
@@ -147,12 +155,20 @@ export class Discovery implements PeerListener, FrameHandler {
   }
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
-    const { isQuestion, ...answer } = decodeDiscovery(frame);
+    const { isQuestion, ...answer } = { nodeId, ...decodeDiscovery(frame) };
+    if (isWitness(answer)) this.noteWitness(answer);
     if (this.isSearching) {
-      this.answers.set(nodeId, { nodeId, ...answer });
+      this.answers.set(nodeId, answer);
       this.decide();
     }
     if (isQuestion) this.sendState(nodeId, false);
+  }
+
+  private setNames(names: readonly string[]): void {
+    const all = [...new Set([...names, this.node.name])].sort();
+    if (all.join() === this.names.join()) return;
+    this.names = all;
+    this.startedAtMs = this.clock.monotonicMs(); // the new peers get the same time to answer
   }
 
   private sendState(nodeId: string, isQuestion: boolean): void {
@@ -178,7 +194,7 @@ export class Discovery implements PeerListener, FrameHandler {
   private decide(): void {
     if (!this.isSearching || this.isSaving) return;
     const { nodeId, name, kind } = this.node;
-    const { names, namesMin, promise, candidacy } = this;
+    const { names, namesMin, witness, obstacle, promise, candidacy } = this;
     const answers = [...this.answers.values()];
     const waitedMs = this.clock.monotonicMs() - this.startedAtMs;
     const view = {
@@ -188,16 +204,14 @@ export class Discovery implements PeerListener, FrameHandler {
       names,
       namesMin,
       answers,
+      witness,
+      obstacle,
       promise,
       candidacy,
       waitedMs,
       patienceMs: this.patienceMs,
     };
     const decision = decideFounding(view);
-    if (this.obstacle !== null && decision.type !== 'join') {
-      this.logWaiting(this.obstacle);
-      return;
-    }
     switch (decision.type) {
       case 'join':
         this.logWaiting(`asking to join cluster ${decision.clusterId}`);

@@ -8,14 +8,18 @@
  * - The founder needs the promises of a majority of the configured disc peers.
  * - A node promises one candidacy at a time, and stores the promise on disk. It takes the promise back only
  *   when the candidate itself gives up, or comes back with another disk.
- * - A node that hears of a cluster joins it.
+ * - A node that hears of a cluster joins it. It also stores a promise that it never takes back, and that its peers
+ *   adopt. So none of them founds a cluster when the members stop.
  * - A lost disk forgets its promise. So a node founds a cluster only after all configured peers have answered
  *   or had time to.
  *
  * Source: docs/operating/clustering.md, "Found by DNS, or in Kubernetes".
  */
 
-/** The candidate that this node allows to found a cluster. */
+/** The candidacy in the promise of a node that has heard of a cluster. No candidate has this number. */
+export const FOUNDED = 0;
+
+/** The candidate that this node allows to found a cluster, or with `FOUNDED`, the node that has told it of one. */
 export interface FoundingPromise {
   readonly nodeId: string;
   readonly name: string;
@@ -48,6 +52,10 @@ export interface FoundingView {
    */
   readonly namesMin: number;
   readonly answers: readonly PeerAnswer[];
+  /** The first peer that has shown that a cluster exists, even if it has no link any more. Null: none. */
+  readonly witness: Pick<PeerAnswer, 'nodeId' | 'name'> | null;
+  /** Why `names` is not reliable yet, or null. */
+  readonly obstacle: string | null;
   readonly promise: FoundingPromise | null;
   /** Number of this node's candidacy. 0: it is not a candidate. */
   readonly candidacy: number;
@@ -66,10 +74,24 @@ export type FoundingDecision =
   | { readonly type: 'withdraw' }
   | { readonly type: 'wait'; readonly text: string };
 
+/** Returns whether the peer belongs to a cluster, or has heard of one. */
+export function isWitness({ clusterId, grantedTo, grantedCandidacy }: PeerAnswer): boolean {
+  return clusterId !== '' || (grantedTo !== '' && grantedCandidacy === FOUNDED);
+}
+
 export function decideFounding(view: FoundingView): FoundingDecision {
+  const { witness, promise } = view;
+  if (witness !== null && promise?.candidacy !== FOUNDED) {
+    return { type: 'promise', promise: { nodeId: witness.nodeId, name: witness.name, candidacy: FOUNDED } };
+  }
   const clusterIds = [...new Set(view.answers.map(({ clusterId }) => clusterId).filter((id) => id !== ''))];
   if (clusterIds.length > 1) return wait(`peers belong to different clusters (${clusterIds.sort().join(', ')})`);
   if (clusterIds.length === 1) return { type: 'join', clusterId: clusterIds[0]! };
+  if (promise?.candidacy === FOUNDED) {
+    const anew = 'to give it up, run stop_app on all nodes, then force_reset on all, then start_app';
+    return wait(`${promise.name} has shown that a cluster exists: waiting for one of its members to start; ${anew}`);
+  }
+  if (view.obstacle !== null) return wait(view.obstacle);
   if (view.kind === 'ram') return wait(`a ram node founds no cluster: waiting for one of ${others(view)}`);
   if (view.names.length < view.namesMin) return wait(whyNamesAreMissing(view));
   const discs = view.answers.filter((answer) => answer.kind === 'disc' && view.names.includes(answer.name));

@@ -75,6 +75,12 @@ export interface PeerLinksOptions {
   readonly whySuperseded?: (identity: PeerIdentity) => string | null;
   /** Called when another cluster reports that this node's disk was replaced. Returns true to suppress the log line. */
   readonly onSuperseded?: (text: string) => boolean;
+  /** Called instead of a log line, each time a link is refused because the nodes belong to different clusters. */
+  readonly onOtherCluster?: (peer: OwnNode) => void;
+  /** Called each time a dialed node refuses a link because it has `isBrokerStopped`. */
+  readonly onStoppedMember?: (peer: OwnNode) => void;
+  /** If true, every node that knows the cookie is told that this member is stopped, and gets no link. */
+  readonly isBrokerStopped?: boolean;
   /** Takes over connections of warrenctl to the port. */
   readonly onTool?: ((socket: Socket) => void) | null;
   readonly log: PeerLog;

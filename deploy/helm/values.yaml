@@ -7,8 +7,8 @@ image:
 imagePullSecrets: []
 
 replicas: 3
-# The number of nodes that form the initial cluster. Do not change it when you scale.
-foundingReplicas: 3
+# Only for pods that cannot reach the Kubernetes API: the number of nodes that form the initial cluster.
+# foundingReplicas: 3
 
 # Publishers are blocked at 0.4 of the memory limit. Keep the limit equal to the request.
 resources:

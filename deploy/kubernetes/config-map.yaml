@@ -10,8 +10,6 @@ data:
     # Nodes are called rabbit@warren-0.warren-nodes and so on.
     cluster_formation.peer_discovery_backend = k8s
     cluster_formation.k8s.service_name = warren-nodes
-    # The number of nodes that form the initial cluster. Do not change it when you scale.
-    cluster_formation.target_cluster_size_hint = 3
     # By default, the entry point of the image accepts guest from other hosts.
     loopback_users.guest = true
     # For HTTP publishing: warren.http_publish.port = 15680

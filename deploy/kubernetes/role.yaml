@@ -1,4 +1,5 @@
 # Lets a terminating pod read the desired number of replicas, to distinguish a restart from a scale-down.
+# A pod with an empty volume also reads which pods and volume claims may hold a cluster.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -17,6 +18,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [warren]
     verbs: [get]
+  - apiGroups: ['']
+    resources: [persistentvolumeclaims]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -39,7 +39,7 @@ export interface ClusterSettings {
   readonly namesMin: number;
   /** The host name for DNS discovery, or null. */
   readonly searchedHost: string | null;
-  /** True if the Kubernetes API decides which nodes found the cluster. */
+  /** True if `PodSearch` decides which nodes found the cluster. */
   readonly isSearchingPods: boolean;
   /** The address of the cluster port, or null to open none. */
   readonly listen: PeerListening | null;
@@ -64,7 +64,7 @@ export function clusterSettingsOf(values: NodeConfig, name: string, known: Known
     peerNames: searched.flatMap((address) => (address.name === null ? [] : [address.name])),
     namesMin: known.isTold ? Number.POSITIVE_INFINITY : searchedHost === null ? 0 : sizeOf(values),
     searchedHost,
-    isSearchingPods: isSearching && values.peerDiscovery === 'k8s' && values.clusterSizeHint === null,
+    isSearchingPods: isSearching && values.peerDiscovery === 'k8s',
     listen: { host: values.clusterInterface, port },
   };
 }
@@ -83,9 +83,10 @@ function configuredPeers(values: NodeConfig, name: string, known: KnownCluster):
   const { peerDiscovery, clusterSizeHint, clusterNodes, clusterPort } = values;
   // A pod that has founded a cluster alone stays in contact with the next pod. If the next pod returns as a member of
   // an older cluster, this node exits: see `ClusterMember.onSuperseded`.
-  const isLoneFounder = clusterSizeHint === null && known.port !== 0 && known.others.length === 0 && isPod(name);
+  const isLoneFounder = known.port !== 0 && known.others.length === 0 && isPod(name);
   const hasPods = peerDiscovery === 'k8s' && (known.clusterId === null || isLoneFounder);
-  return hasPods ? peerAddressesOf(podsOf(name, clusterSizeHint ?? 2), clusterPort) : peerAddressesOf(clusterNodes);
+  if (!hasPods) return peerAddressesOf(clusterNodes);
+  return peerAddressesOf(podsOf(name, Math.max(clusterSizeHint ?? 0, 2)), clusterPort);
 }
 
 function searchedHostOf({ peerDiscovery, discoveryDnsHost }: NodeConfig): string | null {

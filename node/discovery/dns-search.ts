@@ -1,6 +1,8 @@
 /**
  * Peer discovery by DNS: resolves one host name to addresses, and each address to the host of a node by a reverse
- * lookup. The search is repeated, because nodes appear in DNS as they start.
+ * lookup.
+ *
+ * All nodes in DNS must answer before a cluster is founded, because one that is down may have the cluster.
  *
  * Source: rabbit_peer_discovery_dns.
  */
@@ -8,8 +10,7 @@
 import { lookup, reverse } from 'node:dns/promises';
 import { type PeerAddress, parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { errorText } from '../../proto/base/error-text.ts';
-
-const EVERY_MS = 1000;
+import { type FoundPeers, type PeerSearch, STABLE_ANSWERS } from './peer-search.ts';
 
 export interface Resolver {
   /** Returns the addresses of a host. */
@@ -39,22 +40,45 @@ export async function findNodes(resolver: Resolver, host: string, name: string):
   return addresses.filter((address) => address !== null);
 }
 
-/** Calls `onFound` with the current nodes once per second, until `signal` is aborted. */
-export async function searchNodes(
-  host: string,
-  name: string,
-  signal: AbortSignal,
-  onFound: (nodes: readonly PeerAddress[]) => void,
-  onFault: (text: string) => void,
-): Promise<void> {
-  while (!signal.aborted) {
+export class DnsSearch implements PeerSearch {
+  private readonly resolver: Resolver;
+  private readonly host: string;
+  private readonly name: string;
+  private readonly sizeHint: number;
+  private peers: readonly PeerAddress[] = [];
+  private equalAnswers = 0;
+
+  /** @param name name of this node */
+  constructor(resolver: Resolver, host: string, name: string, sizeHint: number) {
+    this.resolver = resolver;
+    this.host = host;
+    this.name = name;
+    this.sizeHint = sizeHint;
+  }
+
+  async ask(): Promise<FoundPeers> {
+    const before = this.names.join();
     try {
-      const nodes = await findNodes(systemResolver, host, name);
-      if (!signal.aborted) onFound(nodes);
+      this.peers = await findNodes(this.resolver, this.host, this.name);
     } catch (error) {
-      // The resolver does not know the name, or does not answer.
-      onFault(`no nodes under ${host} yet: ${errorText(error)}`);
+      // The resolver does not know the name, or does not answer. A cluster of one node needs no record.
+      if (this.sizeHint > 1 || (error as NodeJS.ErrnoException).code !== 'ENOTFOUND') {
+        this.equalAnswers = 0;
+        return this.found(`no nodes under ${this.host} yet: ${errorText(error)}`);
+      }
     }
-    await new Promise((resolve) => setTimeout(resolve, EVERY_MS));
+    this.equalAnswers = this.names.join() === before ? this.equalAnswers + 1 : 1;
+    const obstacle = `nodes under ${this.host} so far: ${this.peers.length}; waiting a few seconds for more`;
+    return this.found(this.equalAnswers >= STABLE_ANSWERS ? null : obstacle);
+  }
+
+  /** The names of the nodes in DNS and of this node, sorted. */
+  private get names(): readonly string[] {
+    return [...new Set([this.name, ...this.peers.flatMap(({ name }) => name ?? [])])].sort();
+  }
+
+  private found(obstacle: string | null): FoundPeers {
+    const { peers, names } = this;
+    return { peers, names, needsAll: true, obstacle };
   }
 }

@@ -1,11 +1,12 @@
 /**
- * Reads a StatefulSet or the endpoints of a service from the Kubernetes API, from inside a pod. It uses the service
- * account's token and the API address from the container's environment.
+ * Reads a StatefulSet, its volume claims or the endpoints of a service from the Kubernetes API, from inside a pod. It uses
+ * the service account's token and the API address from the container's environment.
  *
  * Errors are returned as results with a reason instead of being thrown, because the caller has to continue without the
  * object.
  *
- * Source: Kubernetes, "Accessing the Kubernetes API from a Pod"; apps/v1 StatefulSet; v1 Endpoints.
+ * Source: Kubernetes, "Accessing the Kubernetes API from a Pod"; apps/v1 StatefulSet; v1 Endpoints and
+ * PersistentVolumeClaim.
  */
 
 import { get } from 'node:https';
@@ -28,6 +29,15 @@ export interface StatefulSet {
   readonly isOrdered: boolean;
   /** Number of pods that exist, in any state. */
   readonly podCount: number;
+  /** The claim of a pod is called PREFIX-ordinal. Empty if the pods have no volume of their own. */
+  readonly claimPrefixes: readonly string[];
+  /** The label selector of the pods and their claims. */
+  readonly selector: string;
+}
+
+export interface Claims {
+  readonly type: 'known';
+  readonly claims: readonly { readonly name: string; readonly ordinal: number }[];
 }
 
 export interface Endpoints {
@@ -41,6 +51,8 @@ export interface Unknown {
   readonly why: string;
   /** The HTTP status, if the API refused the request. */
   readonly status?: number;
+  /** True if the pod has no address or no account for the API. */
+  readonly isAbsent?: boolean;
 }
 
 /** The three files of a service account: their paths, or their contents. */
@@ -72,14 +84,19 @@ export class KubernetesApi {
   }
 
   async statefulSet(name: string): Promise<StatefulSet | Unknown> {
-    const answer = await this.read('/apis/apps/v1', `statefulsets/${encodeURIComponent(name)}`, 'this StatefulSet');
+    const answer = await this.read(
+      '/apis/apps/v1',
+      `statefulsets/${encodeURIComponent(name)}`,
+      'get on this StatefulSet',
+    );
     if (answer.type === 'unknown') return answer;
     const { metadata, spec, status } = answer.fields;
-    const { replicas, ordinals, podManagementPolicy } = fieldsOf(spec);
+    const { replicas, ordinals, podManagementPolicy, volumeClaimTemplates, selector } = fieldsOf(spec);
     if (!isCount(replicas))
       return unknown('the answer of the Kubernetes API does not say how many replicas are wanted');
     const { start } = fieldsOf(ordinals);
     const { replicas: podCount } = fieldsOf(status);
+    const labels = Object.entries(fieldsOf(fieldsOf(selector)['matchLabels']));
     return {
       type: 'known',
       replicas,
@@ -87,11 +104,26 @@ export class KubernetesApi {
       isEnding: fieldsOf(metadata)['deletionTimestamp'] !== undefined,
       isOrdered: podManagementPolicy !== 'Parallel',
       podCount: isCount(podCount) ? podCount : replicas,
+      claimPrefixes: itemsOf(volumeClaimTemplates).map((template) => `${nameOf(template)}-${name}`),
+      selector: labels.map(([key, value]) => `${key}=${value}`).join(),
     };
   }
 
+  /** Returns the volume claims of all pods that the set has or once had. */
+  async claims({ claimPrefixes, selector }: StatefulSet): Promise<Claims | Unknown> {
+    if (claimPrefixes.length === 0) return { type: 'known', claims: [] };
+    const list = `persistentvolumeclaims?labelSelector=${encodeURIComponent(selector)}`;
+    const answer = await this.read('/api/v1', list, 'list on persistentvolumeclaims');
+    if (answer.type === 'unknown') return answer;
+    const claims = itemsOf(answer.fields['items']).flatMap((item) => {
+      const [name = '', prefix = '', ordinal] = /^(.+)-(\d+)$/.exec(nameOf(item)) ?? [];
+      return claimPrefixes.includes(prefix) ? [{ name, ordinal: Number(ordinal) }] : [];
+    });
+    return { type: 'known', claims };
+  }
+
   async endpoints(service: string): Promise<Endpoints | Unknown> {
-    const answer = await this.read('/api/v1', `endpoints/${encodeURIComponent(service)}`, 'endpoints');
+    const answer = await this.read('/api/v1', `endpoints/${encodeURIComponent(service)}`, 'get on endpoints');
     if (answer.type === 'unknown') return answer;
     const pods = itemsOf(answer.fields['subsets'])
       .flatMap(({ addresses, notReadyAddresses }) => [...itemsOf(addresses), ...itemsOf(notReadyAddresses)])
@@ -99,14 +131,12 @@ export class KubernetesApi {
     return { type: 'known', pods: pods.filter((pod) => typeof pod === 'string') };
   }
 
-  /**
-   * Reads an object in the namespace of the pod. `subject` names the object in the message about a missing permission.
-   */
-  private async read(group: string, object: string, subject: string): Promise<Answer> {
+  /** Reads an object in the namespace of the pod. `permission` is for the message about a refusal. */
+  private async read(group: string, object: string, permission: string): Promise<Answer> {
     const { world, files } = this;
     const host = world.environment['KUBERNETES_SERVICE_HOST'] ?? '';
     const port = Number(world.environment['KUBERNETES_SERVICE_PORT'] ?? 443);
-    if (host === '') return unknown('there is no Kubernetes API: KUBERNETES_SERVICE_HOST is not set');
+    if (host === '') return absent('there is no Kubernetes API: KUBERNETES_SERVICE_HOST is not set');
     let account: Account;
     try {
       // Read the files for each request, because Kubernetes rotates the token.
@@ -114,11 +144,11 @@ export class KubernetesApi {
       account = { token: text(files.token), ca: text(files.ca), namespace: text(files.namespace) };
     } catch {
       // expected: a pod may have no service account
-      return unknown(`there is no service account in ${dirname(files.token)}`);
+      return absent(`there is no service account in ${dirname(files.token)}`);
     }
     const path = `${group}/namespaces/${encodeURIComponent(account.namespace)}/${object}`;
     try {
-      return answerIn(await ask({ host, port, path, ...account }, this.patienceMs), subject);
+      return answerIn(await ask({ host, port, path, ...account }, this.patienceMs), permission);
     } catch (error) {
       // A fault: no connection, a wrong certificate, or no answer.
       return unknown(`the Kubernetes API ${errorText(error)}`);
@@ -156,11 +186,11 @@ function ask(
   });
 }
 
-function answerIn({ status, body }: Reply, subject: string): Answer {
+function answerIn({ status, body }: Reply, permission: string): Answer {
   const fields = objectIn(body);
   if (status === 200) return { type: 'known', fields };
   const { message } = fields;
-  const hint = status === 403 ? `; its role needs get on ${subject}` : '';
+  const hint = status === 403 ? `; its role needs ${permission}` : '';
   const why = `the Kubernetes API answered ${status}${typeof message === 'string' ? `: ${message}` : ''}${hint}`;
   return { type: 'unknown', why, status };
 }
@@ -181,10 +211,18 @@ function itemsOf(value: unknown): readonly Readonly<Record<string, unknown>>[] {
   return Array.isArray(value) ? value.map(fieldsOf) : [];
 }
 
+function nameOf(object: Readonly<Record<string, unknown>>): string {
+  return String(fieldsOf(object['metadata'])['name']);
+}
+
 function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && Number(value) >= 0;
 }
 
 function unknown(why: string): Unknown {
   return { type: 'unknown', why };
+}
+
+function absent(why: string): Unknown {
+  return { type: 'unknown', why, isAbsent: true };
 }

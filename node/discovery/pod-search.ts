@@ -1,6 +1,5 @@
 /**
- * Peer discovery in a StatefulSet whose size is not configured. Asks the Kubernetes API which pods must agree before a
- * cluster is founded:
+ * Peer discovery in a StatefulSet. Asks the Kubernetes API which pods must agree before a cluster is founded:
  *
  *   the role permits   pods start    founders
  *   the StatefulSet    in parallel   all replicas
@@ -9,28 +8,24 @@
  *
  * Two pods may get different answers, so a majority is not enough. The founders always include the first pod, and all
  * of them must answer. A first pod that has lost its disk therefore waits for the other pods, even across a partition.
+ * It also waits while a pod that was scaled away has a volume claim, if the role permits to list them.
+ *
+ * With a size hint, the founders include a majority of that many pods. The hint alone decides only if the API can't be
+ * used, because a StatefulSet may have grown since the hint was written.
  */
 import { readFileSync } from 'node:fs';
-import { setTimeout as pause } from 'node:timers/promises';
-import type { Founders } from '../../cluster/drivers/discovery.ts';
+import type { Clock } from '../../proto/base/clock.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { type Pod, podOf, podsOf } from '../config/stateful-set.ts';
-import { KubernetesApi, type Unknown } from './kubernetes-api.ts';
+import { peerAddressesOf } from './cluster-settings.ts';
+import { KubernetesApi, type StatefulSet, type Unknown } from './kubernetes-api.ts';
+import { type FoundPeers, type PeerSearch, STABLE_ANSWERS } from './peer-search.ts';
 
-const EVERY_MS = 1000;
 const PATIENCE_MS = 5000;
-/**
- * A count of existing pods is trusted after this many equal answers in a row, because the API reports new pods with a
- * delay.
- */
-export const STABLE_ANSWERS = 5;
+/** After this time without any answer, the API is considered out of reach, for example because of a firewall. */
+export const UNREACHABLE_MS = 60_000;
 /** The same limit as that of `cluster_formation.target_cluster_size_hint`. */
 const PODS_MAX = 1000;
-
-export interface FoundPods extends Founders {
-  /** Names of the nodes to dial. Any of them may belong to a cluster already. */
-  readonly peers: readonly string[];
-}
 
 interface PodCount {
   readonly type: 'known';
@@ -38,9 +33,14 @@ interface PodCount {
   readonly founderCount: number;
   /** The size of the StatefulSet, or null if it can't be read. */
   readonly replicas: number | null;
+  /** The volume claims of pods outside the StatefulSet. */
+  readonly leftClaims: readonly string[];
 }
 
-export class PodSearch {
+export class PodSearch implements PeerSearch {
+  private readonly values: NodeConfig;
+  private readonly clock: Pick<Clock, 'monotonicMs'>;
+  private readonly startedAtMs: number;
   private readonly api: KubernetesApi;
   private readonly name: string;
   private readonly pod: Pod;
@@ -52,9 +52,18 @@ export class PodSearch {
    */
   private endOrdinal = 0;
   private equalAnswers = 0;
+  private failures = 0;
 
   /** @param name name of this node */
-  constructor(values: NodeConfig, name: string, environment: Readonly<Record<string, string | undefined>>) {
+  constructor(
+    values: NodeConfig,
+    name: string,
+    environment: Readonly<Record<string, string | undefined>>,
+    clock: Pick<Clock, 'monotonicMs'>,
+  ) {
+    this.values = values;
+    this.clock = clock;
+    this.startedAtMs = clock.monotonicMs();
     const { kubernetesTokenFile: token, kubernetesCaFile: ca, kubernetesNamespaceFile: namespace } = values;
     const world = { environment, readFile: (path: string) => readFileSync(path, 'utf8') };
     this.api = new KubernetesApi(world, { token, ca, namespace }, PATIENCE_MS);
@@ -63,61 +72,83 @@ export class PodSearch {
     this.service = values.discoveryPodService || environment['K8S_SERVICE_NAME'] || this.pod.service || 'rabbitmq';
   }
 
-  /** Calls `onFound` once per second, until `signal` is aborted. */
-  async run(signal: AbortSignal, onFound: (found: FoundPods) => void): Promise<void> {
-    while (!signal.aborted) {
-      const found = await this.ask();
-      if (signal.aborted) return;
-      onFound(found);
-      await pause(EVERY_MS, undefined, { ref: false });
-    }
-  }
-
-  async ask(): Promise<FoundPods> {
+  async ask(): Promise<FoundPeers> {
     const count = await this.count();
-    if (count.type === 'unknown') {
-      this.equalAnswers = 0;
-      const remedy = 'without the Kubernetes API, set cluster_formation.target_cluster_size_hint';
-      return this.found(2, `the pods of ${this.pod.set} are not known: ${count.why}; ${remedy}`);
-    }
-    const { firstOrdinal, replicas } = count;
-    const endOrdinal = Math.max(this.endOrdinal, firstOrdinal + count.founderCount, this.pod.ordinal + 1);
+    if (count.type === 'unknown') return this.withoutApi(count);
+    const { firstOrdinal, replicas, leftClaims } = count;
+    const countMin = Math.floor((this.values.clusterSizeHint ?? 0) / 2) + 1;
+    const ends = [firstOrdinal + count.founderCount, firstOrdinal + countMin, this.pod.ordinal + 1];
+    const endOrdinal = Math.max(this.endOrdinal, ...ends);
     this.equalAnswers = endOrdinal === this.endOrdinal ? this.equalAnswers + 1 : 1;
     this.firstOrdinal = firstOrdinal;
     this.endOrdinal = endOrdinal;
+    if (leftClaims.length > 0) {
+      const claims = `pods that were scaled away have left volume claims (${leftClaims.slice(0, 5).join(', ')})`;
+      return this.found(replicas, `${claims}, which may hold a cluster: scale up again, or delete these claims`);
+    }
     const { founderCount } = this;
     const isComplete = founderCount === replicas || this.equalAnswers >= STABLE_ANSWERS;
     const obstacle = `pods of ${this.pod.set} so far: ${founderCount}; waiting a few seconds for more`;
-    return this.found(replicas ?? 0, isComplete ? null : obstacle);
+    return this.found(replicas, isComplete ? null : obstacle);
   }
 
   private get founderCount(): number {
     return this.endOrdinal - this.firstOrdinal;
   }
 
-  private found(peersMin: number, obstacle: string | null): FoundPods {
-    const peers = podsOf(this.name, Math.min(PODS_MAX, Math.max(peersMin, this.founderCount)), this.firstOrdinal);
-    return { peers, names: peers.slice(0, this.founderCount), obstacle };
+  private withoutApi({ why, status, isAbsent = false }: Unknown): FoundPeers {
+    const hint = this.values.clusterSizeHint;
+    const obstacle = `the pods of ${this.pod.set} are not known: ${why}`;
+    this.equalAnswers = 0;
+    this.failures++;
+    if (hint === null) {
+      return this.found(2, `${obstacle}; without the Kubernetes API, set cluster_formation.target_cluster_size_hint`);
+    }
+    const isLate = this.clock.monotonicMs() - this.startedAtMs >= UNREACHABLE_MS;
+    const isUnusable = isAbsent || (status === undefined ? isLate : isRefusal(status) || status === 401);
+    const hasAnswered = this.founderCount > 0;
+    if (!isUnusable || hasAnswered || this.failures < STABLE_ANSWERS) return this.found(2, obstacle);
+    return { ...this.found(2, null), names: podsOf(this.name, hint), needsAll: false };
+  }
+
+  private found(peersMin: number | null, obstacle: string | null): FoundPeers {
+    const { clusterSizeHint, clusterPort } = this.values;
+    const count = Math.max(peersMin ?? 0, clusterSizeHint ?? 0, this.founderCount);
+    const pods = podsOf(this.name, Math.min(PODS_MAX, count), this.firstOrdinal);
+    const names = pods.slice(0, this.founderCount);
+    return { peers: peerAddressesOf(pods, clusterPort), names, needsAll: true, obstacle };
   }
 
   private async count(): Promise<PodCount | Unknown> {
     const { pod, service } = this;
     const set = await this.api.statefulSet(pod.set);
-    if (set.type === 'known') {
-      const { firstOrdinal, replicas, podCount, isOrdered } = set;
-      return { type: 'known', firstOrdinal, replicas, founderCount: Math.max(podCount, isOrdered ? 0 : replicas) };
-    }
+    if (set.type === 'known') return this.countOf(set);
     // Endpoints may list fewer pods than the set has, so a temporary failure must not make them decide.
-    if (set.status !== 403 && set.status !== 404) return set;
+    if (!isRefusal(set.status)) return set;
     const endpoints = await this.api.endpoints(service);
-    if (endpoints.type === 'unknown')
-      return { type: 'unknown', why: [...new Set([set.why, endpoints.why])].join('; ') };
+    if (endpoints.type === 'unknown') return { ...endpoints, why: [...new Set([set.why, endpoints.why])].join('; ') };
     const ordinals = endpoints.pods.flatMap((other) => {
       const match = /^(.+)-(\d+)$/.exec(other);
       return match?.[1] === pod.set ? [Number(match[2])] : [];
     });
     // A list without this pod is outdated, or belongs to another application.
-    if (!ordinals.includes(pod.ordinal)) return { type: 'unknown', why: `service ${service} does not list this pod` };
-    return { type: 'known', firstOrdinal: 0, replicas: null, founderCount: Math.max(...new Set(ordinals)) + 1 };
+    if (!ordinals.includes(pod.ordinal)) return { ...set, why: `service ${service} does not list this pod` };
+    const founderCount = Math.max(...new Set(ordinals)) + 1;
+    return { type: 'known', firstOrdinal: 0, replicas: null, founderCount, leftClaims: [] };
   }
+
+  private async countOf(set: StatefulSet): Promise<PodCount | Unknown> {
+    const { firstOrdinal, replicas, podCount, isOrdered } = set;
+    const answer = await this.api.claims(set);
+    if (answer.type === 'unknown' && !isRefusal(answer.status)) return answer;
+    const claims = answer.type === 'known' ? answer.claims : [];
+    const left = claims.filter(({ ordinal }) => ordinal < firstOrdinal || ordinal >= firstOrdinal + replicas);
+    const founderCount = Math.max(podCount, isOrdered ? 0 : replicas);
+    return { type: 'known', firstOrdinal, replicas, founderCount, leftClaims: left.map(({ name }) => name) };
+  }
+}
+
+/** Returns whether an HTTP status means that the object can't be read, however often it is requested. */
+function isRefusal(status: number | undefined): boolean {
+  return status === 403 || status === 404;
 }

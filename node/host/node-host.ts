@@ -223,7 +223,10 @@ export class NodeHost implements ProcessOperations {
     try {
       await this.adminEndpoint?.closeStandby(); // leaving a cluster needs the port
       const { OfflineCommands } = await import('./offline-commands.ts');
-      return await run(new OfflineCommands(this.options));
+      const onEmptied = (): void => {
+        if (this.adminEndpoint !== null) this.adminEndpoint.stoppedMember = null;
+      };
+      return await run(new OfflineCommands(this.options, onEmptied));
     } finally {
       this.isCommandRunning = false;
       await this.standBy();

@@ -33,9 +33,11 @@ type OfflineOptions = Basics & StoreOptions & { readonly hostName: string };
 
 export class OfflineCommands {
   private readonly options: OfflineOptions;
+  private readonly onEmptied: () => void;
 
-  constructor(options: OfflineOptions) {
+  constructor(options: OfflineOptions, onEmptied: () => void) {
     this.options = options;
+    this.onEmptied = onEmptied;
   }
 
   async reset(): Promise<void> {
@@ -125,9 +127,9 @@ export class OfflineCommands {
 
   private async empty(note: MembershipNote | null): Promise<void> {
     const { isEphemeral, dataDir } = this.options.config.values;
-    if (isEphemeral) return; // no data directory
-    await resetDataDir(dataDir, note === null ? '' : noteText(note));
-    this.options.log.warn(`everything in ${dataDir} was deleted, as an operator has asked`);
+    if (!isEphemeral) await resetDataDir(dataDir, note === null ? '' : noteText(note));
+    this.onEmptied();
+    if (!isEphemeral) this.options.log.warn(`everything in ${dataDir} was deleted, as an operator has asked`);
   }
 
   private refuseWithoutDisk(): void {

@@ -11,7 +11,6 @@ import { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
 import type { Founding } from '../../cluster/drivers/metadata-driver.ts';
 import { votersMissingText } from '../../cluster/drivers/missing-voters.ts';
 import { patienceOf } from '../../cluster/drivers/patience.ts';
-import type { PeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { linkTimings, PeerLinks } from '../../cluster/drivers/peer-links.ts';
 import { PortWatch } from '../../cluster/drivers/port-watch.ts';
 import { RelayedLinks } from '../../cluster/drivers/relay/relayed-links.ts';
@@ -23,19 +22,23 @@ import { errorText } from '../../proto/base/error-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
 import { PeerQuestions } from '../admin/peers/peer-questions.ts';
+import { OutsiderWarnings } from '../alarms/outsider-warnings.ts';
 import { warnAboutSickness } from '../alarms/sickness-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { referencedTimers } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
-import { type ClusterSettings, mergeAddresses, peerAddressesOf } from '../discovery/cluster-settings.ts';
-import { searchNodes } from '../discovery/dns-search.ts';
+import { type ClusterSettings, mergeAddresses } from '../discovery/cluster-settings.ts';
+import { DnsSearch, systemResolver } from '../discovery/dns-search.ts';
+import { type PeerSearch, repeatSearch } from '../discovery/peer-search.ts';
 import { inCategory } from '../logging/category.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';
 import { addressesOf, memberText } from '../stores/membership-note.ts';
 import type { NodeStores } from '../stores/stores.ts';
-import { readLinkFiles } from './link-files.ts';
+import { type LinkFiles, readLinkFiles } from './link-files.ts';
 import type { MemberOptions } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
+
+const CHECK_OUTSIDERS_MS = 1000;
 
 export interface ClusterNodeParts {
   readonly options: MemberOptions;
@@ -59,22 +62,35 @@ export class ClusterNode {
   /** The certificates of the links, or null without TLS. */
   readonly tls: WatchedTls | null;
   private readonly parts: ClusterNodeParts;
+  private readonly files: LinkFiles;
+  private readonly outsiders: OutsiderWarnings;
   private readonly searchOver = new AbortController();
+  private stopChecks: (() => void) | null = null;
 
   private constructor(
     member: ClusterMember,
     links: PeerLinks,
     network: RelayedLinks,
-    tls: WatchedTls | null,
+    files: LinkFiles,
     parts: ClusterNodeParts,
   ) {
     this.member = member;
     this.links = links;
     this.network = network;
-    this.tls = tls;
+    this.tls = files.tls;
+    this.files = files;
     this.parts = parts;
+    const { metadata } = member;
+    const own = {
+      name: parts.node.name,
+      view: metadata.view,
+      clusterId: () => member.clusterId,
+      hasMajority: () => metadata.whyNoMajority === null,
+    };
+    this.outsiders = new OutsiderWarnings(parts.warnings, own, parts.options.clock);
+    network.subscribe(this.outsiders);
     this.replication = new NodeReplication({ ...parts, member, network });
-    member.metadata.subscribe({
+    metadata.subscribe({
       onChanges: (changes) => {
         if (changes.some(({ table }) => table === 'nodes')) this.updatePeers();
       },
@@ -86,7 +102,8 @@ export class ClusterNode {
     const { options, settings, stores, turn, time, node, warnings } = parts;
     const { log, clock } = options;
     const { clusterNodeTimeoutMs, clusterSlowNodeDelayMs, clusterSickNodeProbationMs } = options.config.values;
-    const { cookie, secondaryCookie, tls } = await readLinkFiles(options.config.values);
+    const files = await readLinkFiles(options.config.values);
+    const { cookie, secondaryCookie, tls } = files;
     const patience = patienceOf(clusterNodeTimeoutMs);
     let member: ClusterMember | null = null;
     const links: PeerLinks = new PeerLinks({
@@ -102,6 +119,8 @@ export class ClusterNode {
       onDiskRefused: (text) => member?.onDiskRefused(text) ?? false,
       whySuperseded: (identity) => member?.whySuperseded(identity) ?? null,
       onSuperseded: (text) => member?.onSuperseded(text) ?? false,
+      onOtherCluster: (peer) => cluster.outsiders.onOtherCluster(peer),
+      onStoppedMember: (peer) => member?.onStoppedMember(peer),
       onTool: options.adminEndpoint?.adopt ?? null,
       log: (level, text) => log[level](text),
       timings: linkTimings(patience),
@@ -156,12 +175,13 @@ export class ClusterNode {
     );
     links.setStarts(metadata.starts);
     const showCluster = (): void => {
-      const cluster = metadata.view.get('cluster', CLUSTER_KEY);
-      if (cluster !== null) links.setCluster(cluster);
+      const row = metadata.view.get('cluster', CLUSTER_KEY);
+      if (row !== null) links.setCluster(row);
     };
     showCluster();
     metadata.subscribe({ onChanges: showCluster });
-    return new ClusterNode(member, links, network, tls, parts);
+    const cluster: ClusterNode = new ClusterNode(member, links, network, files, parts);
+    return cluster;
   }
 
   /** Connects to the other nodes and waits until this node is registered. @throws StartError, Error if that fails */
@@ -180,10 +200,11 @@ export class ClusterNode {
     adminEndpoint?.onLinksListening(this.links.port);
     // The wait for other nodes can be long. Open the admin service first, so that operators can query or abort it.
     await adminEndpoint?.open(options.config.values.tcpListeners[0]?.port ?? null);
-    if (settings.isSearchingPods) await this.searchPods();
+    const search = await this.peerSearch();
     giveUp?.addEventListener('abort', () => void this.member.stop());
     if (giveUp?.aborted === true) throw new StartError('the start was given up');
-    if (settings.searchedHost !== null) this.search(settings.searchedHost);
+    if (search !== null) this.discover(search);
+    this.stopChecks = referencedTimers.every(CHECK_OUTSIDERS_MS, () => this.outsiders.check());
     try {
       await this.member.start();
     } catch (error) {
@@ -192,28 +213,24 @@ export class ClusterNode {
     this.searchOver.abort();
   }
 
-  /** Discovers peers in DNS until this node belongs to a cluster. */
-  private search(host: string): void {
+  /** Returns the search in DNS or in the Kubernetes API, or null if the peers are known. */
+  private async peerSearch(): Promise<PeerSearch | null> {
     const { options, node, settings } = this.parts;
-    const onFound = (found: readonly PeerAddress[]): void => {
-      if (this.member.clusterId !== null) return;
-      const others = found.filter(({ name }) => name !== node.name);
-      this.links.setPeers(mergeAddresses(settings.known, others));
-      this.member.setPeerNames(found.flatMap(({ name }) => (name === null ? [] : [name])));
-    };
-    void searchNodes(host, node.name, this.searchOver.signal, onFound, (text) => options.log.info(text));
+    const { searchedHost, namesMin, isSearchingPods } = settings;
+    if (searchedHost !== null) return new DnsSearch(systemResolver, searchedHost, node.name, namesMin);
+    if (!isSearchingPods) return null;
+    const { PodSearch } = await import('../discovery/pod-search.ts');
+    return new PodSearch(options.config.values, node.name, process.env, options.clock);
   }
 
-  /** Starts to ask the Kubernetes API for the other pods, until this node belongs to a cluster. */
-  private async searchPods(): Promise<void> {
-    const { options, node, settings } = this.parts;
-    const { values } = options.config;
-    const { PodSearch } = await import('../discovery/pod-search.ts');
-    this.member.setFounders({ names: [], obstacle: 'asking the Kubernetes API for the other pods' });
-    void new PodSearch(values, node.name, process.env).run(this.searchOver.signal, (found) => {
+  /** Dials the peers that `search` finds, until this node belongs to a cluster. */
+  private discover(search: PeerSearch): void {
+    const { node, settings } = this.parts;
+    this.member.setFounders({ names: [], needsAll: true, obstacle: 'searching for the other nodes' });
+    void repeatSearch(search, this.searchOver.signal, (found) => {
       if (this.member.clusterId !== null) return;
-      const others = found.peers.filter((name) => name !== node.name);
-      this.links.setPeers(mergeAddresses(settings.configured, peerAddressesOf(others, values.clusterPort)));
+      const others = found.peers.filter(({ name }) => name !== node.name);
+      this.links.setPeers(mergeAddresses(settings.known, settings.configured, others));
       this.member.setFounders(found);
     });
   }
@@ -256,8 +273,24 @@ export class ClusterNode {
 
   async stop(): Promise<void> {
     this.searchOver.abort();
+    this.stopChecks?.();
     this.replication.stop();
+    this.noteStoppedMember();
     await this.member.stop();
     await this.links.stop();
+  }
+
+  /** Lets the process tell other nodes that the cluster exists, while the broker is stopped. */
+  private noteStoppedMember(): void {
+    const { options, settings, node } = this.parts;
+    const { clusterId } = this.member;
+    const { port } = this.links;
+    if (options.adminEndpoint === null || settings.listen === null || clusterId === null || port === 0) return;
+    options.adminEndpoint.stoppedMember = {
+      ...this.files,
+      node: { ...node, clusterId },
+      tls: this.files.tls?.pems ?? null,
+      listen: { ...settings.listen, port },
+    };
   }
 }

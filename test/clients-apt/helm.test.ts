@@ -68,12 +68,17 @@ test('the values reach the StatefulSet and the ServiceMonitor', () => {
       { name: 'u', key: 'password', optional: false },
     ],
   );
-  assert.match(find<ConfigMap>(resources, 'ConfigMap').data!['warren.conf']!, /size_hint = 3$/m);
   assert.ok(!resources.some(({ kind }) => kind === 'NetworkPolicy'));
   const monitor = find<Resource & { spec: unknown }>(resources, 'ServiceMonitor');
   const matchLabels = { 'app.kubernetes.io/name': 'mq' };
   assert.deepEqual(monitor.metadata.labels, { ...matchLabels, release: 'p' });
   assert.deepEqual(monitor.spec, { selector: { matchLabels }, endpoints: [{ port: 'prometheus', interval: '15s' }] });
+});
+
+test('the number of replicas does not change the configuration, and foundingReplicas is the size hint', () => {
+  const configOf = (values: object) => find<ConfigMap>(render(values), 'ConfigMap').data!['warren.conf']!;
+  assert.equal(configOf({ replicas: 1 }), configOf({ replicas: 5 }));
+  assert.match(configOf({ replicas: 3, foundingReplicas: 1 }), /^cluster_formation.target_cluster_size_hint = 1$/m);
 });
 
 test('each change of the configuration restarts the pods', () => {
@@ -92,7 +97,7 @@ test('wrong values are refused', () => {
   for (const [values, message] of [
     [{ replica: 5 }, /replica/],
     [{ pluginFiles: { 'warren.conf': '' } }, /warren\.conf/],
-    [{ replicas: 1 }, /replicas is 1, expected at least foundingReplicas \(3\)/],
+    [{ replicas: 1, foundingReplicas: 3 }, /replicas is 1, expected at least foundingReplicas \(3\)/],
     [{ policies: [{ name: 'ha', definition: {} }] }, /pattern/],
     [{ plugins: [], serviceMonitor: { enabled: true } }, /expected rabbitmq_prometheus/],
   ] as const) {

@@ -3,120 +3,12 @@
  * a forced boot after the other node is lost.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { promisify } from 'node:util';
-import { type ConfirmChannel, connect } from 'amqplib';
+import type { ConfirmChannel } from 'amqplib';
 import { freePort } from '../support/broker/ports.ts';
-import { repositoryRoot } from '../support/repository-root.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { publish } from './support/local-cluster.ts';
-
-const COOKIE = 'the cookie of this test';
-
-interface Ended {
-  readonly out: string;
-  readonly err: string;
-  readonly code: number;
-}
-
-/** A process with a data directory of its own. */
-class Machine {
-  readonly name: string;
-  said = '';
-  private readonly folder: string;
-  private child: ChildProcess | null = null;
-
-  constructor(context: TestContext, name: string) {
-    this.name = name;
-    this.folder = mkdtempSync(join(tmpdir(), `warren-${name.split('@')[0]}-`));
-    context.after(async () => {
-      await this.kill();
-      rmSync(this.folder, { recursive: true, force: true });
-    });
-  }
-
-  /** Starts the process and waits until its admin service answers. */
-  async start(...settings: readonly string[]): Promise<void> {
-    this.said = '';
-    const words = ['--data-dir', this.folder, '--port', '127.0.0.1:0', '--ready-file', join(this.folder, 'ready.json')];
-    const sets = settings.flatMap((setting) => ['--set', setting]);
-    const child = spawn(process.execPath, [join(repositoryRoot, 'bin/warren'), ...words, ...sets], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, RABBITMQ_ERLANG_COOKIE: COOKIE },
-    });
-    this.child = child;
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (part) => {
-        this.said += part;
-      });
-    }
-    await eventually(0, async () => (await this.control('ping')).code);
-  }
-
-  async kill(): Promise<void> {
-    const { child } = this;
-    this.child = null;
-    if (child === null || child.exitCode !== null || child.signalCode !== null) return;
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-    rmSync(join(this.folder, 'admin-address'), { force: true });
-  }
-
-  async control(...words: readonly string[]): Promise<Ended> {
-    const all = [join(repositoryRoot, 'bin/warrenctl'), '--data-dir', this.folder, ...words];
-    try {
-      const options = { env: { ...process.env, RABBITMQ_ERLANG_COOKIE: COOKIE } };
-      const { stdout, stderr } = await promisify(execFile)(process.execPath, all, options);
-      return { out: stdout, err: stderr, code: 0 };
-    } catch (error) {
-      // The exit code is not 0.
-      const { stdout, stderr, code } = error as { stdout: string; stderr: string; code: number };
-      return { out: stdout, err: stderr, code };
-    }
-  }
-
-  /** Runs warrenctl commands and asserts that each one succeeds. */
-  async does(...lines: readonly string[]): Promise<void> {
-    for (const line of lines) {
-      const { out, err, code } = await this.control(...line.split(' '));
-      assert.equal(code, 0, `${this.name} ${line}: ${out}${err}\n${this.said}`);
-    }
-  }
-
-  /** Returns the names of the disc nodes and of the running nodes, or the error text. */
-  async status(): Promise<string> {
-    const { out, err } = await this.control('cluster_status', '--formatter', 'json');
-    if (out === '') return err;
-    const { disk_nodes: discs, running_nodes: running } = JSON.parse(out);
-    return `${[...discs].sort().join()} running ${[...running].sort().join()}`;
-  }
-
-  /** `a@localhost:40123`, for join_cluster. */
-  async peerAddress(): Promise<string> {
-    const { listeners } = JSON.parse((await this.control('cluster_status', '--formatter', 'json')).out);
-    const { port } = listeners[this.name].find(({ purpose }: { purpose: string }) => purpose.startsWith('inter-node'));
-    return `${this.name}:${port}`;
-  }
-
-  get isServing(): boolean {
-    return existsSync(join(this.folder, 'ready.json'));
-  }
-
-  async withChannel(use: (channel: ConfirmChannel) => Promise<void>): Promise<void> {
-    const { ports } = JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8'));
-    const model = await connect(`amqp://127.0.0.1:${ports.amqp}`);
-    try {
-      await use(await model.createConfirmChannel());
-    } finally {
-      await model.close().catch(() => {}); // `use` may have closed it
-    }
-  }
-}
+import { Machine } from './support/machine.ts';
 
 function statusIs(machine: Machine, expected: string): Promise<void> {
   return eventually(expected, () => machine.status());
@@ -222,7 +114,10 @@ test('if one of two nodes is lost, the other waits until it is forced to boot, a
   await b.start();
   const refusal = /a@localhost belongs to cluster [0-9a-f]{32}, b@localhost belongs to cluster [0-9a-f]{32}/;
   await waitFor(() => refusal.test(b.said));
+  await eventually(['other-cluster b@localhost'], () => a.findings());
+  assert.equal(a.said.match(/b@localhost belongs to cluster/g)?.length, 1, a.said);
   await b.does('stop_app', 'force_reset', `join_cluster --ram ${await a.peerAddress()}`, 'start_app');
   await statusIs(a, 'a@localhost running a@localhost,b@localhost');
   assert.match((await b.control('list_vhosts')).out, /after/);
+  assert.deepEqual(await a.findings(), []);
 });

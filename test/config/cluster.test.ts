@@ -119,7 +119,7 @@ test('the name of one pod determines the names of all pods of its StatefulSet', 
   assert.deepEqual(settings.peerNames, ['rabbit@mq-0.mq.prod', 'rabbit@mq-1.mq.prod', 'rabbit@mq-2.mq.prod']);
   assert.deepEqual(texts(settings.configured), ['mq-0.mq.prod:25672', 'mq-2.mq.prod:25672']);
   assert.throws(() => clusterSettingsOf(configOf(...sized), 'rabbit@web', NO_CLUSTER), /is no pod of a StatefulSet/);
-  assert.equal(settings.isSearchingPods, false);
+  assert.equal(settings.isSearchingPods, true);
   assert.equal(clusterSettingsOf(configOf(...k8s), 'rabbit@mq-1', NO_CLUSTER)?.isSearchingPods, true);
 
   const names: readonly (readonly [settings: readonly string[], name: string | null])[] = [

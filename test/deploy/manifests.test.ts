@@ -73,7 +73,8 @@ test('Warren accepts its configuration without a warning, and finds the other po
   const pods = Array.from({ length: replicas! }, (_, i) => `rabbit@${set.metadata.name}-${i}.${serviceName}`);
   const name = wantedName(values, `${set.metadata.name}-1`)!;
   assert.equal(name, pods[1]);
-  assert.deepEqual(podsOf(name, values.clusterSizeHint!), pods);
+  assert.deepEqual(podsOf(name, replicas!), pods);
+  assert.equal(values.clusterSizeHint, null, 'the Kubernetes API knows the size');
   const nodes = resourceOf<Service>('Service', serviceName).spec!;
   assert.deepEqual([nodes.clusterIP, nodes.publishNotReadyAddresses], ['None', true]);
   // Pods must start in parallel, because none is ready before most of them run.
@@ -187,7 +188,8 @@ test('a pod may read its own StatefulSet and nothing else', () => {
   const role = resourceOf<Role>('Role');
   const { name } = set.metadata;
   const rule = { apiGroups: ['apps'], resources: ['statefulsets'], resourceNames: [name], verbs: ['get'] };
-  assert.deepEqual(role.rules, [rule]);
+  const claims = { apiGroups: [''], resources: ['persistentvolumeclaims'], verbs: ['list'] };
+  assert.deepEqual(role.rules, [rule, claims]);
   const { roleRef, subjects } = resourceOf<RoleBinding>('RoleBinding');
   assert.deepEqual([roleRef.kind, roleRef.name], ['Role', role.metadata.name]);
   assert.deepEqual(subjects, [{ kind: 'ServiceAccount', name: spec.serviceAccountName }]);

@@ -3,22 +3,26 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { entryOfSet } from '../../node/config/config.ts';
-import { PodSearch, STABLE_ANSWERS } from '../../node/discovery/pod-search.ts';
+import { STABLE_ANSWERS } from '../../node/discovery/peer-search.ts';
+import { PodSearch, UNREACHABLE_MS } from '../../node/discovery/pod-search.ts';
 import { resolveConfig } from '../support/config.ts';
 import {
   accountSettings,
+  claims,
   endpoints,
   FORBIDDEN,
   type KubernetesApi,
   startKubernetesApi,
   statefulSet,
+  WITH_VOLUMES,
 } from '../support/kubernetes-api.ts';
 
 const nameOf = (ordinal: number): string => `rabbit@mq-${ordinal}.mq-nodes.team-7.svc`;
 
-function searchOf(api: KubernetesApi, ordinal: number): PodSearch {
-  const entries = Object.entries(accountSettings(api)).map((entry) => entryOfSet(entry.join('='))!);
-  return new PodSearch(resolveConfig(entries).values, nameOf(ordinal), api.environment);
+function searchOf(api: KubernetesApi, ordinal: number, hint = 0, clock = { monotonicMs: () => 0 }): PodSearch {
+  const settings = { ...accountSettings(api), ...(hint > 0 && { 'cluster_formation.target_cluster_size_hint': hint }) };
+  const entries = Object.entries(settings).map((entry) => entryOfSet(entry.join('='))!);
+  return new PodSearch(resolveConfig(entries).values, nameOf(ordinal), api.environment, clock);
 }
 
 /** Returns the founders and the number of API answers needed to find them, or the reason why there are none. */
@@ -94,4 +98,53 @@ test('a role that is granted late corrects the first ordinal that the endpoints 
   await search.ask();
   api.answer = statefulSet(3, { spec: { replicas: 3, ordinals: { start: 4 } } });
   assert.deepEqual(await settle(search), { names: [4, 5, 6].map(nameOf), answers: 1 });
+});
+
+test('a size hint adds founders up to its majority, and never removes one', async (context) => {
+  const api = await startKubernetesApi(context);
+  for (const [hint, replicas, founders] of [
+    [1, 3, [0, 1, 2]],
+    [3, 2, [0, 1]],
+    [3, 1, [0, 1]],
+  ] as const) {
+    api.answer = statefulSet(replicas, { spec: { replicas, podManagementPolicy: 'Parallel' }, status: { replicas } });
+    const { names, needsAll } = await searchOf(api, 0, hint).ask();
+    assert.deepEqual([names, needsAll], [founders.map(nameOf), true], `hint ${hint}, ${replicas} replicas`);
+  }
+});
+
+test('the size hint alone decides only if the API is absent, refuses, or stays out of reach', async (context) => {
+  const api = await startKubernetesApi(context);
+  const byHint = { names: [nameOf(0)], answers: STABLE_ANSWERS };
+  const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
+  assert.deepEqual(await settle(searchOf({ ...api, environment: {} }, 0, 1)), byHint);
+  api.answer = FORBIDDEN;
+  assert.deepEqual(await settle(searchOf(api, 0, 1)), byHint);
+
+  api.answer = statefulSet(3);
+  const informed = searchOf(api, 0, 1);
+  await informed.ask();
+  api.answer = FORBIDDEN;
+  assert.match(String(await settle(informed)), /are not known/, 'an earlier answer counts');
+
+  api.answer = { status: 200, body: 'x'.repeat(5 << 20) }; // ends without a status, like a failed connection
+  const unreachable = searchOf(api, 0, 1, clock);
+  assert.match(String(await settle(unreachable)), /are not known/);
+  clock.nowMs = UNREACHABLE_MS;
+  assert.deepEqual(await settle(unreachable), { ...byHint, answers: 1 });
+  api.answer = { status: 503, body: '' };
+  assert.match(String(await settle(unreachable)), /answered 503/);
+});
+
+test('the volume claim of a pod that was scaled away prevents a new cluster until it is deleted', async (context) => {
+  const api = await startKubernetesApi(context);
+  const search = searchOf(api, 0);
+  api.answer = statefulSet(1, { spec: { replicas: 1, ...WITH_VOLUMES }, status: { replicas: 1 } });
+  api.claims = claims(['data-mq-0', 'data-mq-2']);
+  assert.match(String(await settle(search)), /have left volume claims \(data-mq-2\)/);
+  api.claims = { status: 500, body: '' };
+  assert.match(String(await settle(search)), /answered 500/);
+  for (api.claims of [claims(['data-mq-0', 'data-mq-old-2']), FORBIDDEN]) {
+    assert.deepEqual(await settle(search), { names: [nameOf(0)], answers: 1 });
+  }
 });

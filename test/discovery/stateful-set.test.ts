@@ -1,4 +1,4 @@
-/** Real nodes as the pods of a StatefulSet, with a configuration for RabbitMQ that has no size hint, and a mock API. */
+/** Real nodes as the pods of a StatefulSet, with a configuration for RabbitMQ and a mock API. */
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +13,7 @@ import { eventually } from '../support/wait-for.ts';
 
 const SERVES = /serves as/;
 
-async function startSet(context: TestContext) {
+async function startSet(context: TestContext, more: Readonly<Record<string, number>> = {}) {
   const api = await startKubernetesApi(context);
   const folder = temporaryFolder('pods');
   const settings = Object.entries({
@@ -25,8 +25,10 @@ async function startSet(context: TestContext) {
     cluster_partition_handling: 'autoheal',
     queue_master_locator: 'min-masters',
     'listeners.tcp.default': '127.0.0.1:0',
+    'cluster.node_timeout': 10_000, // the machine may be busy
     'cluster.port': await freePort(),
     ...accountSettings(api),
+    ...more,
   }).map((entry) => `--set=${entry.join('=')}`);
   const program = ['--import', import.meta.resolve('./support/pod-dns.js'), join(repositoryRoot, 'bin/warren')];
   const env = { ...api.environment, RABBITMQ_ERLANG_COOKIE: 'of the set', RABBITMQ_ENABLED_PLUGINS_FILE: '/dev/null' };
@@ -55,18 +57,23 @@ async function startSet(context: TestContext) {
 }
 
 describe('a StatefulSet', { concurrency: true, skip: process.platform !== 'linux' && 'needs 127.0.0.2' }, () => {
-  test('parallel pods wait for all replicas, and an empty pod 0 founds no second cluster', async (context) => {
-    const { api, startPod } = await startSet(context);
-    api.answer = statefulSet(3, { spec: { replicas: 3, podManagementPolicy: 'Parallel' } });
+  test('one pod with a size hint of 1 grows to three, and an empty pod 0 founds no second cluster', async (context) => {
+    const { api, startPod } = await startSet(context, { 'cluster_formation.target_cluster_size_hint': 1 });
+    const scale = (replicas: number): void => {
+      api.answer = statefulSet(replicas, { spec: { replicas, podManagementPolicy: 'Parallel' }, status: { replicas } });
+    };
+    scale(1);
+    const first = startPod(0);
+    await first.says(SERVES);
+    scale(3);
     const others = [startPod(1), startPod(2)];
-    await others[0]!.says(/all 3 nodes are needed to found a cluster: waiting for rabbit@mq-0.mq-nodes(?!,)/);
-    const pods = [startPod(0), ...others];
+    const pods = [first, ...others];
     for (const pod of pods) await pod.says(SERVES);
     for (const [index, pod] of others.entries()) await pod.control('add_vhost', `of-pod-${index + 1}`);
 
     for (const pod of pods) await pod.kill();
     const empty = startPod(0, 'new');
-    await empty.says(/waiting for rabbit@mq-1.mq-nodes, rabbit@mq-2/);
+    await empty.says(/all 3 nodes are needed to found a cluster: waiting for rabbit@mq-1.mq-nodes, rabbit@mq-2/);
     for (const ordinal of [1, 2]) startPod(ordinal);
     await empty.says(SERVES);
     assert.match(await empty.control('list_vhosts'), /of-pod-1\nof-pod-2/);

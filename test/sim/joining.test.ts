@@ -102,6 +102,25 @@ test('a node that was told to join founds no cluster, however long it waits', ()
   assert.match(world.lastWaiting, /^this node was told to join the cluster of [ab]@h: waiting for it$/);
 });
 
+test('empty nodes that have heard of a cluster from an empty node found none when that node is gone too', () => {
+  const world = new MetadataWorld(1);
+  const nodes = joined(world, 5);
+  const [survivor, messenger, ...others] = nodes as [SimNode, SimNode, ...SimNode[]];
+  for (const node of [messenger, ...others]) {
+    node.kill();
+    node.loseDisk();
+  }
+  world.start(messenger, nodes);
+  world.run(1000);
+  survivor.kill();
+  for (const node of others) world.start(node, nodes);
+  world.run(1000);
+  messenger.kill();
+  world.run(20_000);
+  assert.equal(world.clusterIds.size, 1);
+  assert.match(world.lastWaiting, /^[b-e]@h has shown that a cluster exists/);
+});
+
 test('if one of two nodes is lost, the other continues after force_boot and has all confirmed changes', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new MetadataWorld(seed);
@@ -169,7 +188,7 @@ test('nodes that discover each other gradually create one cluster, and only afte
         const known = nodes.toSorted(() => world.random.below(3) - 1).slice(0, count);
         const names = known.map(({ name }) => name);
         world.events.after(count * 3000 + world.random.below(3000), () => {
-          world.partOf(node)?.member.setPeerNames(names);
+          world.partOf(node)?.member.setFounders({ names, needsAll: false, obstacle: null });
         });
       }
     }

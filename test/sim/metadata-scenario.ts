@@ -5,8 +5,8 @@
  * die, lose power, pause or get new disks, links break, and the network splits in one or both directions or
  * becomes slow. At the end, all faults are repaired, and all nodes must reach the same state.
  *
- * `founding`: nodes start in any order. Each is lost once and returns with an empty disk. There is never a
- * second cluster.
+ * `founding`: nodes start in any order. Each is lost once and returns with an empty disk. Then most of them
+ * lose their disks at once, and the others stop. There is never a second cluster.
  */
 import assert from 'node:assert/strict';
 import { MetadataWorld } from './support/metadata-world.ts';
@@ -225,8 +225,24 @@ export function founding(seed: number): MetadataWorld {
     world.runUntil(() => world.isAtRest(nodes), 25_000, `${lost.name} with an empty disk`);
     world.tally('node replaced');
   }
+  loseMajority(world, shuffled(world, nodes));
   assert.equal(world.clusterIds.size, 1);
   return world;
+}
+
+/** Most nodes return with empty disks and meet the others. Then those stop, and the empty ones restart at random. */
+function loseMajority(world: MetadataWorld, nodes: readonly SimNode[]): void {
+  const lost = nodes.slice(1 + world.random.below(Math.floor(nodes.length / 2)));
+  for (const node of lost) {
+    node.kill();
+    node.loseDisk();
+  }
+  for (const node of lost) world.start(node, nodes);
+  world.run(2000);
+  for (const node of nodes) if (!lost.includes(node) || world.random.oneIn(2)) node.kill();
+  for (const node of lost) world.start(node, nodes);
+  world.run(8000);
+  world.tally('majority lost');
 }
 
 function shuffled(world: MetadataWorld, nodes: readonly SimNode[]): readonly SimNode[] {

@@ -1,6 +1,6 @@
 /**
- * The part of the Kubernetes API that a pod uses: a StatefulSet and its endpoints, over HTTPS, for clients with the right
- * token. The test chooses the answer, and can also make the server stay silent.
+ * The part of the Kubernetes API that a pod uses: a StatefulSet, its claims and its endpoints, over HTTPS, for clients with
+ * the right token. The test chooses the answer, and can also make the server stay silent.
  */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
@@ -35,6 +35,8 @@ export interface KubernetesApi {
   answer: ApiAnswer | null;
   /** The answer for the endpoints of the service `mq-nodes`. */
   endpoints: ApiAnswer;
+  /** The answer for the volume claims with the label of `WITH_VOLUMES`. */
+  claims: ApiAnswer;
   readonly environment: Readonly<Record<string, string>>;
   /** The files in the directory of a pod's service account. */
   readonly account: Readonly<Record<'token' | 'ca.crt' | 'namespace', string>>;
@@ -64,6 +66,16 @@ export function endpoints(ready: readonly string[], notReady: readonly string[] 
   return { status: 200, body: JSON.stringify({ kind: 'Endpoints', subsets: [{ addresses, notReadyAddresses }] }) };
 }
 
+/** The fields of `spec` that give each pod a volume. */
+export const WITH_VOLUMES = {
+  selector: { matchLabels: { app: 'mq' } },
+  volumeClaimTemplates: [{ metadata: { name: 'data' } }],
+};
+
+export function claims(names: readonly string[]): ApiAnswer {
+  return { status: 200, body: JSON.stringify({ items: names.map((name) => ({ metadata: { name } })) }) };
+}
+
 /** Returns the settings with which a node uses the service account of `api`. */
 export function accountSettings({ accountDir }: KubernetesApi): Readonly<Record<string, string>> {
   return {
@@ -79,15 +91,16 @@ export async function startKubernetesApi(
 ): Promise<KubernetesApi> {
   const path = `/apis/apps/v1/namespaces/prod/statefulsets/${set}`;
   const server = createServer({ cert, key }, (request, response) => {
-    const isEndpoints = request.url === '/api/v1/namespaces/prod/endpoints/mq-nodes';
-    const answer = isEndpoints ? api.endpoints : api.answer;
+    const answers: Readonly<Record<string, ApiAnswer | null>> = {
+      [path]: api.answer,
+      '/api/v1/namespaces/prod/endpoints/mq-nodes': api.endpoints,
+      '/api/v1/namespaces/prod/persistentvolumeclaims?labelSelector=app%3Dmq': api.claims,
+    };
+    const known = request.method === 'GET' ? answers[request.url ?? ''] : undefined;
+    const answer = known ?? api.answer;
     if (answer === null) return;
     const isKnown = request.headers.authorization === `Bearer ${TOKEN}`;
-    const status = !isKnown
-      ? 401
-      : (request.url !== path && !isEndpoints) || request.method !== 'GET'
-        ? 404
-        : answer.status;
+    const status = isKnown ? (known?.status ?? 404) : 401;
     response.writeHead(status, { 'content-type': 'application/json' }).end(answer.body);
   });
   await new Promise<void>((resolve) => server.listen(0, address, resolve));
@@ -102,6 +115,13 @@ export async function startKubernetesApi(
   for (const [name, text] of Object.entries(account)) writeFileSync(join(accountDir, name), text);
   const { port } = server.address() as AddressInfo;
   const environment = { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: String(port) };
-  const api: KubernetesApi = { answer: statefulSet(3), endpoints: FORBIDDEN, environment, account, accountDir };
+  const api: KubernetesApi = {
+    answer: statefulSet(3),
+    endpoints: FORBIDDEN,
+    claims: FORBIDDEN,
+    environment,
+    account,
+    accountDir,
+  };
   return api;
 }

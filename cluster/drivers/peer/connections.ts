@@ -29,6 +29,7 @@ import {
   type Refusal,
   refusalAfterProof,
   refusalBesides,
+  stoppedMember,
 } from './refusals.ts';
 import type { PeerStream } from './stream.ts';
 import type { PeerTls } from './tls.ts';
@@ -164,7 +165,7 @@ export class PeerConnections {
     this.candidates.delete(link);
     const dialer = this.dialerByCandidate.get(link);
     this.dialerByCandidate.delete(link);
-    if (dialer === undefined) this.tellRefused(`from ${link.card.name}`, link.card.name, end);
+    if (dialer === undefined) this.tellRefused(`from ${link.card.name}`, link.card.name, end, link.card);
     else this.onDialRefused(dialer, end, link.card);
   }
 
@@ -230,7 +231,7 @@ export class PeerConnections {
         // Log nothing: this is a port scan, or the link's other stream reports the reason.
         if (refusal.reason === 'closed') return;
         const name = card?.name ?? from;
-        this.tellRefused(`from ${name}`, name === from ? from : `${name} (${from})`, { ...refusal, isByUs });
+        this.tellRefused(`from ${name}`, name === from ? from : `${name} (${from})`, { ...refusal, isByUs }, card);
       },
     });
   }
@@ -281,9 +282,11 @@ export class PeerConnections {
 
   private onDialRefused(dialer: PeerDialer, refusal: Refusal & { isByUs: boolean }, card: PeerCard | null): void {
     const where = addressText(dialer.address);
-    const isThere = refusal.reason !== 'closed' && refusal.reason !== 'timeout';
+    const isStopped = refusal.reason === 'stopped-member';
+    if (isStopped && card !== null) this.options.onStoppedMember?.(card);
+    const isThere = refusal.reason !== 'closed' && refusal.reason !== 'timeout' && !isStopped;
     if (isThere) {
-      this.tellRefused(`to ${where}`, card === null ? where : `${card.name} (${where})`, refusal);
+      this.tellRefused(`to ${where}`, card === null ? where : `${card.name} (${where})`, refusal, card);
     } else {
       this.refusals.tell('info', `to ${where}`, `no node at ${where} yet: ${plainReason(refusal.text)}; trying on`);
     }
@@ -291,9 +294,14 @@ export class PeerConnections {
     else dialer.onFailed(isThere && !isQuiet(refusal));
   }
 
-  private tellRefused(place: string, who: string, refusal: Refusal & { isByUs: boolean }): void {
+  private tellRefused(place: string, who: string, refusal: Refusal & { isByUs: boolean }, card: PeerCard | null): void {
     if (isQuiet(refusal)) return;
     if (!refusal.isByUs && this.isTold(refusal)) return;
+    const isOfOtherCluster = refusal.reason === 'other-cluster' || refusal.reason === 'superseded';
+    if (isOfOtherCluster && card !== null && this.options.onOtherCluster !== undefined) {
+      this.options.onOtherCluster(card);
+      return;
+    }
     const what = refusal.isByUs ? `refused a link with ${who}` : `${who} refused a link`;
     this.refusals.tell('warn', place, `${what}: ${refusal.text}`);
   }
@@ -328,6 +336,7 @@ export class PeerConnections {
   }
 
   private judge(own: PeerCard, other: PeerCard): Refusal | null {
+    if (this.options.isBrokerStopped === true) return stoppedMember(own);
     const { nodeId, name, incarnation, version, clusterId, kind } = other;
     const protocolVersion = protocolVersionOf(own, other);
     const identity = { nodeId, name, incarnation, version, protocolVersion, clusterId, kind };

@@ -18,6 +18,8 @@ export type RefusalReason =
    * The cluster knows this node name with another disk. A node that is the only member of its own cluster then stops.
    */
   | 'superseded'
+  /** The node is a member of a cluster, but its broker is stopped. A node with an empty disk then founds no cluster. */
+  | 'stopped-member'
   /** One of the reasons above, sent by a node that has not proved that it knows the cookie. */
   | 'unproved'
   | 'malformed'
@@ -42,16 +44,17 @@ export interface Refusal {
   readonly text: string;
 }
 
-const quiet: ReadonlySet<string> = new Set(['self', 'duplicate', 'stopping', 'replaced']);
+const quiet: ReadonlySet<string> = new Set(['self', 'duplicate', 'stopping', 'stopped-member', 'replaced']);
+const final: ReadonlySet<string> = new Set(['not-a-member', 'superseded', 'stopped-member', 'other-cluster']);
 
 /** Returns whether the refusal is expected and need not be logged. */
 export function isQuiet(refusal: Refusal): boolean {
   return quiet.has(refusal.reason);
 }
 
-/** Returns whether the reason may stop a node. Such a refusal is valid only with a proof. */
+/** Returns whether the reason may stop a node, keep it waiting, or raise a warning. It is valid only with a proof. */
 export function isFinal(reason: string): boolean {
-  return reason === 'not-a-member' || reason === 'superseded';
+  return final.has(reason);
 }
 
 const NO_PROOF = Buffer.alloc(0);
@@ -70,6 +73,10 @@ export function malformed(name: string, error: RangeError): Refusal {
 export function wrongCookie(own: PeerCard, other: PeerCard): Refusal {
   const text = `${own.name} and ${other.name} have different cookies: give every node of a cluster the same one`;
   return { reason: 'wrong-cookie', text };
+}
+
+export function stoppedMember({ name }: PeerCard): Refusal {
+  return { reason: 'stopped-member', text: `${name} belongs to a cluster, but its broker is stopped (stop_app)` };
 }
 
 /** Returns why a node is refused before it has proved anything, or null to continue. */

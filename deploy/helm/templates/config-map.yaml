@@ -1,5 +1,5 @@
 {{- if and .Release.IsInstall (gt (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.foundingReplicas)) }}
-{{- fail (printf "replicas is %v, expected at least foundingReplicas (%v): lower that value too" .Values.replicas .Values.foundingReplicas) }}
+{{- fail (printf "replicas is %v, expected at least foundingReplicas (%v): remove that value" .Values.replicas .Values.foundingReplicas) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -12,8 +12,9 @@ data:
     # Nodes are called rabbit@{{ .Release.Name }}-0.{{ .Release.Name }}-nodes and so on.
     cluster_formation.peer_discovery_backend = k8s
     cluster_formation.k8s.service_name = {{ .Release.Name }}-nodes
-    # The number of nodes that form the initial cluster. Do not change it when you scale.
-    cluster_formation.target_cluster_size_hint = {{ int .Values.foundingReplicas }}
+    {{- with .Values.foundingReplicas }}
+    cluster_formation.target_cluster_size_hint = {{ int . }}
+    {{- end }}
     # By default, the entry point of the image accepts guest from other hosts.
     loopback_users.guest = true
     # For HTTP publishing: warren.http_publish.port = 15680

@@ -16,6 +16,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [{{ .Release.Name }}]
     verbs: [get]
+  - apiGroups: ['']
+    resources: [persistentvolumeclaims]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

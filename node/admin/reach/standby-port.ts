@@ -1,28 +1,71 @@
 /**
  * Keeps the cluster port open for warrenctl while no links use it: on a single node with `cluster.join_port`, and on a
  * member whose broker is stopped. Connections are passed to the admin service, and outlive this listener.
+ *
+ * A stopped member also tells other nodes that its cluster exists. Nodes that have lost their disks would otherwise
+ * found a second one.
  */
 import type { Socket } from 'node:net';
 import { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
 import { detectTunnel } from '../../../cluster/drivers/peer/tool-tunnel.ts';
+import type { PeerLinksOptions } from '../../../cluster/drivers/peer-links.ts';
+import { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import type { Basics } from '../../config/basics.ts';
 import type { PeerListening } from '../../discovery/cluster-settings.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { adminStrangers } from '../service/admin-server.ts';
 
 export interface StandbyPlace extends PeerListening {
   /**
-   * True if other members dial this port. Only the tunnels of warrenctl are then accepted, so that the members see a
+   * True if other nodes dial this port. Only the tunnels of warrenctl are then accepted, so that these nodes see a
    * stopped node.
    */
-  readonly isMember: boolean;
+  readonly isDialed: boolean;
 }
 
-/** Opens the port. Logs a warning and returns null if the port cannot be opened. */
+/** What a member presented on its links before its broker stopped. */
+export interface StoppedMember extends Pick<PeerLinksOptions, 'node' | 'cookie' | 'secondaryCookie' | 'tls'> {
+  readonly listen: PeerListening;
+}
+
+export interface StandbyPort {
+  readonly port: number;
+  stop(): Promise<void>;
+}
+
+/** Opens the port of a stopped member. Logs a warning and returns null if the port cannot be opened. */
+export async function openMemberPort(
+  member: StoppedMember,
+  adopt: (socket: Socket) => void,
+  { clock, log }: Basics,
+): Promise<StandbyPort | null> {
+  const { PeerLinks } = await import('../../../cluster/drivers/peer-links.ts');
+  const links = new PeerLinks({
+    ...member,
+    isBrokerStopped: true,
+    clock,
+    turn: new TurnQueue(setImmediate),
+    random: Math.random,
+    judge: () => null,
+    onTool: adopt,
+    log: (level, text) => log[level](text),
+  });
+  try {
+    await links.start();
+    return links;
+  } catch (error) {
+    // A fault, most likely a port that is in use.
+    log.warn(`port ${member.listen.port} is not available to other nodes and to warrenctl: ${String(error)}`);
+    return null;
+  }
+}
+
+/** Opens the port of a node that belongs to no cluster. Logs a warning and returns null if the port cannot be opened. */
 export async function openStandbyPort(
-  { host, port, isMember }: StandbyPlace,
+  { host, port, isDialed }: StandbyPlace,
   adopt: (socket: Socket) => void,
   log: Log,
-): Promise<GuardedListener | null> {
+): Promise<StandbyPort | null> {
   const onFault = (error: unknown): null => {
     log.warn(`port ${port} is not available to join_cluster and to warrenctl on other hosts: ${String(error)}`);
     return null;
@@ -34,7 +77,7 @@ export async function openStandbyPort(
   );
   listener?.serve((socket) =>
     detectTunnel(socket, (isTunnel) => {
-      if (isTunnel || !isMember) adopt(listener.release(socket));
+      if (isTunnel || !isDialed) adopt(listener.release(socket));
       else socket.destroy();
     }),
   );

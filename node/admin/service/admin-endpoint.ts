@@ -6,11 +6,11 @@
  * port while they run. At other times, `reach/standby-port.ts` owns it.
  */
 import type { Socket } from 'node:net';
-import type { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
 import { AdminRefusal, APP_MUST_RUN } from '../../base/admin-refusal.ts';
 import type { Basics } from '../../config/basics.ts';
 import type { NodeTls } from '../../network/tls/node-tls.ts';
 import type { AdminOperations, BrokerOperations, ProcessOperations } from '../operations.ts';
+import type { StandbyPort, StoppedMember } from '../reach/standby-port.ts';
 import { AdminListener } from './admin-listener.ts';
 
 /** What warrenctl needs to reach this process. */
@@ -29,6 +29,8 @@ export interface AdminEndpointEvents {
 export class AdminEndpoint {
   /** The current name of the node. */
   nodeName = '';
+  /** Set when the broker of a member stops. Null while the data directory belongs to no cluster. */
+  stoppedMember: StoppedMember | null = null;
   /** Forwards to the current broker, which stop_app and start_app replace. Without one, only `process` is available. */
   readonly operations: AdminOperations;
   private broker: BrokerOperations | null = null;
@@ -38,7 +40,7 @@ export class AdminEndpoint {
   private nodeTls: NodeTls | null = null;
   /** The cluster port of the most recent broker. Null for a single node. */
   private linksPort: number | null = null;
-  private standby: Promise<GuardedListener | null> | null = null;
+  private standby: Promise<StandbyPort | null> | null = null;
   private isClosed = false;
 
   constructor(options: Basics, process: ProcessOperations, events: AdminEndpointEvents) {
@@ -100,13 +102,8 @@ export class AdminEndpoint {
 
   /** Listens on the cluster port, which the links must not be using. Returns the port, or null if none is opened. */
   async openStandby(): Promise<number | null> {
-    const { clusterJoinPort, clusterInterface: host, clusterTlsCertFile } = this.options.config.values;
-    const port = this.linksPort ?? clusterJoinPort;
-    if (port === null || clusterTlsCertFile !== null || this.isClosed) return null;
-    const place = { host, port, isMember: this.hasLinks };
-    this.standby ??= import('../reach/standby-port.ts').then(({ openStandbyPort }) =>
-      openStandbyPort(place, this.adopt, this.options.log),
-    );
+    if (this.isClosed) return null;
+    this.standby ??= this.listenInStandby();
     return (await this.standby)?.port ?? null;
   }
 
@@ -125,6 +122,18 @@ export class AdminEndpoint {
     this.isClosed = true;
     await this.closeStandby();
     await this.listener?.stop();
+  }
+
+  private async listenInStandby(): Promise<StandbyPort | null> {
+    const { stoppedMember, options, adopt } = this;
+    if (stoppedMember !== null) {
+      return (await import('../reach/standby-port.ts')).openMemberPort(stoppedMember, adopt, options);
+    }
+    const { clusterJoinPort, clusterInterface: host, clusterTlsCertFile } = options.config.values;
+    const port = this.linksPort ?? clusterJoinPort;
+    if (port === null || clusterTlsCertFile !== null) return null;
+    const place = { host, port, isDialed: this.hasLinks };
+    return (await import('../reach/standby-port.ts')).openStandbyPort(place, adopt, options.log);
   }
 
   private announce({ port, instanceId, cookieFile }: AdminListener): void {

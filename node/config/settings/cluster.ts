@@ -52,7 +52,7 @@ export const clusterSettings = {
     key: 'cluster_formation.target_cluster_size_hint',
     type: integer(1, 1000),
     default: null,
-    doc: 'Number of nodes that the cluster will have. Required with `dns`. With `k8s`, the Kubernetes API is asked if it is not set. A node creates no cluster before it knows the names of this many nodes, so that never two clusters are created.',
+    doc: 'Number of nodes that the cluster will have. Required with `dns`. With `k8s`, required only if the Kubernetes API cannot be used. A node creates no cluster before it knows the names of this many nodes, and most of them have answered.',
   }),
   discoveryDnsHost: scalar({
     key: 'cluster_formation.dns.hostname',

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   decideFounding,
+  FOUNDED,
   type FoundingDecision,
   type FoundingView,
   type PeerAnswer,
@@ -21,7 +22,17 @@ function answer(name: string, changes: Partial<PeerAnswer> = {}): PeerAnswer {
 
 function view(name: string, answers: readonly PeerAnswer[], changes: Partial<FoundingView> = {}): FoundingView {
   const own = { nodeId: `disk of ${name}`, name, kind: 'disc' as const, names: NAMES, namesMin: 0 };
-  return { ...own, answers, promise: null, candidacy: 0, waitedMs: 0, patienceMs: 3000, ...changes };
+  return {
+    ...own,
+    answers,
+    witness: null,
+    obstacle: null,
+    promise: null,
+    candidacy: 0,
+    waitedMs: 0,
+    patienceMs: 3000,
+    ...changes,
+  };
 }
 
 const wait = (text: string): FoundingDecision => ({ type: 'wait', text });
@@ -37,6 +48,25 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
     view('a@h', [answer('b@h', { clusterId: 'y' }), answer('c@h', { clusterId: 'x' })]),
     wait('peers belong to different clusters (x, y)'),
   ],
+  [
+    'a peer has shown that a cluster exists, although this node has let another one found it',
+    view('b@h', [a], { witness: c, promise: promiseTo('a@h', 7), obstacle: 'no list' }),
+    { type: 'promise', promise: promiseTo('c@h', FOUNDED) },
+  ],
+  [
+    'this node has once heard of a cluster, and all peers are empty',
+    view('a@h', [b, answer('c@h', { nodeId: 'new' })], { promise: promiseTo('c@h', FOUNDED) }),
+    wait(
+      'c@h has shown that a cluster exists: waiting for one of its members to start; ' +
+        'to give it up, run stop_app on all nodes, then force_reset on all, then start_app',
+    ),
+  ],
+  [
+    'this node has once heard of a cluster, and a peer has one',
+    view('a@h', [answer('b@h', { clusterId: 'x' })], { witness: b, promise: promiseTo('c@h', FOUNDED) }),
+    { type: 'join', clusterId: 'x' },
+  ],
+  ['the list of peers is not reliable', view('a@h', [b, c], { obstacle: 'no list' }), wait('no list')],
   [
     'this node was told to join',
     view('a@h', [b, c], { namesMin: Number.POSITIVE_INFINITY }),

@@ -1,7 +1,7 @@
 /** Explains a node: whether it runs, what its failure means for the queues, and its alarms and warnings. Pure. */
 
 import { FAULT_CAUSES } from '../../../alarms/warnings.ts';
-import { count, names } from '../../../base/words.ts';
+import { capital, count, names } from '../../../base/words.ts';
 import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import type { NodeHoldings } from '../../peers/node-removal.ts';
 import { explainAlarms } from '../explain-alarms.ts';
@@ -50,7 +50,7 @@ export function explainFaults(members: readonly MemberStatus[]): Finding[] {
     const same = faults.filter(({ node, cause }) => node === fault.node && cause === fault.cause);
     if (same[0] !== fault) return [];
     const { text, node } = fault;
-    const sentence = text.startsWith(node) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+    const sentence = text.startsWith(node) ? text : capital(text);
     const finding = problem(fault.cause, `${sentence}.`, [`reported by ${names(same.map(({ by }) => by))}`]);
     return [{ ...finding, object: { kind: 'node', vhost: '', name: node } }];
   });

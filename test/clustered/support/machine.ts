@@ -1,0 +1,135 @@
+/** A real node that a test starts, kills and controls with warrenctl, as an operator would. */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { type ConfirmChannel, connect } from 'amqplib';
+import { warrenctl } from '../../support/broker/warrenctl.ts';
+import { repositoryRoot } from '../../support/repository-root.ts';
+import { eventually } from '../../support/wait-for.ts';
+
+const COOKIE = 'the cookie of this test';
+
+interface Ended {
+  readonly out: string;
+  readonly err: string;
+  readonly code: number;
+}
+
+/** A process with a data directory of its own. */
+export class Machine {
+  readonly name: string;
+  said = '';
+  private readonly folder: string;
+  private child: ChildProcess | null = null;
+
+  constructor(context: TestContext, name: string) {
+    this.name = name;
+    this.folder = mkdtempSync(join(tmpdir(), `warren-${name.split('@')[0]}-`));
+    context.after(async () => {
+      await this.kill();
+      rmSync(this.folder, { recursive: true, force: true });
+    });
+  }
+
+  /** Starts the process and waits until its admin service answers. */
+  async start(...settings: readonly string[]): Promise<void> {
+    this.said = '';
+    const words = ['--data-dir', this.folder, '--port', '127.0.0.1:0', '--ready-file', join(this.folder, 'ready.json')];
+    const sets = settings.flatMap((setting) => ['--set', setting]);
+    const child = spawn(process.execPath, [join(repositoryRoot, 'bin/warren'), ...words, ...sets], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      env: { ...process.env, RABBITMQ_ERLANG_COOKIE: COOKIE },
+    });
+    this.child = child;
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.on('data', (part) => {
+        this.said += part;
+      });
+    }
+    await eventually(0, async () => (await this.control('ping')).code);
+  }
+
+  async kill(): Promise<void> {
+    const { child } = this;
+    this.child = null;
+    if (child === null || child.exitCode !== null || child.signalCode !== null) return;
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    rmSync(join(this.folder, 'admin-address'), { force: true });
+  }
+
+  /** Kills the process and empties its data directory. */
+  async loseDisk(): Promise<void> {
+    await this.kill();
+    for (const name of readdirSync(this.folder)) rmSync(join(this.folder, name), { recursive: true });
+  }
+
+  says(text: RegExp): Promise<void> {
+    return eventually(true, () => text.test(this.said) || this.said);
+  }
+
+  /** Returns the code and the node of each finding of `explain`. */
+  async findings(): Promise<readonly string[]> {
+    const { findings } = JSON.parse((await this.control('explain', 'cluster', '--formatter', 'json')).out);
+    return findings.map(({ code, object }: { code: string; object?: { name: string } }) => `${code} ${object?.name}`);
+  }
+
+  async metrics(): Promise<string> {
+    return (await fetch(`http://127.0.0.1:${this.ports.prometheus}/metrics`)).text();
+  }
+
+  async control(...words: readonly string[]): Promise<Ended> {
+    try {
+      const out = await warrenctl(['--data-dir', this.folder, '--erlang-cookie', COOKIE, ...words]);
+      return { out, err: '', code: 0 };
+    } catch (error) {
+      // The exit code is not 0.
+      const { stdout, stderr, code } = error as { stdout: string; stderr: string; code: number };
+      return { out: stdout, err: stderr, code };
+    }
+  }
+
+  /** Runs warrenctl commands and asserts that each one succeeds. */
+  async does(...lines: readonly string[]): Promise<void> {
+    for (const line of lines) {
+      const { out, err, code } = await this.control(...line.split(' '));
+      assert.equal(code, 0, `${this.name} ${line}: ${out}${err}\n${this.said}`);
+    }
+  }
+
+  /** Returns the names of the disc nodes and of the running nodes, or the error text. */
+  async status(): Promise<string> {
+    const { out, err } = await this.control('cluster_status', '--formatter', 'json');
+    if (out === '') return err;
+    const { disk_nodes: discs, running_nodes: running } = JSON.parse(out);
+    return `${[...discs].sort().join()} running ${[...running].sort().join()}`;
+  }
+
+  /** `a@localhost:40123`, for join_cluster. */
+  async peerAddress(): Promise<string> {
+    const { listeners } = JSON.parse((await this.control('cluster_status', '--formatter', 'json')).out);
+    const { port } = listeners[this.name].find(({ purpose }: { purpose: string }) => purpose.startsWith('inter-node'));
+    return `${this.name}:${port}`;
+  }
+
+  private get ports(): { readonly amqp: number; readonly prometheus: number } {
+    return JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8')).ports;
+  }
+
+  get isServing(): boolean {
+    return existsSync(join(this.folder, 'ready.json'));
+  }
+
+  async withChannel(use: (channel: ConfirmChannel) => Promise<void>): Promise<void> {
+    const model = await connect(`amqp://127.0.0.1:${this.ports.amqp}`);
+    try {
+      await use(await model.createConfirmChannel());
+    } finally {
+      await model.close().catch(() => {}); // `use` may have closed it
+    }
+  }
+}
