@@ -158,6 +158,6 @@ function publishDeclarations(entry) {
 // Generates a page of the documentation with the function `name` of a built module.
 async function writeDoc(page, module, name, ...parameters) {
   const target = join(root, page);
-  const content = (await import(new URL(`../dist/${module}`, import.meta.url).href))[name](...parameters);
+  const content = await (await import(new URL(`../dist/${module}`, import.meta.url).href))[name](...parameters);
   if (existsSync(target) && readFileSync(target, 'utf8') !== content) writeFileSync(target, content);
 }

@@ -24,10 +24,26 @@ export default {
   settings: {
     token: { type: 'string', isRequired: true, isSecret: true },
     exchange: { type: 'string', default: 'amq.topic' },
+    limit: { type: 'number', default: 37.5 },
   },
   start(host) {
-    const { token, exchange } = host.settings;
+    const { token, exchange, limit } = host.settings;
     let readings = 0;
+
+    // An exchange of this type passes on only the readings above the limit.
+    host.exchangeType({
+      name: 'x-above-limit',
+      createTable() {
+        const bindings = new Set();
+        return {
+          add: (binding) => bindings.add(binding),
+          remove: (binding) => bindings.delete(binding),
+          match(_routingKey, route) {
+            if (Number(route.headers.reading) > limit) for (const binding of bindings) route.take(binding);
+          },
+        };
+      },
+    });
 
     host.authBackend('sensors', {
       authenticate: ({ password }) => (timingSafeEqual(digest(password), digest(token)) ? {} : null),
@@ -40,7 +56,7 @@ export default {
       async serve(socket, client) {
         const [user, password = '', body = ''] = (await readLine(socket)).split(' ');
         const channel = await client.logIn({ user, password });
-        const outcome = await channel.publish({ exchange, routingKey: user, body });
+        const outcome = await channel.publish({ exchange, routingKey: user, headers: { reading: body }, body });
         readings++;
         socket.end(`${outcome}\n`);
       },

@@ -35,7 +35,7 @@ export async function askForCommands(options: CliOptions, world: CliWorld): Prom
   }
 }
 
-function commandOf(operation: Description & Partial<CoreOperation>): CliCommand {
+export function commandOf(operation: Description & Partial<CoreOperation>): CliCommand {
   const { name, summary, method, banner, group = listOperations.group } = operation;
   const fields = Object.entries(operation.fields ?? {}).map(([key, field]) => ({ ...field, name: key }));
   const positional = fields.filter(isArgument);
@@ -46,7 +46,7 @@ function commandOf(operation: Description & Partial<CoreOperation>): CliCommand 
     const texts = fields.flatMap((field) => {
       const own = isArgument(field) ? args[positional.indexOf(field)] : options.own[optionOf(field)];
       const text = field.type === 'vhost' ? options.vhost : own;
-      if (text === '' && field.type === 'integer') return []; // an unset variable of a script
+      if (text === '' && (field.type === 'integer' || field.type === 'number')) return []; // an unset variable of a script
       return typeof text === 'string' || text === true ? [[field.name, String(text)] as const] : [];
     });
     try {

@@ -89,9 +89,9 @@ function routeOf(operation: Operation): Route & { readonly tag: UserTag } {
 }
 
 function bodyField(field: OperationField): BodyField {
-  const type = field.type === 'integer' || field.type === 'boolean' ? field.type : 'string';
+  const type = field.type === 'vhost' ? 'string' : field.type;
   const text = sentence(field.summary ?? `Expects ${expected(field)}`);
-  return { type: field.type === 'json' ? 'object' : type, isRequired: field.isRequired === true, text };
+  return { type: type === 'json' ? 'object' : type, isRequired: field.isRequired === true, text };
 }
 
 function sentence(text: string): string {

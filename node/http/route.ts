@@ -133,7 +133,7 @@ export function notFound(): ApiError {
 
 /** Describes a field of a request body in the OpenAPI document. */
 export interface BodyField {
-  readonly type: 'string' | 'integer' | 'boolean' | 'object' | 'array';
+  readonly type: 'string' | 'integer' | 'number' | 'boolean' | 'object' | 'array';
   readonly isRequired?: boolean;
   readonly text: string;
 }

@@ -17,6 +17,8 @@ export type UserTag = 'administrator' | 'monitoring' | 'policymaker' | 'manageme
 interface ValueByType {
   string: string;
   integer: number;
+  /** Any finite number, such as 0.25. */
+  number: number;
   boolean: boolean;
   json: Json;
   /** An existing virtual host that the user may access: `--vhost` of warrenctl, and the end of the HTTP path. */
@@ -30,7 +32,7 @@ export interface OperationField {
   readonly isRequired?: boolean;
   /** The value of an absent field. Without it, a boolean is false, a virtual host is `/`, and other types are null. */
   readonly default?: Json;
-  /** The range of an integer. */
+  /** The range of an integer or a number. */
   readonly min?: number;
   readonly max?: number;
 }

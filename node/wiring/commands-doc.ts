@@ -1,7 +1,11 @@
 /** Generates docs/reference/commands.md from the commands. The build writes the file. */
 
+import type { CliCommand } from '../cli/command.ts';
+import { commandOf } from '../cli/declared-commands.ts';
 import { unavailableCommands } from '../cli/unavailable.ts';
+import { startNode } from '../index.ts';
 import { cliCommands } from './commands.ts';
+import type { Operable } from './node-options.ts';
 
 const INTRODUCTION = `# Commands
 
@@ -12,9 +16,13 @@ const INTRODUCTION = `# Commands
 \`rabbitmq-plugins\` is \`warrenctl plugins\`. [warrenctl](../operating/warrenctl.md) describes common options and exit codes.
 `;
 
-export function commandsDoc(): string {
-  const sections = [...new Set(cliCommands.map(({ group }) => group))].map((title) => {
-    const commands = cliCommands.filter(({ group }) => group === title);
+/** The optional plugins that declare operations. */
+const PLUGINS = ['rabbitmq_shovel', 'rabbitmq_federation'];
+
+export async function commandsDoc(): Promise<string> {
+  const all = [...cliCommands, ...(await commandsOfPlugins())];
+  const sections = [...new Set(all.map(({ group }) => group))].map((title) => {
+    const commands = all.filter(({ group }) => group === title);
     const rows = commands.map(({ name, usage, summary }) => row([`${name} ${usage}`.trim()], summary));
     return `## ${title}\n\n| command | effect |\n| --- | --- |\n${rows.sort().join('')}`;
   });
@@ -24,6 +32,22 @@ export function commandsDoc(): string {
     '## Unavailable commands\n\nThese commands of RabbitMQ print an alternative and exit with code 69.\n',
     `| commands | alternative |\n| --- | --- |\n${unavailableCommands.map(([names, advice]) => row(names, advice)).join('')}`,
   ].join('\n');
+}
+
+/** Plugins declare their operations when they start, so this starts a node without ports or disk. */
+async function commandsOfPlugins(): Promise<readonly CliCommand[]> {
+  const commands: CliCommand[] = [];
+  const onOperable = ({ admin }: Operable): void => {
+    for (const { name, summary, tag, isChange, fields = {} } of admin.pluginOperations.values()) {
+      commands.push({
+        ...commandOf({ name, summary, tag, isChange, fields }),
+        group: 'Operations of built-in plugins',
+      });
+    }
+  };
+  const node = await startNode({ plugins: PLUGINS, config: { 'listeners.tcp': 'none' }, testing: { onOperable } });
+  await node.stop();
+  return commands.filter(({ name }) => !cliCommands.some((command) => command.name === name));
 }
 
 function row(commands: readonly string[], text: string): string {

@@ -31,6 +31,9 @@ test('a sensor with the token publishes a reading, which the operation and the m
   const channel = await connection.createChannel();
   await channel.assertQueue('readings');
   await channel.bindQueue('readings', 'amq.topic', 'roof');
+  await channel.assertExchange('fever', 'x-above-limit');
+  await channel.bindExchange('fever', 'amq.topic', 'roof');
+  await channel.bindQueue((await channel.assertQueue('high')).queue, 'fever', '');
 
   const lines = ['roof wrong 1\n', 'x'.repeat(1001), 'roof secret 21.5\n'];
   assert.deepEqual(await Promise.all(lines.map(send)), ['', '', 'confirmed\n']);
@@ -39,4 +42,7 @@ test('a sensor with the token publishes a reading, which the operation and the m
   assert.deepEqual(JSON.parse((await control('count_readings --formatter json')).out), { readings: 1 });
   const metrics = await fetch(`http://127.0.0.1:${node.ports.prometheus}/metrics`);
   assert.match(await metrics.text(), /^sensor_readings_total 1$/m);
+
+  await send('roof secret 37.6\n');
+  assert.equal((await channel.checkQueue('high')).messageCount, 1, 'only the reading above the limit');
 });

@@ -11,6 +11,7 @@ const settings = {
   shards: { type: 'integer', default: 4, min: 1 },
   is_fast: { type: 'boolean' },
   zones: { type: 'json' },
+  share: { type: 'number', min: 0, max: 1 },
 } as const;
 
 function shop(seen: Settings<typeof settings>[] = []): Plugin<typeof settings> {
@@ -31,15 +32,17 @@ test('a plugin gets typed values and defaults, and operators see only values tha
     'plugins.shop.key': 'hush',
     'plugins.shop.is_fast': true,
     'plugins.shop.zones': '["a"]',
+    'plugins.shop.share': 0.25,
     'plugins.absent.key': 'hush',
   };
   const { admin, logged } = await startHosted(t, { plugins: [shop(seen)], config });
-  assert.deepEqual(seen, [{ key: 'hush', shards: 4, is_fast: true, zones: ['a'] }]);
+  assert.deepEqual(seen, [{ key: 'hush', shards: 4, is_fast: true, zones: ['a'], share: 0.25 }]);
   const shown = effectiveSettings(admin.node.config).find(([key]) => key === 'plugins.*')?.[1];
   assert.deepEqual(JSON.parse(shown!), {
     'shop.key': '***',
     'shop.is_fast': 'true',
     'shop.zones': '["a"]',
+    'shop.share': '0.25',
     'absent.key': '***',
   });
   assert.deepEqual(logged, [
@@ -54,7 +57,10 @@ test('a plugin gets typed values and defaults, and operators see only values tha
 
 for (const [config, reason] of [
   [{}, 'plugins.shop.key: missing, expected a string'],
-  [{ key: 'k', shard: 'hush' }, 'plugins.shop.shard: unknown field, expected key, shards, is_fast, zones'],
+  [{ key: 'k', shard: 'hush' }, 'plugins.shop.shard: unknown field, expected key, shards, is_fast, zones, share'],
+  ...['hush', '1.5', '-1e-3', '1e999', '0x1', 'NaN'].map(
+    (share) => [{ key: 'k', share }, 'plugins.shop.share: expected a number from 0 up to 1'] as const,
+  ),
   [{ key: 'k', shards: 'hush' }, 'plugins.shop.shards: expected a whole number from 1'],
   [{ key: 'k', 'listeners.tcp.1': 'any' }, "plugins.shop.listeners.tcp.1 = 'any': expected a port"],
   [

@@ -4,7 +4,7 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Json, OperationField, OperationFields, OperationInput } from '../../plugin-api/operation.ts';
 
 /** The types of fields, apart from those that only operations or only settings have. */
-export const VALUE_TYPES = ['string', 'integer', 'boolean', 'json'];
+export const VALUE_TYPES = ['string', 'integer', 'number', 'boolean', 'json'];
 export const NAME = /^(?=.{1,64}$)[a-z][a-z0-9]*(_[a-z0-9]+)*$/;
 export const NAME_RULE = 'expected up to 64 lower-case letters and digits, with underscores between words';
 
@@ -38,6 +38,7 @@ export function inputOfTexts(fields: OperationFields, texts: Iterable<readonly [
     const type = fields[name]?.type;
     if (type === 'json') return [name, jsonOf(name, text)];
     if (type === 'integer' && /^-?\d+$/.test(text)) return [name, Number(text)];
+    if (type === 'number' && /^-?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return [name, Number(text)];
     return [name, type === 'boolean' && /^(true|false)$/.test(text) ? text === 'true' : text];
   });
   return checkedInput(fields, Object.fromEntries(given));
@@ -59,15 +60,18 @@ export function vhostField(fields: OperationFields = {}): string | null {
 
 export function fits({ type, min = -Infinity, max = Infinity }: OperationField, value: Json): boolean {
   if (type === 'json') return value !== null;
-  if (type === 'integer')
-    return typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max;
+  if (type === 'integer' || type === 'number') {
+    const isOfType = type === 'integer' ? Number.isSafeInteger(value) : Number.isFinite(value);
+    return isOfType && Number(value) >= min && Number(value) <= max;
+  }
   return typeof value === (type === 'boolean' ? 'boolean' : 'string');
 }
 
 export function expected({ type, min, max }: OperationField): string {
-  if (type !== 'integer')
+  if (type !== 'integer' && type !== 'number')
     return { string: 'a string', vhost: 'a string', boolean: 'true or false', json: 'JSON' }[type];
-  return `a whole number${min === undefined ? '' : ` from ${min}`}${max === undefined ? '' : ` up to ${max}`}`;
+  const kind = type === 'integer' ? 'a whole number' : 'a number';
+  return `${kind}${min === undefined ? '' : ` from ${min}`}${max === undefined ? '' : ` up to ${max}`}`;
 }
 
 function defaultOf(field: OperationField): Json {

@@ -286,6 +286,9 @@ test('hash_password works while the node is down, and resolver_info needs --offl
   assert.equal((await run(['resolver_info'], { fault })).code, 69);
 });
 
-test('docs/reference/commands.md matches the generated text', () => {
-  assert.equal(readFileSync(join(repositoryRoot, 'docs/reference/commands.md'), 'utf8'), commandsDoc());
+test('docs/reference/commands.md matches the generated text, which has the operations of plugins', async () => {
+  const text = await commandsDoc();
+  assert.equal(readFileSync(join(repositoryRoot, 'docs/reference/commands.md'), 'utf8'), text);
+  for (const name of ['shovel_status', 'federation_status', 'list_last_values'])
+    assert.ok(text.includes(`\`${name}`), name);
 });

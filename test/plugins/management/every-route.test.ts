@@ -49,7 +49,7 @@ const VALID_BY_NAME: Readonly<Record<string, unknown>> = {
   strategy: 'all',
   type: 'topic',
 };
-const VALID_BY_TYPE = { string: 'q', integer: 1, boolean: true, object: {}, array: [] };
+const VALID_BY_TYPE = { string: 'q', integer: 1, number: 0.5, boolean: true, object: {}, array: [] };
 
 function validBody({ method, body = {} }: Route): Readonly<Record<string, unknown>> | undefined {
   const required = Object.entries(body).filter(([name, field]) => field.isRequired === true || name === 'tokens');
