@@ -171,7 +171,9 @@ async function openLocked(
   const messages = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
   messages.isEnabled = version >= JOURNAL_VERSION;
   await mkdir(streams, { recursive: true, mode: 0o700 }); // the next write syncs its name
-  const { lastCommits, ...run } = await raiseIncarnation(path, diskId, isNew, knownVersion, policy);
+  // A compaction that began with the opening may have taken the free space. Reopening would begin it again.
+  const raise = () => raiseIncarnation(path, diskId, isNew, knownVersion, policy);
+  const { lastCommits, ...run } = await reserve.lendTo(raise);
   opened.push({ close: (done) => void lastCommits.close().then(() => done(null), done) });
   const versionFile = join(path, 'version');
   if (isNew || missing.includes('version')) await writeFileSynced(versionFile, `${version}\n`);
