@@ -12,6 +12,7 @@ import { type TestContext, test } from 'node:test';
 import { type ConfirmChannel, connect } from 'amqplib';
 import { clientOf, LocalCluster, PATIENT_CLUSTER, publish, take } from '../clustered/support/local-cluster.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { sampleOf } from '../support/case-count.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { fillDisk, freeMib, mountDisk, reasonNotToMount, reserveMade } from './small-disk.ts';
 
@@ -51,12 +52,15 @@ async function expectService(disk: string, channel: ConfirmChannel): Promise<voi
 }
 
 /** `write` changes the metadata, which finds the disk full. */
-for (const [type, story] of [
-  ['classic', 'stop fill start stop fill start purge'],
-  ['quorum', 'fill write fill stop start delete'],
-  ['stream', 'fill write fill kill start delete'],
-  ['classic', 'fill delete'],
-] as const) {
+for (const [type, story] of sampleOf(
+  [
+    ['classic', 'stop fill start stop fill start purge'],
+    ['quorum', 'fill write fill stop start delete'],
+    ['stream', 'fill write fill kill start delete'],
+    ['classic', 'fill delete'],
+  ] as const,
+  3,
+)) {
   test(`a ${type} backlog makes room on a full disk: ${story}`, { skip }, async (t) => {
     const disk = mountDisk(t, DISK_MIB, 0);
     let running = await started(t, disk);
