@@ -77,16 +77,20 @@ for (const [fault, of, partition, changes] of CASES) {
     const [second, third] = world.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
     const first = of === 'both' ? leader : third;
     const stream = world.connectTo(world.brokerOf(second)!).find('s') as Stream;
-    for (let i = 0; i < CHUNKS; i++) {
-      stream.append(appendOf('', [['text']]), { onPublished() {}, onFlow() {} }, 0);
-      await world.live(2);
-    }
+    const append = async (): Promise<void> => {
+      for (let i = 0; i < CHUNKS; i++) {
+        stream.append(appendOf('', [['text']]), { onPublished() {}, onFlow() {} }, 0);
+        await world.live(2);
+      }
+    };
+    await append();
     const group = new SimGroup(world, 's', partition);
     group.add(first);
     await world.liveUntil(() => group.offset > 0, 5000, 'the first chunk');
     group.add(second);
     await world.live(50);
     const end = fault(world, of === 'member' ? first : leader);
+    await append();
     await world.live(FAULT_MS);
     end();
     await world.live(3000);
@@ -95,6 +99,6 @@ for (const [fault, of, partition, changes] of CASES) {
     let stored: bigint | null = null;
     void stream.queryOffset(GROUP).then((offset) => (stored = offset));
     await world.live(100);
-    assert.deepEqual([group.offset, stored], [CHUNKS, BigInt(CHUNKS)]);
+    assert.deepEqual([group.offset, stored], [2 * CHUNKS, BigInt(2 * CHUNKS)]);
   });
 }
