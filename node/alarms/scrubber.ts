@@ -136,6 +136,7 @@ export class Scrubber {
     }
     if (this.running !== null || this.stopping.signal.aborted) return;
     this.warn();
+    this.sinceMs = Math.min(this.sinceMs, this.parts.wallMs()); // the clock may have been ahead
     const { nextAtMs } = this.status();
     if (nextAtMs > 0 && this.parts.wallMs() >= nextAtMs) void this.start();
   }

@@ -9,7 +9,7 @@ export interface Clock {
   wallMs(): number;
 }
 
-/** The time that decides when messages expire: by TTL, MQTT's expiry interval, or the age limit of a stream. */
+/** The time that decides when messages expire: by their TTL or expiry interval, or by the age limit of a stream. */
 export interface MessageTime {
   /**
    * Whole milliseconds, close to Unix time. All nodes of a cluster have the same time, and setting a machine's clock does

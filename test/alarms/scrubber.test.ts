@@ -122,6 +122,15 @@ test('the scrub is due one interval after the first start or the last scrub, wha
   assert.deepEqual([completedAtMs, nextAtMs], [clock.wallMs, clock.wallMs + WEEK_MS]);
 });
 
+test('a clock that was ahead does not postpone the next scrub', async (context) => {
+  const { clock, open } = await setUp(context);
+  clock.wallMs += 100 * WEEK_MS;
+  const scrubber = await open();
+  clock.wallMs -= 100 * WEEK_MS;
+  await scrubber.tick();
+  assert.equal(scrubber.status().nextAtMs, clock.wallMs + WEEK_MS);
+});
+
 test('a scrub waits for its rate, and a stop ends it without completing it', async (context) => {
   const scrubber = await (await setUp(context)).open({ bytesPerSecond: 1 });
   void scrubber.start();
