@@ -33,7 +33,8 @@ await writeDoc(
   'configurationDoc',
   pluginSettings,
 );
-await writeDoc('docs/reference/commands.md', 'node/wiring/commands-doc.js', 'commandsDoc');
+const { startNode } = await import('../dist/node/index.js');
+await writeDoc('docs/reference/commands.md', 'node/wiring/commands-doc.js', 'commandsDoc', startNode);
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.
 writeFileSync(join(dist, 'stamp'), `${startedAt.toISOString()}\n`);
 utimesSync(join(dist, 'stamp'), startedAt, startedAt);

@@ -3,9 +3,8 @@
 import type { CliCommand } from '../cli/command.ts';
 import { commandOf } from '../cli/declared-commands.ts';
 import { unavailableCommands } from '../cli/unavailable.ts';
-import { startNode } from '../index.ts';
 import { cliCommands } from './commands.ts';
-import type { Operable } from './node-options.ts';
+import type { NodeTesting, Operable } from './node-options.ts';
 
 const INTRODUCTION = `# Commands
 
@@ -19,8 +18,15 @@ const INTRODUCTION = `# Commands
 /** The optional plugins that declare operations. */
 const PLUGINS = ['rabbitmq_shovel', 'rabbitmq_federation'];
 
-export async function commandsDoc(): Promise<string> {
-  const all = [...cliCommands, ...(await commandsOfPlugins())];
+/** `startNode` of the package, which is in a higher layer. */
+type StartNode = (options: {
+  readonly plugins: readonly string[];
+  readonly config: Readonly<Record<string, string>>;
+  readonly testing: NodeTesting;
+}) => Promise<{ stop(): Promise<void> }>;
+
+export async function commandsDoc(startNode: StartNode): Promise<string> {
+  const all = [...cliCommands, ...(await commandsOfPlugins(startNode))];
   const sections = [...new Set(all.map(({ group }) => group))].map((title) => {
     const commands = all.filter(({ group }) => group === title);
     const rows = commands.map(({ name, usage, summary }) => row([`${name} ${usage}`.trim()], summary));
@@ -35,7 +41,7 @@ export async function commandsDoc(): Promise<string> {
 }
 
 /** Plugins declare their operations when they start, so this starts a node without ports or disk. */
-async function commandsOfPlugins(): Promise<readonly CliCommand[]> {
+async function commandsOfPlugins(startNode: StartNode): Promise<readonly CliCommand[]> {
   const commands: CliCommand[] = [];
   const onOperable = ({ admin }: Operable): void => {
     for (const { name, summary, tag, isChange, fields = {} } of admin.pluginOperations.values()) {

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { connect } from 'amqplib';
 import { LinkFault } from '../../../node/cli/admin-link.ts';
 import { unavailableCommands } from '../../../node/cli/unavailable.ts';
+import { startNode } from '../../../node/index.ts';
 import { commandsDoc } from '../../../node/wiring/commands-doc.ts';
 import { startApiNode } from '../../plugins/management/support/api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
@@ -287,7 +288,7 @@ test('hash_password works while the node is down, and resolver_info needs --offl
 });
 
 test('docs/reference/commands.md matches the generated text, which has the operations of plugins', async () => {
-  const text = await commandsDoc();
+  const text = await commandsDoc(startNode);
   assert.equal(readFileSync(join(repositoryRoot, 'docs/reference/commands.md'), 'utf8'), text);
   for (const name of ['shovel_status', 'federation_status', 'list_last_values'])
     assert.ok(text.includes(`\`${name}`), name);
