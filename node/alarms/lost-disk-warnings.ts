@@ -1,10 +1,12 @@
 /**
  * Warns about each node that has returned with an empty disk, until its replicas are complete. The records of the queues
- * name these nodes, so every member warns, also after a restart.
+ * name these nodes, so every member warns, also after a restart. Also logs the queues that end with a removed node.
  */
 import { type Change, type QueueDefinition, rowKey } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
+import { queueNames } from '../base/words.ts';
+import type { Log } from '../plugin-api/log.ts';
 import type { Warnings } from './warnings.ts';
 
 /** Minimum duration of a warning, so that monitoring sees it even if the replicas are complete at once. */
@@ -16,13 +18,20 @@ export class LostDiskWarnings implements MetadataListener {
   /** The queues whose records name a lost disk, by key. */
   private readonly queues = new Map<string, QueueDefinition>();
   private readonly clock: Pick<Clock, 'monotonicMs'>;
+  private readonly log: Pick<Log, 'warn'>;
   /** By node name. */
   private readonly raisedAtMs = new Map<string, number>();
 
-  constructor(warnings: Warnings, view: Pick<MetadataView, 'rows'>, clock: Pick<Clock, 'monotonicMs'>) {
-    this.clock = clock;
+  constructor(
+    warnings: Warnings,
+    view: Pick<MetadataView, 'rows'>,
+    clock: Pick<Clock, 'monotonicMs'>,
+    log: Pick<Log, 'warn'>,
+  ) {
     this.warnings = warnings;
     this.view = view;
+    this.clock = clock;
+    this.log = log;
     for (const queue of view.rows('queues')) {
       if (queue.replication?.lostDisks !== undefined) this.queues.set(rowKey(queue.vhost, queue.name), queue);
     }
@@ -30,6 +39,7 @@ export class LostDiskWarnings implements MetadataListener {
 
   onChanges(changes: readonly Change[]): void {
     for (const change of changes) {
+      if (change.table === 'nodes' && change.after === null) this.logDeleted(change.before!.name, changes);
       if (change.table !== 'queues') continue;
       const { key, before, after } = change;
       this.queues.delete(key);
@@ -38,6 +48,13 @@ export class LostDiskWarnings implements MetadataListener {
         if (!before?.replication?.lostDisks?.includes(name)) this.raise(name);
       }
     }
+  }
+
+  private logDeleted(node: string, changes: readonly Change[]): void {
+    const deleted = changes.flatMap((change) =>
+      change.table === 'queues' && change.after === null && change.before?.owner === null ? [change.before] : [],
+    );
+    if (deleted.length > 0) this.log.warn(`${node} had the only copy of ${queueNames(deleted)}: deleted with the node`);
   }
 
   /** Updates the warnings. Call it periodically. */

@@ -82,7 +82,7 @@ export class NodeReplication {
     this.driver.begin(listener);
     const { warnings, member, options } = this.parts;
     const replicaWarnings = new ReplicaWarnings(warnings, member.metadata.view);
-    const lostDisks = new LostDiskWarnings(warnings, member.metadata.view, options.clock);
+    const lostDisks = new LostDiskWarnings(warnings, member.metadata.view, options.clock, options.log);
     member.metadata.subscribe(lostDisks);
     let ticks = 0;
     const timer = setInterval(() => {

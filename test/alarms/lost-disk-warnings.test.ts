@@ -13,7 +13,7 @@ test('a node with an empty disk is named until its replicas are complete, also a
   let nowMs = 0;
   const start = (): (() => readonly string[]) => {
     const warnings = new Warnings(silentLog);
-    const lostDisks = new LostDiskWarnings(warnings, metadata.view, { monotonicMs: () => nowMs });
+    const lostDisks = new LostDiskWarnings(warnings, metadata.view, { monotonicMs: () => nowMs }, silentLog);
     metadata.subscribe(lostDisks);
     return () => {
       lostDisks.show();
@@ -33,4 +33,15 @@ test('a node with an empty disk is named until its replicas are complete, also a
   const added = [{ nodeId: 'D', incarnation: 1, assignment: 3 }];
   metadata.apply({ type: 'alter-in-sync', queue, epoch: 1, version: 3, inSync: all, marked: [], added });
   assert.deepEqual(faults(), []);
+});
+
+test('the log names the durable queues that are deleted with a node', () => {
+  const metadata = new HeldMetadata();
+  const lines: string[] = [];
+  const log = { warn: (text: string) => void lines.push(text) };
+  metadata.subscribe(new LostDiskWarnings(new Warnings(silentLog), metadata.view, { monotonicMs: () => 0 }, log));
+  metadata.declare('single', ['C']);
+  metadata.declare('pair', ['C', 'A']);
+  for (const nodeId of ['B', 'C']) metadata.apply({ type: 'remove-node', nodeId });
+  assert.deepEqual(lines, ["rabbit@C had the only copy of queue 'single' in vhost '/': deleted with the node"]);
 });

@@ -5,7 +5,15 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Finding } from '../../node/admin/explain/finding.ts';
 import { eventually } from '../support/wait-for.ts';
-import { bodies, clientOf, control, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
+import {
+  bodies,
+  clientOf,
+  control,
+  LocalCluster,
+  type LocalNode,
+  PATIENT_CLUSTER,
+  publish,
+} from './support/local-cluster.ts';
 
 /** More data than a leader keeps in memory for new replicas. */
 const BACKLOG = bodies(200).map((text) => text.padEnd(8192, '.'));
@@ -35,7 +43,7 @@ async function findingsOf(node: LocalNode, path: string): Promise<readonly Findi
 
 test('replaced volumes lose no backlog by default, and a loss with manual sync is announced and kept', async (context) => {
   const cluster = new LocalCluster(context);
-  const nodes = [...(await cluster.start())];
+  const nodes = [...(await cluster.start(...PATIENT_CLUSTER))];
   const manual = { 'ha-mode': 'all', 'ha-sync-mode': 'manual', 'ha-min-in-sync': 1 };
   await control(nodes[0]!, 'set_policy', 'auto', '^auto$', '{"ha-mode":"all"}');
   await control(nodes[0]!, 'set_policy', 'manual', '^manual$', JSON.stringify(manual));
@@ -81,8 +89,11 @@ test('replaced volumes lose no backlog by default, and a loss with manual sync i
   await control(second, 'set_policy', 'auto', '^auto$', '{"ha-mode":"all","ha-min-in-sync":3}');
   await control(second, 'delete_member', 'quorum', first.nodeName);
   await control(second, 'delete_replica', 'stream', first.nodeName);
-  await control(nodes[2]!, 'stop_app');
   const client = await clientOf(context, second);
+  await client.channel.assertQueue('healing', { durable: true, arguments: { 'x-queue-type': 'stream' } });
+  await publish(client.channel, 'healing', BACKLOG);
+  await control(second, 'delete_replica', 'healing', first.nodeName);
+  await control(nodes[2]!, 'stop_app');
   for (const queue of ['auto', 'quorum', 'stream']) {
     const minority = async () =>
       (await findingsOf(second, `queue/%2F/${queue}`)).find(({ code }) => code === 'minority');
@@ -92,4 +103,10 @@ test('replaced volumes lose no backlog by default, and a loss with manual sync i
     await control(second, ...words.map((word) => word.replaceAll("'", '')));
     await confirmed;
   }
+
+  // A stream that loses one of its two copies confirms again when a new replica is complete.
+  const healed = publish(client.channel, 'healing', ['waiting']);
+  await control(second, 'forget_cluster_node', nodes[2]!.nodeName);
+  await healed;
+  assert.match(await completeCounts(second), /healing 2/);
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PromoteReplica } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import { memberStep } from '../../../cluster/metadata/members.ts';
 import { nextStep, replicationWish } from '../../../cluster/metadata/placement.ts';
 import { node, queue } from '../builders.ts';
 import { added, alter, type World, world } from './record-world.ts';
@@ -30,11 +31,14 @@ function setReplicas(w: World, replicas: readonly string[], minInSync: number): 
   assert.equal(reply.type, 'ok');
 }
 
+function discNodes(w: World) {
+  const discs = [...w.state.rows('nodes')].filter(({ kind }) => kind === 'disc');
+  return discs.map((row) => ({ ...row, replicas: 0, leaders: 0, isLost: false }));
+}
+
 /** Applies the steps of the controller for a policy. The ram node is left out. */
 function follow(w: World, policy: Readonly<Record<string, unknown>>): void {
-  const discs = [...w.state.rows('nodes')].filter(({ kind }) => kind === 'disc');
-  const nodes = discs.map((row) => ({ ...row, replicas: 0, leaders: 0, isLost: false }));
-  const step = nextStep(w.queue(), replicationWish(w.queue(), policy), nodes);
+  const step = nextStep(w.queue(), replicationWish(w.queue(), policy), discNodes(w));
   if (step !== null) assert.equal(w.send(step).type, 'ok');
 }
 
@@ -71,6 +75,17 @@ for (const [claim, isReplaced, policy, neededCount] of [
     assert.equal(record(w).neededCount, neededCount);
   });
 }
+
+test('a quorum queue confirms with one copy when an operator has deleted its incomplete members', () => {
+  const w = withTwoCopies();
+  w.state.put('queues', { ...w.queue(), type: 'quorum' });
+  remove(w, 'C');
+  follow(w, {});
+  assert.equal(record(w).neededCount, 2);
+  w.send(memberStep(w.queue(), { nodeId: 'B', isMember: false }, replicationWish(w.queue(), null)!, discNodes(w))!);
+  follow(w, {});
+  assert.deepEqual([record(w).neededCount, record(w).minInSync], [undefined, 1]);
+});
 
 test('a queue that grows keeps confirming, but needs the members that it has reached', () => {
   const w = upgraded(['A'], 1);

@@ -36,7 +36,7 @@ function forcing({ vhost, name, type }: Queue, rows: readonly ReplicaRow[], { po
     const ordered = spare.sort((a, b) => Number(a.isInSync) - Number(b.isInSync));
     return ordered.map(({ nodeName }) => commandLine(command, '-p', vhost, name, nodeName)).join(' && ');
   }
-  // Only one policy applies to a queue, so the new one repeats the present keys. MQTT sessions have replicas without any.
+  // Only one policy applies to a queue, so the new one repeats the present keys. Sessions have replicas without any.
   const replicas = definition['ha-mode'] === undefined ? { 'ha-mode': 'exactly', 'ha-params': rows.length } : {};
   const keys = JSON.stringify({
     ...hiddenMembers(definition),
