@@ -52,6 +52,7 @@ export class UpgradedNode {
   readonly dataDir: string;
   private readonly folder: string;
   private readonly settings: Readonly<Record<string, string>>;
+  private readonly processes: WarrenProcess[] = [];
   private running: WarrenProcess | null = null;
 
   constructor(place: Place, places: readonly Place[], folder: string) {
@@ -87,6 +88,11 @@ export class UpgradedNode {
     return this.running?.output ?? '';
   }
 
+  /** The logs of all starts. */
+  get log(): string {
+    return this.processes.map(({ output }) => output).join('\n');
+  }
+
   /** @param program the `bin/warren` to run, or null for the one of this checkout */
   async start(program: string | null, settings: Readonly<Record<string, string>> = {}): Promise<void> {
     this.running = await WarrenProcess.start({
@@ -95,6 +101,7 @@ export class UpgradedNode {
       words: ['--node-name', this.place.name, '--cookie-file', join(this.folder, 'cookie')],
       settings: { ...this.settings, ...(program === null ? NEW_SETTINGS : {}), ...settings },
     });
+    this.processes.push(this.running);
   }
 
   /** Stops the node normally. */

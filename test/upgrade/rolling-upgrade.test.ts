@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
 import { Load, POLICIES } from '../chaos/load.ts';
+import { faultTimesIn } from '../chaos/unplanned-faults.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
@@ -62,6 +63,7 @@ async function upgradeUnderLoad(context: TestContext, release: Release): Promise
   const hasStream = release !== 'first';
   if (hasStream) for (const node of nodes) await eventually('', () => featuresDisabled(node));
   const load = new Load({ urls: nodes.map(({ url }) => url), perSecond: PER_SECOND, consumesLast: false, hasStream });
+  load.book.unplannedFaults = () => nodes.flatMap(({ log }) => faultTimesIn(log));
   context.after(() => load.stop());
   await load.serving();
   await declareOnAll(nodes, 'before');

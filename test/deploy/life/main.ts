@@ -4,13 +4,14 @@
  * from the manifests. Meanwhile, clients publish and consume. At the end, no confirmed message may be
  * missing. Needs Linux and root.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { interruptible } from '../../chaos/interruption.ts';
 import { Load, POLICIES } from '../../chaos/load.ts';
 import { patiently } from '../../chaos/patiently.ts';
+import { faultTimesIn } from '../../chaos/unplanned-faults.ts';
 import { Machine } from '../support/machine.ts';
 import { StatefulSetLife } from './stateful-set.ts';
 
@@ -77,17 +78,19 @@ async function rehearse(folder: string): Promise<void> {
   const life = await StatefulSetLife.prepare({ after: (cleanUp) => cleanUps.push(cleanUp) }, folder, say);
   say('the image is built');
   try {
-    await interruptible(play(life));
+    await interruptible(play(life, folder));
   } finally {
     await life.end();
   }
 }
 
-async function play(life: StatefulSetLife): Promise<void> {
+async function play(life: StatefulSetLife, folder: string): Promise<void> {
   await life.scale(3);
   await expectMembers(life, 3);
   for (const policy of POLICIES) await life.control(0, 'set_policy', ...policy);
   const load = new Load({ urls: [life.url], perSecond: PER_SECOND, consumesLast: false });
+  const logs = () => readdirSync(folder).filter((name) => name.endsWith('.log'));
+  load.book.unplannedFaults = () => logs().flatMap((name) => faultTimesIn(readFileSync(join(folder, name), 'utf8')));
   await load.serving();
   say('three pods are ready');
   for (const { name, members, run } of acts) {
