@@ -23,16 +23,22 @@ export const nightlyTests = [
   'conformance/stand-ins/late',
   'conformance/stand-ins/moved',
 
-  // Large loads and many starts. Kept: crash/backlog, limits/slow-clients, crash/damage, and the other pages of the UI.
+  // Large loads and many starts. Kept: other files of the same folders.
   'limits/backlog',
+  'limits/large-messages',
   'limits/misbehaving',
+  'crash/disk-full',
   'crash/repaired',
+  'perf/perf',
+  'sim/replication-lives',
   'ui/demo',
   'ui/large-lists',
 
-  // Builds. Kept: upgrade/rolling-upgrade, and the life of the StatefulSet, which builds the image and runs it.
+  // Deployments. Kept: upgrade/rolling-upgrade, and the life of the StatefulSet, which builds the image and scales it.
   'upgrade/middle-releases',
   'deploy/image',
+  'clustered/scale-down',
+  'discovery/stateful-set',
 
   // What operators see while a node is down. Kept: clustered/administration, management-objects, mqtt/operations.
   'clustered/certificate-warnings',
@@ -51,6 +57,7 @@ export const nightlyTests = [
   'plugins/amqp10/messages/cluster',
   'plugins/amqp10/nodes/cluster',
   'plugins/email/cluster',
+  'plugins/mqtt/delivery-cluster',
   'plugins/mqtt/retained-cluster',
 ];
 
@@ -63,15 +70,15 @@ export const longTests = [
   'crash/backlog',
   'crash/damage',
   'crash/damaged-tables',
-  'crash/disk-full',
   'crash/disk-full-consumers',
   'crash/disk-full-start',
   'crash/lost-files',
   'crash/streams',
-  'limits/large-messages',
   'limits/memory-alarm',
   'limits/slow-clients',
   'limits/unfinished-work',
+  'logging/process',
+  'plugin-host/running-node',
   'storage/messages/kill',
   'storage/reclaim/reclaim',
 
@@ -81,7 +88,6 @@ export const longTests = [
   'deploy/help',
   'deploy/npm-scripts',
   'pack/pack',
-  'perf/perf',
 
   // Many lives of simulated clusters, and many walks through the model.
   'cluster/replication/planted',
@@ -93,7 +99,6 @@ export const longTests = [
   'sim/links',
   'sim/metadata',
   'sim/older-copies',
-  'sim/replication-lives',
   'sim/streams',
   'sim/tasks',
 
@@ -121,9 +126,9 @@ export const longTests = [
   'clustered/members',
   'clustered/membership',
   'clustered/messages',
+  'clustered/metrics',
   'clustered/queues-that-end',
   'clustered/replicated',
-  'clustered/scale-down',
   'clustered/sick-node',
   'clustered/starved',
   'clustered/stateful-exchanges',
@@ -131,7 +136,6 @@ export const longTests = [
   'clustered/stream-loss',
   'clustered/stream-operations',
   'discovery/orders',
-  'discovery/stateful-set',
   'fixtures/data-formats',
   'plugins/delayed/cluster',
   'plugins/email/outgoing',
@@ -139,7 +143,6 @@ export const longTests = [
   'plugins/http-consume/cluster',
   'plugins/http-publish/kill',
   'admin/explain/explain-cluster',
-  'plugins/mqtt/delivery-cluster',
   'plugins/mqtt/exactly-once/kill',
   'plugins/mqtt/failures/absent-node',
   'plugins/mqtt/operations',

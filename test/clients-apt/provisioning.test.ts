@@ -7,6 +7,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { isLongRun } from '../support/case-count.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { Program, PYTHON } from './program.ts';
@@ -76,7 +77,9 @@ const manifest = (password: string): string => `
   rabbitmq_parameter { 'limits@shop': component_name => 'vhost-limits', value => { 'max-queues' => '10' } }
 `;
 
-test("Puppet's module changes nothing in its second run, and then only a password that differs", async (context) => {
+test("Puppet's module changes nothing in its second run, and then only a password that differs", {
+  skip: !isLongRun && 'the sample has only Ansible',
+}, async (context) => {
   const { folder, run } = await start(context);
   // With stored facts, Puppet does not examine the machine or ask the metadata services of clouds.
   mkdirSync(join(folder, 'facts'));

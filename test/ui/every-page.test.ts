@@ -23,7 +23,7 @@ await ui.open('#/none');
 await page.getByLabel('Refresh interval').selectOption('Paused');
 await page.evaluate(axe.source);
 
-for (const [pattern, address] of sampleOf([...addresses], 4)) {
+for (const [pattern, address] of sampleOf([...addresses], 6)) {
   test(`${pattern} is accessible, works by keyboard, fits into 360 pixels, and shows names as text`, async () => {
     await page.goto(`${ui.url}#/none`);
     await page.getByRole('heading', { name: 'Page not found' }).waitFor();
