@@ -28,6 +28,8 @@ export interface ReadableLog {
 export class LaneReading implements LogReader {
   /** If false, the bodies of large messages are not read. */
   isContentWanted = true;
+  /** The position through which all live messages were returned. Valid in `done`. */
+  readThrough = 0;
   private readonly log: ReadableLog;
   private readonly addresses: AddressCache;
   private readonly countMax: number;
@@ -70,6 +72,7 @@ export class LaneReading implements LogReader {
       const messages = entries.filter(({ entry }) => entry[LANE_AT] !== PART_LANE);
       this.entries = messages.length > this.countMax ? messages.slice(0, this.countMax) : messages;
       this.isEnd = last >= this.last && this.entries.length === messages.length;
+      this.readThrough = this.entries.length === messages.length ? last : this.entries.at(-1)!.position;
       this.reader = readerOf(this.entries);
     } else if (entries.length > 0) for (const { entry } of entries) this.parts.push(partBody(entry));
     else {
@@ -87,6 +90,7 @@ export class LaneReading implements LogReader {
       this.index++;
       if (this.bytes >= this.bytesMax) {
         this.isEnd = false;
+        this.readThrough = reader.position - 1;
         break;
       }
       if (reader.isInParts && this.isContentWanted) {

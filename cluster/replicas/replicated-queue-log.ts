@@ -35,6 +35,8 @@ import type { CommitListener } from './leaderships.ts';
 
 /** Bytes to read per wanted message. Limits how many small messages are read unnecessarily. */
 const READ_BYTES_PER_MESSAGE = 4096;
+/** Claimed messages are read in slices of this size, so that their contents are not in memory together. */
+const CLAIM_READ_BYTES = 512 * 1024;
 
 /** Maximum size of the uncommitted parts of large bodies. Processing this much takes tens of milliseconds. */
 const SLICED_BYTES_MAX = 4 * 1024 * 1024;
@@ -324,12 +326,13 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
         done(found);
         return;
       }
-      const reading = new LaneReading(this.leader, this.addresses, Infinity, Infinity, (items) => {
+      const reading = new LaneReading(this.leader, this.addresses, Infinity, CLAIM_READ_BYTES, (items, isEnd) => {
         for (const item of items) {
           if (!positions.has(item.position)) continue;
           item.message = null;
           found.push(item);
         }
+        if (!isEnd && reading.readThrough < run.last) runs.unshift({ first: reading.readThrough + 1, last: run.last });
         next();
       });
       reading.isContentWanted = false;

@@ -151,11 +151,14 @@ export class LedQueue implements DeadlineItem {
     // The last claim wins: the message may have been requeued and delivered to another holder.
     const claims = new Map<number, Claim>();
     for (const [holder, held] of this.claims) {
+      let claim: Claim = { epoch: -1, holder }; // shared by consecutive messages, to save memory
       for (const { epoch, position } of held) {
+        if (epoch !== claim.epoch) claim = { epoch, holder };
         const other = claims.get(position);
-        if (other === undefined || this.isNewer(epoch, other.epoch, position)) claims.set(position, { epoch, holder });
+        if (other === undefined || this.isNewer(epoch, other.epoch, position)) claims.set(position, claim);
       }
     }
+    this.claims.clear();
     const positions = new PositionSet();
     for (const position of [...claims.keys()].sort((a, b) => a - b)) positions.add(position, position);
     if (positions.isEmpty) this.open([], claims);
@@ -169,7 +172,6 @@ export class LedQueue implements DeadlineItem {
       const claim = claims.get(item.position);
       if (claim !== undefined && claim.epoch === item.epoch) this.queue.claim?.(claim.holder, item);
     }
-    this.claims.clear();
     this.queue.startServing?.();
     const runs = this.deferred;
     this.deferred = [];

@@ -9,8 +9,8 @@
 /** What RabbitMQ gives a consumer of a quorum queue that has no prefetch. */
 export const IMPLICIT_PREFETCH = 2000;
 
-/** Heap memory of one unsettled delivery without its content. */
-const DELIVERY_BYTES = 300;
+/** Heap memory of one unsettled delivery without its content, including its claim after a failover. */
+const DELIVERY_BYTES = 400;
 /** The part of the node's memory that deliveries may take before holders are limited. */
 const MEMORY_SHARE = 1 / 4;
 /** Applies if the memory limit is tiny, as when an operator sets it to 0 to block publishers. */

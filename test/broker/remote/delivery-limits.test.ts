@@ -109,7 +109,7 @@ describe('unacknowledged deliveries', () => {
   });
 
   test("the node's limit follows its memory", () => {
-    assert.deepEqual([0, 128 * 2 ** 20, 2 ** 31].map(unsettledMaxOf), [100_000, 111_848, 1_789_569]);
+    assert.deepEqual([0, 256 * 2 ** 20, 2 ** 31].map(unsettledMaxOf), [100_000, 167_772, 1_342_177]);
   });
 });
 

@@ -241,6 +241,30 @@ test('a purge of a lane deletes its messages with their pieces, but no delivered
   assert.equal(bench.liveCount, 0);
 });
 
+test('a new leader finds all claimed messages without reading their contents at once', async () => {
+  const bench = new Bench();
+  await bench.lead();
+  const held = Array.from({ length: 100 }, (_, i) => bench.append('a', { bytes: i % 20 === 9 ? LARGE : 50_000 }));
+  await bench.committed();
+  const log = await bench.lead();
+  const leader = bench.leader!;
+  const read = leader.read.bind(leader);
+  const limits: number[] = [];
+  leader.read = (reader, first, last, bytesMax, lane) => {
+    limits.push(bytesMax);
+    read(reader, first, last, bytesMax, lane);
+  };
+  const positions = held.map(({ position }) => position);
+  const claimed = await new Promise<readonly QueuedMessage[]>((resolve) =>
+    log.claim(PositionSet.of(positions.flatMap((position) => [position, position])), resolve),
+  );
+  assert.deepEqual(
+    claimed.map(({ position }) => position),
+    positions,
+  );
+  assert.ok(limits.length > 5 && Math.max(...limits) <= 1024 * 1024, `reads of ${limits.join()} bytes`);
+});
+
 test('a large message from before the queue had replicas is deleted independently of earlier messages', async () => {
   const bench = new Bench();
   const alone = bench.messages.open(QUEUE, 1, new Listener());

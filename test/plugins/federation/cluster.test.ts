@@ -27,7 +27,7 @@ test('the backlog of a link survives the death of its node, a disabled plugin, a
 
   const keys = bodies(3000);
   const received = new Set<string>();
-  await down.channel.consume('q', (message) => message && received.add(String(message.content)));
+  await down.channel.consume('q', (message) => message && received.add(String(message.content)), { noAck: true });
   await up.publish(keys.slice(0, 2000));
   process.kill(nodes.find(({ nodeName }) => nodeName === name)!.pid, 'SIGKILL');
   await up.publish(keys.slice(2000));
@@ -48,7 +48,7 @@ test('the backlog of a link survives the death of its node, a disabled plugin, a
   await cluster.stop();
   await up.publish(['late']);
   const again = await Promise.all((await cluster.start()).map(siteOf));
-  await again[0]!.channel.consume('q', (message) => message && received.add(String(message.content)));
+  await again[0]!.channel.consume('q', (message) => message && received.add(String(message.content)), { noAck: true });
   await waitFor(() => received.has('late'));
 
   // The link of a queue sees consumers on every node.
