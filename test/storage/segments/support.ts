@@ -19,7 +19,7 @@ export function entryAt(position: number, { bytes = 100, beginsSegment = false, 
   const entry = Buffer.alloc(Math.max(bytes, ENTRY_HEAD_BYTES), `${epoch}/${position} `);
   const kind = beginsSegment ? EntryKind.snapshot : EntryKind.chunk;
   const keys = { endOffset: 10 * (position + 1), timeMs: Math.floor(position / 3), endBytes: 100 * (position + 1) };
-  writeEntryHead(entry, { kind, hasMore: false, hasMessageTime: true, part: 0, snapshotAt: 0, ...keys });
+  writeEntryHead(entry, { kind, hasMore: false, hasMessageTime: false, part: 0, snapshotAt: 0, ...keys });
   return entry;
 }
 
