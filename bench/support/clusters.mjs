@@ -19,6 +19,8 @@ class WarrenCluster {
   static missing = WarrenNode.missing;
   /** Additional settings of all nodes, as `key=value`. */
   settings = [];
+  /** Additional environment variables of all nodes. */
+  variables = {};
   #child = null;
   #endedWith = null;
 
@@ -35,6 +37,7 @@ class WarrenCluster {
     const script = join(WarrenNode.checkout, 'deploy/cluster.mjs');
     const child = this.workshop.start(WarrenNode.executable, [script, ...words], {
       stdio: ['ignore', 'ignore', 'inherit'],
+      env: { ...process.env, ...this.variables },
     });
     this.#child = child;
     child.ended.then((status) => (this.#endedWith = status));
@@ -112,6 +115,8 @@ class RabbitCluster {
   plugins = [];
   /** Additional lines of rabbitmq.conf: one list for each node. */
   settingsByNode = [];
+  /** Additional environment variables of all nodes. */
+  variables = {};
   #children = [];
   #nameServer = null;
   /** Environment of the node that was started last. RabbitMQ's tools need it to find the cluster. */
@@ -152,6 +157,7 @@ class RabbitCluster {
     writeFileSync(join(place, 'enabled_plugins'), `[${this.plugins.join(',')}].\n`);
     const env = {
       ...process.env,
+      ...this.variables,
       HOME: this.folder, // the folder of the cookie
       RABBITMQ_NODENAME: nodeName(port),
       RABBITMQ_MNESIA_BASE: join(place, 'data'),
