@@ -17,6 +17,8 @@ const SURROUNDINGS = fileURLToPath(new URL('./surroundings.js', import.meta.url)
 const STOP_MS = 30_000;
 /** The limit of file descriptors for a node. Without clients, a node uses about two thirds of them. */
 export const DESCRIPTORS_OF_NODE = 300;
+export const MEMORY_LIMIT_BYTES = 600e6;
+export const DISK_LIMIT_BYTES = 290e6;
 const LOOK_MS = 50;
 const COMMAND_SECONDS = 30;
 
@@ -24,6 +26,7 @@ export interface NodePorts {
   readonly amqp: number;
   readonly admin: number;
   readonly peer: number;
+  readonly metrics: number;
 }
 
 export class ChaosNode {
@@ -34,6 +37,11 @@ export class ChaosNode {
   readonly folder: string;
   /** Whether the process is stopped by SIGSTOP. */
   isPaused = false;
+  /** Additions to each later start. A setting is `key=value`. */
+  extras: { readonly settings: readonly string[]; readonly environment: NodeJS.ProcessEnv } = {
+    settings: [],
+    environment: {},
+  };
   private readonly words: readonly string[];
   private readonly settings: Readonly<Record<string, string | number>>;
   private readonly peers: Readonly<Record<string, string>>;
@@ -57,8 +65,12 @@ export class ChaosNode {
       'cluster.interface': address,
       'listeners.tcp.1': `${address}:${this.ports.amqp}`,
       'distribution.port': this.ports.admin,
+      'prometheus.tcp.listener': `${address}:${this.ports.metrics}`,
+      'vm_memory_high_watermark.absolute': MEMORY_LIMIT_BYTES,
+      'disk_free_limit.absolute': DISK_LIMIT_BYTES,
       loopback_users: 'none',
       'log.console.level': 'info',
+      'cluster.sick_node_probation': 500, // at most 16 s, after five relapses
       'warren.scrub.rate': '200MiB', // a fault waits for the scrub
     };
     this.words = [
@@ -72,8 +84,17 @@ export class ChaosNode {
     ];
   }
 
+  /** The process of the latest start. */
+  get pid(): number {
+    return this.child!.pid!;
+  }
+
+  get diskFolder(): string {
+    return join(this.folder, 'disk');
+  }
+
   get dataFolder(): string {
-    return join(this.folder, 'disk', 'data');
+    return join(this.diskFolder, 'data');
   }
 
   get logFile(): string {
@@ -123,14 +144,16 @@ export class ChaosNode {
   private run(settings: Readonly<Record<string, string | number>>): void {
     if (this.isRunning || this.isClosed) return;
     rmSync(this.readyFile, { force: true });
-    mkdirSync(join(this.folder, 'disk'), { recursive: true });
+    mkdirSync(this.diskFolder, { recursive: true });
     const log = openSync(this.logFile, 'a');
     const [program, ...words] = this.words;
     for (const [key, value] of Object.entries(settings)) words.push('--set', `${key}=${value}`);
+    for (const setting of this.extras.settings) words.push('--set', setting);
     this.child = spawn(program!, words, {
       stdio: ['ignore', log, log],
       env: {
         ...process.env,
+        ...this.extras.environment,
         WARREN_CHAOS_HOSTS: JSON.stringify(this.place.hosts),
         WARREN_CHAOS_CLOCK: this.clockFile,
       },
@@ -198,6 +221,12 @@ export class ChaosNode {
     const script = join(repositoryRoot, 'bin/warrenctl');
     const [program, ...line] = [...this.place.launcher, process.execPath, script, ...place, ...address, ...words];
     return (await promisify(execFile)(program!, line)).stdout;
+  }
+
+  /** Returns the text that Prometheus gets. */
+  async metrics(): Promise<string> {
+    const signal = AbortSignal.timeout(COMMAND_SECONDS * 1000);
+    return (await fetch(`http://${this.place.address}:${this.ports.metrics}/metrics`, { signal })).text();
   }
 
   /** The output of all its starts. */

@@ -10,7 +10,6 @@ import {
   readFileSync,
   readSync,
   rmSync,
-  statfsSync,
   statSync,
   writeFileSync,
   writeSync,
@@ -23,6 +22,7 @@ import { descriptorFaults } from './faults-descriptors.ts';
 import { diskFaults } from './faults-disk.ts';
 import { linkFaults } from './faults-links.ts';
 import { recordFaults } from './faults-records.ts';
+import { sicknessFaults } from './faults-sickness.ts';
 import { willFaults } from './faults-wills.ts';
 import { patiently } from './patiently.ts';
 import { CLIENTS } from './wires.ts';
@@ -46,8 +46,6 @@ const SLOW = { delayMs: 30, bytesPerSecond: 2 * 1024 * 1024 };
 const CLOCK_JUMP_MS = 3_600_000;
 /** How often a node is started with an older copy of its disk. This exceeds its starts since the copy was made. */
 const OLDER_STARTS = 5;
-/** Free space on a full disk, for writes that happen meanwhile. */
-const LEFT_BYTES = 1024 * 1024;
 
 /** Values of `outage` that several faults use. */
 const NO_MAJORITY = 'a majority of the nodes is down';
@@ -208,30 +206,6 @@ const clients: readonly Fault[] = [
   },
 ];
 
-const disk: readonly Fault[] = [
-  {
-    name: 'disk full',
-    outage: 'publishers of that node are blocked',
-    run: async (world) => {
-      const node = world.random.pick(world.nodes);
-      const folder = join(node.folder, 'disk');
-      const ballast = join(folder, 'ballast');
-      const { bavail, bsize } = statfsSync(folder);
-      try {
-        writeFileSync(ballast, Buffer.alloc(Math.max(0, bavail * bsize - LEFT_BYTES)));
-      } catch (error) {
-        if (!(error instanceof Error) || !error.message.includes('ENOSPC')) throw error;
-        // Expected: the node has written meanwhile, and the disk is full.
-      }
-      await pause(world, 1000);
-      rmSync(ballast);
-      // The node may have ended because of the full disk.
-      if (!node.isRunning) await startAll([node]);
-      return node.name;
-    },
-  },
-];
-
 const membership: readonly Fault[] = [
   {
     name: 'a node comes back with an empty disk',
@@ -359,12 +333,13 @@ function flipByte({ random }: World, folder: string): string {
 }
 
 /** Returns the faults that are possible in this cluster. */
-export function faultsFor({ nodes, hasSmallDisks, wires }: World): readonly Fault[] {
+export function faultsFor(world: World): readonly Fault[] {
+  const { nodes, wires } = world;
   const possible = [
     ...(nodes.length >= 5 ? networkOfFive : []),
     ...(wires.cutsClients ? clients : []),
     ...(wires.dropsNothing === null ? linkFaults : []),
-    ...(hasSmallDisks ? disk : []),
+    ...sicknessFaults(world),
   ];
   return [
     ...process,

@@ -2,9 +2,11 @@
  * The load of a cluster during faults: publishers and a consumer for each kind of replicated queue. It checks
  * whether all queues work, and at the end whether all confirmed messages are delivered.
  */
+import { bodyOf } from './bodies.ts';
 import { Book } from './book.ts';
-import { Consumer, Publisher, type QueuePlan, StreamConsumer } from './clients.ts';
-import { untilDelivered, untilServing } from './progress.ts';
+import { Consumer, Publisher, type QueuePlan, StreamConsumer, withChannel } from './clients.ts';
+import { inTime, patiently } from './patiently.ts';
+import { SERVING_MS_MAX, untilDelivered, untilServing } from './progress.ts';
 
 /** Publishers of each queue, on different nodes. A queue counts as paused if none of them gets a confirm. */
 const PUBLISHERS = 2;
@@ -57,6 +59,7 @@ export class Load {
   private readonly plans: readonly QueuePlan[];
   private readonly publishers: readonly Publisher[];
   private consumers: readonly (Consumer | StreamConsumer)[] = [];
+  private visitorCount = 0;
 
   /** Starts immediately. */
   constructor(options: LoadOptions) {
@@ -86,6 +89,18 @@ export class Load {
     return untilServing(this.book, names, !this.options.consumesLast);
   }
 
+  /**
+   * Like `serving`, but first each queue must confirm a message of a new client on each of these nodes.
+   * @throws Error with the node or the queues that do not serve
+   */
+  async servingThrough(urls: readonly string[]): Promise<void> {
+    for (const url of urls) {
+      const confirmed = patiently(SERVING_MS_MAX, () => this.publishToAll(url));
+      await inTime(SERVING_MS_MAX, `a client of ${url} lacks confirms`, confirmed);
+    }
+    await this.serving();
+  }
+
   /** Empties the queues, and records in `book` the confirmed messages that were never delivered. */
   async drain(): Promise<void> {
     if (this.consumers.length === 0) this.startConsumers(); // first, because full disks may block the publishers
@@ -98,6 +113,19 @@ export class Load {
   /** Stops all clients. The messages in the queues stay there. */
   async stop(): Promise<void> {
     await Promise.all([...this.publishers, ...this.consumers].map((client) => client.stop()));
+  }
+
+  private publishToAll(url: string): Promise<void> {
+    const publisher = `visitor ${++this.visitorCount}`;
+    return withChannel(url, (channel) => {
+      for (const { name } of this.plans) {
+        const number = this.book.onPublish(name, publisher);
+        channel.sendToQueue(name, bodyOf(number), { persistent: true }, (error) => {
+          if (error === null) this.book.onConfirm(number);
+        });
+      }
+      return channel.waitForConfirms();
+    });
   }
 
   private startConsumers(): void {

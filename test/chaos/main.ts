@@ -15,14 +15,16 @@ if (process.argv.includes('--help')) {
   --minutes N      how long (10)
   --seed N         the same faults in the same order again
   --nodes N        of the cluster (3)
-  --only WORD      faults with this word in their name
+  --only WORD      faults with this word in their name, such as sick
   --longest S      seconds that a fault lasts at most (8)
-  --pause-max S    fail if a queue confirms nothing for longer while a majority and its copies are available
+  --pause-max S    fail if a queue confirms nothing for longer while a majority and its copies are available,
+                   or if a node with a hanging disk keeps its clients for more than 15 s
   --rate N         messages a second to each queue (100)
   --wires KIND     namespaces (root, Linux) or relay; by default what is possible
   --consume last   publish only, and take everything out at the end
   --protocols      add clients of AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API
   --exchanges      add messages through exchanges with state: delayed, deduplication, last value
+  --set KEY=VALUE  a setting of all nodes; may be repeated
   --keep           leave the nodes' logs there`);
   process.exit(0);
 }
@@ -46,6 +48,7 @@ const { book, protocolBook, pauses, failures } = await run({
   hasProtocols: process.argv.includes('--protocols'),
   hasExchanges: process.argv.includes('--exchanges'),
   keepsLogs: process.argv.includes('--keep'),
+  settings: process.argv.filter((_, i) => process.argv[i - 1] === '--set'),
   say: (text) => console.log(`${new Date().toISOString().slice(11, 19)} ${text}`),
 }).catch((error: unknown) => {
   if (!(error instanceof Interrupted)) throw error;

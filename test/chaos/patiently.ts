@@ -1,5 +1,5 @@
 /**
- * Repeats actions that may need some time in a real cluster.
+ * Repeats and limits actions that may need some time in a real cluster.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 
@@ -19,4 +19,15 @@ export async function patiently<T>(withinMs: number, run: () => Promise<T>): Pro
       await delay(AGAIN_MS);
     }
   }
+}
+
+/**
+ * Returns the result of `work`.
+ * @throws Error with `failure` if it takes longer than `withinMs`
+ */
+export function inTime<T>(withinMs: number, failure: string, work: Promise<T>): Promise<T> {
+  const late = delay(withinMs, null, { ref: false }).then(() => {
+    throw new Error(`${failure} after ${withinMs / 1000} s`);
+  });
+  return Promise.race([work, late]);
 }

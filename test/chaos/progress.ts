@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Book } from './book.ts';
 
-const SERVING_MS_MAX = 60_000;
+export const SERVING_MS_MAX = 60_000;
 const CALM_MS = 2000;
 const LOOK_MS = 20;
 const DRAIN_MS_MAX = 600_000;

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Random } from '../fuzz/core/random.ts';
 import { freePort } from '../support/broker/ports.ts';
+import { SlowDisks } from '../support/sickness/slow-disks.ts';
 import type { Book } from './book.ts';
 import { type NodePorts, nodesOf } from './cluster.ts';
 import { faultsFor } from './faults.ts';
@@ -43,6 +44,8 @@ export interface RunOptions {
   readonly wires: 'namespaces' | 'relay' | null;
   /** Whether to keep the logs of the nodes after a run without failures. */
   readonly keepsLogs: boolean;
+  /** Additional settings of all nodes, as `key=value`. */
+  readonly settings: readonly string[];
   readonly say: (text: string) => void;
 }
 
@@ -74,6 +77,8 @@ export async function run(options: RunOptions): Promise<Outcome> {
   const ports = await freePorts(count);
   const wires = await wiresFor(options, ports);
   const nodes = nodesOf(options.nodes, wires, ports, folder);
+  const slowDisks = SlowDisks.create(folder);
+  for (const node of nodes) node.extras = { settings: options.settings, environment: slowDisks?.environment ?? {} };
   const killAll = (): void => {
     for (const node of nodes) void node.end('SIGKILL');
   };
@@ -89,6 +94,8 @@ export async function run(options: RunOptions): Promise<Outcome> {
       wires,
       random: new Random(options.seed),
       hasSmallDisks,
+      slowDisks,
+      isStrict: Number.isFinite(options.pauseMsMax),
       longestMs: options.longestMs,
     };
     const outcome = await interruptible(new Run(world, options).play());
@@ -137,13 +144,14 @@ class Run {
       book.unplannedFaults = unplannedFaults;
     }
     if (wires.dropsNothing !== null) say(`left out: faults that drop some packets of a link (${wires.dropsNothing})`);
+    if (this.world.slowDisks === null) say('left out: slow and hanging disks (they need Linux and a C compiler)');
     say(`${nodes.length} nodes, wires: ${wires.kind}, seed ${this.options.seed}, ${seconds} s`);
     const untilMs = performance.now() + seconds * 1000;
     await this.expect('the start', async () => {
       await this.protocols?.start();
       await Promise.all([load.serving(), this.protocols?.serving()]);
     });
-    while (performance.now() < untilMs && this.failures.length === 0) await this.round(load, untilMs);
+    while (!this.isOver(untilMs)) await this.round(load, untilMs);
     await Promise.all([load.drain(), this.protocols?.drain()]);
     const { book } = load;
     book.count(
@@ -166,11 +174,17 @@ class Run {
     });
   }
 
+  /** A run has at least one fault, however long the start takes. */
+  private isOver(untilMs: number): boolean {
+    return this.failures.length > 0 || (performance.now() > untilMs && this.pauses.size > 0);
+  }
+
   /** Runs every fault once, in random order. */
   private async round(load: Load, untilMs: number): Promise<void> {
     const all = faultsFor(this.world).filter(({ name }) => name.includes(this.options.only));
+    if (all.length === 0) this.failures.push(`no fault that is possible here has '${this.options.only}' in its name`);
     for (const fault of shuffled(this.world.random, all)) {
-      if (performance.now() > untilMs || this.failures.length > 0) return;
+      if (this.isOver(untilMs)) return;
       await this.suffer(fault, load);
       await delay(CALM_MS);
       for (const node of this.world.nodes) await this.expect(`after ${fault.name}`, async () => node.checkRunning());
@@ -185,7 +199,7 @@ class Run {
     book.takeLongestClientPauseMs();
     const startedMs = performance.now();
     let what = '';
-    if (!(await this.expect(fault.name, async () => (what = await fault.run(this.world))))) return;
+    if (!(await this.expect(fault.name, async () => (what = await fault.run(this.world, load))))) return;
     const lastedMs = performance.now() - startedMs;
     await this.expect(`after ${fault.name}`, () => load.serving());
     end();
@@ -247,6 +261,7 @@ function mountDisks(disks: readonly string[]): boolean {
 
 async function freePorts(count: number): Promise<readonly NodePorts[]> {
   const ports: NodePorts[] = [];
-  while (ports.length < count) ports.push({ amqp: await freePort(), admin: await freePort(), peer: await freePort() });
+  while (ports.length < count)
+    ports.push({ amqp: await freePort(), admin: await freePort(), peer: await freePort(), metrics: await freePort() });
   return ports;
 }

@@ -5,7 +5,9 @@
 import { rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../fuzz/core/random.ts';
+import type { SlowDisks } from '../support/sickness/slow-disks.ts';
 import type { ChaosNode } from './cluster.ts';
+import type { Load } from './load.ts';
 import { patiently } from './patiently.ts';
 import type { Endpoint } from './protocols/endpoint.ts';
 import type { Wires } from './wires.ts';
@@ -22,6 +24,10 @@ export interface World {
   readonly random: Random;
   /** Whether each node has its own small disk. */
   readonly hasSmallDisks: boolean;
+  /** Null without a C compiler. */
+  readonly slowDisks: SlowDisks | null;
+  /** Whether the machine is quiet, so that the times that the broker promises are checked. */
+  readonly isStrict: boolean;
   /** Longest duration of a fault. */
   readonly longestMs: number;
 }
@@ -34,7 +40,7 @@ export interface Fault {
    */
   readonly outage?: string;
   /** Runs the fault, and resolves when everything is repaired. Returns what was done to which nodes. */
-  run(world: World): Promise<string>;
+  run(world: World, load: Load): Promise<string>;
 }
 
 export const names = (nodes: readonly ChaosNode[]): string => nodes.map(({ name }) => name).join(', ');
