@@ -59,6 +59,8 @@ export interface ClusterMemberOptions {
   /** Owned by the caller, which closes it after `stop`. */
   readonly store: RaftStore;
   readonly network: PeerNetwork;
+  /** See `DiscoveryEvents`. Absent for a network that does not dial. */
+  readonly isAwaitingAnswers?: () => boolean;
   readonly turn: TurnQueue;
   readonly timers: Timers;
   readonly clock: Clock;
@@ -135,6 +137,7 @@ export class ClusterMember {
         joins: () => this.askToJoin(),
         founds: () => this.found(),
         onWaiting: (text) => events.onWaiting(text),
+        isAwaitingAnswers: () => options.isAwaitingAnswers?.() ?? false,
         savePromise: (text, saved) => metadata.saveFoundingPromise(text, saved),
       },
     );

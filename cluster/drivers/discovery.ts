@@ -41,6 +41,8 @@ export interface DiscoveryEvents {
   founds(): void;
   /** Called with the reason for waiting, when the wait begins and every few seconds. */
   onWaiting(text: string): void;
+  /** Returns true while a peer is being dialed for the first time. It may be slow, and does not count as absent. */
+  isAwaitingAnswers(): boolean;
   /** Saves a promise ('' for none). Calls `done` when it is synced. */
   savePromise(text: string, done: () => void): void;
 }
@@ -196,7 +198,7 @@ export class Discovery implements PeerListener, FrameHandler {
     const { nodeId, name, kind } = this.node;
     const { names, namesMin, witness, obstacle, promise, candidacy } = this;
     const answers = [...this.answers.values()];
-    const waitedMs = this.clock.monotonicMs() - this.startedAtMs;
+    const waitedMs = this.events.isAwaitingAnswers() ? 0 : this.clock.monotonicMs() - this.startedAtMs;
     const view = {
       nodeId,
       name,

@@ -170,6 +170,11 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     return this.connections.port;
   }
 
+  /** True while the first attempt to link with some address has neither succeeded nor failed. */
+  get isAwaitingAnswers(): boolean {
+    return this.connections.isAwaitingAnswers;
+  }
+
   /**
    * Starts to listen, and to dial the addresses of `setPeers`.
    * @throws Error if the port is in use

@@ -146,6 +146,7 @@ export class ClusterNode {
       founding: parts.founding,
       store: stores.raft,
       network,
+      isAwaitingAnswers: () => links.isAwaitingAnswers,
       turn,
       timers: referencedTimers,
       clock,

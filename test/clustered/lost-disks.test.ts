@@ -36,10 +36,13 @@ test('two nodes that have lost their disks found no second cluster', async (cont
     assert.match(await a.metrics(), /^warren_node_fault\{node="b@localhost",cause="lost-disk"\} 1$/m);
   });
 
-  await context.test('they wait if the survivor was stopped before they started', async () => {
+  await context.test('they wait if the survivor was stopped before they started, and is slow to answer', async () => {
     await each(lost, (machine) => machine.loseDisk());
     await a.does('stop_app');
+    a.signal('SIGSTOP');
     await each(lost, start);
+    // The line is repeated after the time for which a node waits for a peer that is down.
+    await lost[0].says(/(for a@localhost to answer.*){2}/s).finally(() => a.signal('SIGCONT'));
     await each(lost, (machine) => machine.says(WAITS));
   });
 

@@ -105,6 +105,10 @@ export class PeerConnections {
     return this.server?.port ?? 0;
   }
 
+  get isAwaitingAnswers(): boolean {
+    return [...this.dialers.values()].some((dialer) => dialer.isAwaitingAnswer);
+  }
+
   get codec(): LinkCodec {
     invariant(this.parts !== null, 'there is a link before what it is made of was loaded');
     return this.parts.codec;

@@ -40,6 +40,11 @@ export class PeerDialer {
     this.host = host;
   }
 
+  /** True while an attempt is open, and none has failed since the start or the last link. */
+  get isAwaitingAnswer(): boolean {
+    return this.dial !== null && this.failures === 0;
+  }
+
   start(): void {
     this.attempt();
   }

@@ -62,6 +62,10 @@ export class Machine {
     rmSync(join(this.folder, 'admin-address'), { force: true });
   }
 
+  signal(name: 'SIGSTOP' | 'SIGCONT'): void {
+    this.child?.kill(name);
+  }
+
   /** Kills the process and empties its data directory. */
   async loseDisk(): Promise<void> {
     await this.kill();
