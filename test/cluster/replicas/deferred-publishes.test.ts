@@ -74,6 +74,7 @@ class OneCopy {
       }),
       wake: () => {},
       startDelay: () => {},
+      severityOf: () => 0,
     } as unknown as CopyHost;
   }
 
