@@ -19,6 +19,8 @@ export interface Signs {
   readonly cause: NodeFault['cause'];
   /** A part of the log line and the finding. */
   readonly text: string;
+  /** Another cause that is also true. */
+  readonly alternative?: Signs;
 }
 
 interface QueueReplicas {
@@ -30,16 +32,14 @@ interface QueueReplicas {
  * Waits until a metric, the first finding and the log of a healthy node name the sick node and the cause.
  * @param logLength of `witness` before the fault
  */
-export function untilNamed(
-  witness: ChaosNode,
-  sick: ChaosNode,
-  { cause, text }: Signs,
-  logLength: number,
-): Promise<void> {
-  const says = (line: string): boolean => line.includes(sick.name) && line.includes(text);
+export function untilNamed(witness: ChaosNode, sick: ChaosNode, signs: Signs, logLength: number): Promise<void> {
+  const seriesOf = ({ cause }: Signs): string => `warren_node_fault{node="${sick.name}",cause="${cause}"} 1`;
   return patiently(READY_MS, async () => {
-    const series = `warren_node_fault{node="${sick.name}",cause="${cause}"} 1`;
-    if (!(await witness.metrics()).includes(series)) throw new Error(`${witness.name} lacks the metric ${series}`);
+    const metrics = await witness.metrics();
+    const shown = [signs, signs.alternative ?? signs].find((one) => metrics.includes(seriesOf(one)));
+    if (shown === undefined) throw new Error(`${witness.name} lacks the metric ${seriesOf(signs)}`);
+    const { cause, text } = shown;
+    const says = (line: string): boolean => line.includes(sick.name) && line.includes(text);
     const [first] = await findingsOn(witness);
     if (first?.code !== cause || !says(first.sentence)) throw new Error(`the first finding is: ${first?.sentence}`);
     if (!witness.log.slice(logLength).split('\n').some(says))

@@ -62,7 +62,7 @@ const BATCH_MS = 100;
 
 const sicknesses: readonly Sickness[] = [
   slowDisk(300),
-  slowDisk(1500),
+  { ...slowDisk(1500), alternative: STALLED }, // two syncs take longer than cluster.disk_stall_max
   throttled('runs 20 % of the time', RUNS_A_FIFTH),
   throttled('pauses 3 s of every 5', PAUSES_3_OF_5_SECONDS),
   { name: 'hanging disk', ...STALLED, needs: 'slowDisks', isEvicted: true, begin: hangDisk },
