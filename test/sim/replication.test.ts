@@ -58,9 +58,10 @@ test('replicas follow the policy (more, fewer, on other nodes) without losing an
   world.declare('q', [a], { minInSync: 1 });
   world.runUntil(() => world.leadershipOf('q') !== null, 50, 'the leader');
   for (let i = 0; i < 50; i++) publish(world, 'q', `${i}`.padEnd(100));
+  const joinedAt = ({ nodeId }: SimNode) => world.partOf(a)!.member.metadata.view.get('nodes', nodeId)!.joinedAt!;
   for (const [policy, expected] of [
     [{ 'ha-mode': 'all' }, [a, b, c]],
-    [{ 'ha-mode': 'exactly', 'ha-params': 2 }, [a, b]],
+    [{ 'ha-mode': 'exactly', 'ha-params': 2 }, [a, joinedAt(b) < joinedAt(c) ? b : c]],
     [{ 'ha-mode': 'nodes', 'ha-params': ['c@h', 'b@h'] }, [b, c]],
     [null, [c]],
   ] as const) {

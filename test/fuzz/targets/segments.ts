@@ -29,7 +29,9 @@ export const segments: Target = {
       () => {
         const bench = new Bench({ after });
         const position = Math.abs(seedOf(input)) % 5;
-        assert.ok([position, null].includes(bench.find(EntryKey.endOffset, 10 * position + 1, 4)));
+        const found = bench.find(EntryKey.endOffset, 10 * position + 1, 4)!;
+        // An unreadable record before the entry may have been the one that is searched.
+        assert.ok(found === position || (found < position && bench.read(found, found) === null));
         assert.equal(bench.read(position, position)?.[0]?.position ?? position, position);
       },
       (error) => error instanceof DamageError,
