@@ -5,6 +5,7 @@
  */
 import { existsSync, readdirSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
+import { tearCommitNote } from '../support/power/torn-note.ts';
 import { type Fault, READY_MS, replaceDisk, shuffled, untilComplete, type World } from './world.ts';
 
 export const diskFaults: readonly Fault[] = [
@@ -16,13 +17,14 @@ export const diskFaults: readonly Fault[] = [
       await untilComplete(world, node);
       await Promise.all(world.nodes.map((one) => one.end('SIGKILL')));
       const lost = loseWrites(world, join(node.dataFolder, 'messages'));
+      tearCommitNote(node.dataFolder);
       for (const one of shuffled(world.random, world.nodes)) one.start();
       const others = world.nodes.filter((one) => one !== node);
       await Promise.all(others.map((one) => one.ready(READY_MS)));
       const said = await node.refusal(READY_MS);
       if (said === null) return `${node.name}, ${lost} bytes`;
       // The node refuses to start if the truncated file was not its newest log, because it can detect that damage.
-      if (!said.includes('damaged')) throw new Error(`${node.name} does not start: ${said}`);
+      if (!said.includes('damage')) throw new Error(`${node.name} does not start: ${said}`);
       await replaceDisk(node, others[0]!);
       return `${node.name}, ${lost} bytes: ${said}`;
     },

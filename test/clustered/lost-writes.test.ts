@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, 
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { tearCommitNote } from '../support/power/torn-note.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -19,6 +20,7 @@ function loseHalf(cluster: LocalCluster, node: LocalNode): void {
   const folder = join(cluster.folder, 'data', name!, 'messages');
   const log = readdirSync(folder).find((file) => file.endsWith(process.platform === 'linux' ? 'journal' : '.log'))!;
   truncateSync(join(folder, log), Math.floor(statSync(join(folder, log)).size / 2));
+  tearCommitNote(join(folder, '..'));
 }
 
 test('no confirmed message is lost when all nodes are killed and one disk lacks its last writes', async (context) => {
