@@ -38,15 +38,29 @@ export const nightlyTests = [
   'sim/brokers',
   'sim/streams',
   'sim/tasks',
+
+  // The pages in detail. Kept: ui/every-page, which opens all of them, and the pages of nodes and queues.
+  'ui/admin',
+  'ui/all-protocols',
+  'ui/clients',
   'ui/demo',
+  'ui/examples',
+  'ui/exchanges',
+  'ui/frame',
   'ui/large-lists',
+  'ui/links',
+  'ui/messages',
+  'ui/rabbitmq-ui',
+  'ui/streams',
 
   // Deployments. Kept: upgrade/rolling-upgrade, and the life of the StatefulSet, which builds the image and scales it.
   'upgrade/middle-releases',
+  'clients-apt/provisioning',
   'deploy/image',
   'deploy/help',
   'clustered/scale-down',
   'discovery/stateful-set',
+  'clustered/lost-disks',
 
   // What operators see while a node is down. Kept: clustered/administration, management-objects, mqtt/operations.
   'clustered/certificate-warnings',
@@ -75,6 +89,8 @@ export const nightlyTests = [
   'plugins/email/cluster',
   'plugins/mqtt/delivery-cluster',
   'plugins/mqtt/retained-cluster',
+  'plugins/mqtt/session-cluster',
+  'plugins/shovel/kill',
 ];
 
 /** Files that `npm test` leaves out. They start in this order, so the slowest come first. */
@@ -89,6 +105,9 @@ export const longTests = [
   'crash/disk-full-start',
   'crash/lost-files',
   'crash/streams',
+  'host/process',
+  'limits/container',
+  'limits/descriptors',
   'limits/memory-alarm',
   'limits/slow-clients',
   'logging/process',
@@ -112,7 +131,10 @@ export const longTests = [
   'sim/older-copies',
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
+  'cli/tools/every-command',
+  'conformance/amqp091/large-bodies',
   'conformance/mqtt/scripts',
+  'conformance/random/random-client',
   'plugins/management/every-route',
   'plugins/mqtt/failures/interruptions',
   'plugins/stomp/failures/interruptions',
@@ -127,7 +149,6 @@ export const longTests = [
   'clustered/credit',
   'clustered/damaged-replicas',
   'clustered/down-queues',
-  'clustered/lost-disks',
   'clustered/lost-volumes',
   'clustered/lost-writes',
   'clustered/maintenance-mode',
@@ -146,8 +167,6 @@ export const longTests = [
   'admin/explain/explain-cluster',
   'plugins/mqtt/exactly-once/kill',
   'plugins/mqtt/operations',
-  'plugins/mqtt/session-cluster',
-  'plugins/shovel/kill',
   'plugins/stomp/cluster',
   'plugins/stream/cluster',
 ];
