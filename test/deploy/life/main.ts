@@ -1,6 +1,6 @@
 /**
  * Runs the StatefulSet of `deploy/kubernetes` through restarts, scaling and failures, without Kubernetes:
- * `node dist/test/deploy/life/main.js [--keep]`. The programs, their probes and the way they are stopped come
+ * `node dist/test/deploy/life/main.js [--keep] [--sample]`. The programs, their probes and the way they are stopped come
  * from the manifests. Meanwhile, clients publish and consume. At the end, no confirmed message may be
  * missing. Needs Linux and root.
  */
@@ -23,12 +23,14 @@ interface Act {
   readonly name: string;
   /** Number of nodes that must be running members afterwards. */
   readonly members: number;
+  /** True if `--sample` leaves it out, because it resembles another act. */
+  readonly isRepetition?: boolean;
   run(life: StatefulSetLife): Promise<unknown>;
 }
 
 const acts: readonly Act[] = [
   { name: 'rolling restart', members: 3, run: (life) => life.rolloutRestart() },
-  { name: 'all pods are deleted at once', members: 3, run: (life) => life.deleteAll() },
+  { name: 'all pods are deleted at once', members: 3, isRepetition: true, run: (life) => life.deleteAll() },
   { name: 'all machines lose their power', members: 3, run: (life) => life.loseAllPower() },
   {
     name: 'a volume is lost',
@@ -44,6 +46,7 @@ const acts: readonly Act[] = [
   {
     name: 'to none and back',
     members: 3,
+    isRepetition: true,
     run: async (life) => {
       await life.scale(0);
       await life.scale(3);
@@ -93,7 +96,8 @@ async function play(life: StatefulSetLife, folder: string): Promise<void> {
   load.book.unplannedFaults = () => logs().flatMap((name) => faultTimesIn(readFileSync(join(folder, name), 'utf8')));
   await load.serving();
   say('three pods are ready');
-  for (const { name, members, run } of acts) {
+  for (const { name, members, isRepetition, run } of acts) {
+    if (isRepetition && process.argv.includes('--sample')) continue;
     await delay(CALM_MS);
     const end = load.book.beginFault();
     load.book.takeLongestPauseMs();
