@@ -144,7 +144,7 @@ export class Health {
     this.update(this.nodeId, { alarms, isDiskStalled, sickness, delayMs: Math.round(delayMs) });
   }
 
-  /** Returns the cause if this node is much slower than half of the members. The process delays the other two. */
+  /** Returns the cause if this node is much slower than half of the reachable members. The process delays the other two. */
   private slowness(nowMs: number): Sickness | null {
     for (const cause of ['slow-process', 'slow-disk', 'slow-network'] as const) {
       if (!this.isMuchSlower(this.meters[cause].persistentMs)) continue;
@@ -160,7 +160,7 @@ export class Health {
     const faster = [...this.conditions].filter(
       ([id, { delayMs }]) => id !== this.nodeId && delayMs * SLOW_FACTOR <= ownMs,
     );
-    return faster.length >= Math.max(1, this.view.size('nodes') / 2);
+    return faster.length >= Math.max(1, this.conditions.size / 2);
   }
 
   private withProbation(found: Sickness | null, nowMs: number): Sickness | null {

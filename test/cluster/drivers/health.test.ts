@@ -19,6 +19,8 @@ interface Trouble {
 
 class Ward {
   nowMs = 0;
+  /** The index of a node that does not run. */
+  down = -1;
   readonly nodes: readonly Health[];
 
   constructor(featureLevel = FEATURE_LEVEL) {
@@ -40,7 +42,7 @@ class Ward {
       this.nowMs += 50;
       for (const [i, node] of this.nodes.entries()) {
         const { disk, isPaused, networkMs = 0, isFull = false, isStalled = false } = troubles[i] ?? {};
-        if (isPaused?.(sinceMs)) continue;
+        if (isPaused?.(sinceMs) || i === this.down) continue;
         const alarms = { memory: false, disk: isFull };
         node.examine({ alarms, isDiskStalled: isStalled, diskDelayMs: disk?.(sinceMs) ?? 2 }, this.nowMs);
         const vitals = { ...node.of(IDS[i]!), heardNumber: 0, heardAgoMs: 0 };
@@ -97,6 +99,14 @@ test('hiccups, small delays and equally slow nodes make no node sick', () => {
   for (const [name, troubles] of Object.entries(cases)) {
     assert.deepEqual(new Ward().pass(20_000, troubles), ['- - -'], name);
   }
+});
+
+test('a slow node is also named while another node is down', () => {
+  const ward = new Ward();
+  for (const node of ward.nodes) node.onLinkDown('B');
+  ward.down = 1;
+  ward.pass(4000, [{}, {}, syncs(300)]);
+  assert.equal(ward.verdicts, '- - slow-disk');
 });
 
 test('the probation doubles with each relapse up to a limit, and is short again after long health', () => {
