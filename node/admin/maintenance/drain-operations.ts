@@ -18,6 +18,7 @@ import type { NodeDefinition, QueueDefinition, QueueReplication } from '../../..
 import { membersOf } from '../../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
+import type { Warnings } from '../../alarms/warnings.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
 import { queueNames } from '../../base/words.ts';
@@ -39,12 +40,18 @@ const LEAVING_MS_MAX = 30_000;
 /** Maximum wait for replicas that make no progress. */
 const STANDSTILL_MS = 30_000;
 
+interface DrainPeers extends Pick<ClusterPeers, 'handOver'> {
+  readonly replicas: ReplicaStatusSource;
+  readonly questions: Pick<ClusterPeers['questions'], 'isLinked'>;
+}
+
 export interface DrainParts {
   readonly nodeId: string;
   readonly incarnation: number;
   readonly metadata: MetadataClient;
   /** Null on a standalone node. */
-  readonly peers: (Pick<ClusterPeers, 'handOver'> & { readonly replicas: ReplicaStatusSource }) | null;
+  readonly peers: DrainPeers | null;
+  readonly warnings: Pick<Warnings, 'faults'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
@@ -102,7 +109,11 @@ export class DrainOperations {
   }
 
   private isUp(nodeId: string): boolean {
-    return this.parts.metadata.view.get('nodes', nodeId)?.isUp !== false;
+    const { metadata, peers, warnings } = this.parts;
+    const node = metadata.view.get('nodes', nodeId);
+    // Without a majority, the metadata still names the former disks of nodes that have returned empty.
+    const isEmpty = warnings.faults().some((fault) => fault.cause === 'lost-disk' && fault.node === node?.name);
+    return node?.isUp !== false && (!isEmpty || peers?.questions.isLinked(nodeId) === true);
   }
 
   private async untilOthersSuffice(untilMs: number, source: ReplicaStatusSource): Promise<void> {

@@ -16,6 +16,8 @@ class World {
   hasMajority = true;
   handedOver: string[] = [];
   nowMs = 0;
+  /** The nodes that have returned with an empty disk. */
+  empty: string[] = [];
 
   drainOf(nodeId: string): DrainOperations {
     const propose = async (command: Command) => {
@@ -29,7 +31,9 @@ class World {
       peers: {
         handOver: async () => void this.handedOver.push(nodeId),
         replicas: { status: (queue) => statusOf(queue as ReplicatedDefinition, null, false) },
+        questions: { isLinked: (other) => !this.empty.includes(other) },
       },
+      warnings: { faults: () => this.empty.map((id) => ({ node: `rabbit@${id}`, cause: 'lost-disk', text: '' })) },
       clock: { monotonicMs: () => this.nowMs },
       log: silentLog,
     });
@@ -131,4 +135,14 @@ test('a stopping node does not wait if enough replicas are in sync or the laggin
   world.metadata.apply({ type: 'node-down', nodeId: 'B', incarnation: 1 });
   assert.equal(await world.drainOf('A').drain(stopping), "it has the last complete copy of queue 'pair' in vhost '/'");
   assert.deepEqual(world.handedOver, ['B', 'A']);
+});
+
+test('a stop fails if the other copies were lost, even without a majority that could record this', async () => {
+  const world = new World();
+  world.metadata.declare('q', ['A', 'B', 'C'], 2);
+  world.hasMajority = false;
+  world.empty = ['B'];
+  assert.equal(await world.drainOf('A').drain(stopping), null);
+  world.empty = ['B', 'C'];
+  assert.equal(await world.drainOf('A').drain(stopping), "it has the last complete copy of queue 'q' in vhost '/'");
 });
