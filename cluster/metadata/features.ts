@@ -36,6 +36,7 @@ const FEATURES = {
   plugin_exchanges: { level: 4, description: 'Exchange types of plugins, and a stored order of their bindings' },
   plugin_tasks: { level: 5, description: 'Tasks of plugins, and exchanges that store messages' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },
+  relayed_clients: { level: 10, description: 'A migration relays clients to the old broker until its cutover' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
   remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },
   repaired_replicas: { level: 3, description: 'A replica with damaged records fetches them from another one' },
