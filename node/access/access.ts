@@ -24,6 +24,8 @@ export interface RefusedLogin {
   readonly retryAfterMs?: number;
   /** True for a correctly signed token that has expired. Clients may be told that. */
   readonly isExpired?: boolean;
+  /** True if a backend did not answer, so the same login may succeed later. */
+  readonly isUnanswered?: boolean;
 }
 
 export type PermissionKind = 'configure' | 'write' | 'read';
@@ -59,6 +61,8 @@ export interface Rights {
     /** The value of {client_id}. Null if the protocol has no client ids. */
     clientId: string | null,
   ): boolean;
+  /** True if the latest check has denied its permission only because a backend did not answer. */
+  readonly isUnanswered?: boolean;
   /** The time at which all permissions expire, in Unix ms; Infinity for never. */
   readonly expiresAtMs: number;
   /**

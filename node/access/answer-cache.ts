@@ -19,7 +19,7 @@ const ANSWERS_MAX = 20_000;
 const TTL_MS_MIN = 1000;
 
 interface Answer {
-  readonly isAllowed: boolean;
+  readonly isAllowed: boolean | null;
   readonly atMs: number;
 }
 
@@ -60,10 +60,10 @@ export class AnswerCache {
   /**
    * Returns the cached answer, or starts to fetch it.
    * @param key identifies the user and the question
-   * @param ask fetches the answer; it must never reject
+   * @param ask fetches the answer, or null if the server gives none; it must never reject
    * @throws Undecided if the answer has to be fetched
    */
-  get(key: string, ask: () => Promise<boolean>): boolean {
+  get(key: string, ask: () => Promise<boolean | null>): boolean | null {
     const known = this.answers.get(key);
     if (known !== undefined) return known.isAllowed;
     let answered = this.asked.get(key);
@@ -102,7 +102,7 @@ export class AnswerCache {
     this.timer = null;
   }
 
-  private async fetch(key: string, ask: () => Promise<boolean>): Promise<void> {
+  private async fetch(key: string, ask: () => Promise<boolean | null>): Promise<void> {
     const { clears } = this;
     const isAllowed = await ask();
     if (clears !== this.clears) return;

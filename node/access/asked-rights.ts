@@ -14,15 +14,16 @@ export interface TopicQuestion {
   readonly clientId: string | null;
 }
 
-/** Asks the other server. These methods never reject: if the server does not answer, they deny the permission. */
+/** Asks the other server. These methods never reject: null means no answer, which denies the permission. */
 export interface PermissionServer {
-  mayEnterVhost(vhost: string): Promise<boolean>;
-  isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): Promise<boolean>;
-  isTopicAllowed(question: TopicQuestion): Promise<boolean>;
+  mayEnterVhost(vhost: string): Promise<boolean | null>;
+  isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): Promise<boolean | null>;
+  isTopicAllowed(question: TopicQuestion): Promise<boolean | null>;
 }
 
 export class AskedRights implements Rights {
   readonly expiresAtMs = Number.POSITIVE_INFINITY;
+  isUnanswered = false;
   private readonly answers: AnswerCache;
   private readonly who: string;
   private readonly server: PermissionServer;
@@ -35,7 +36,7 @@ export class AskedRights implements Rights {
   }
 
   mayEnterVhost(vhost: string): boolean {
-    return this.answers.get(rowKey(this.who, 'vhost', vhost), () => this.server.mayEnterVhost(vhost));
+    return this.decide(rowKey(this.who, 'vhost', vhost), () => this.server.mayEnterVhost(vhost));
   }
 
   /** Returns the vhosts of a list that the user may enter. */
@@ -51,7 +52,7 @@ export class AskedRights implements Rights {
 
   isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): boolean {
     const key = rowKey(this.who, vhost, kind, resource, name);
-    return this.answers.get(key, () => this.server.isAllowed(vhost, kind, resource, name));
+    return this.decide(key, () => this.server.isAllowed(vhost, kind, resource, name));
   }
 
   isTopicAllowed(
@@ -63,11 +64,17 @@ export class AskedRights implements Rights {
   ): boolean {
     const key = rowKey(this.who, 'topic', vhost, exchange, kind, routingKey, clientId ?? '');
     const question = { vhost, exchange, kind, routingKey, clientId };
-    return this.answers.get(key, () => this.server.isTopicAllowed(question));
+    return this.decide(key, () => this.server.isTopicAllowed(question));
   }
 
   /** Does nothing, because passwords are checked only at the login. */
   renew(): Promise<null> {
     return Promise.resolve(null);
+  }
+
+  private decide(key: string, ask: () => Promise<boolean | null>): boolean {
+    const answer = this.answers.get(key, ask);
+    this.isUnanswered = answer === null;
+    return answer === true;
   }
 }

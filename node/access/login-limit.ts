@@ -152,7 +152,7 @@ export class LoginLimit {
  * forever.
  */
 function unchecked(error: unknown): AuthResult {
-  return { type: 'refused', reason: `the login could not be checked: ${messageOf(error)}` };
+  return { type: 'refused', reason: `the login could not be checked: ${messageOf(error)}`, isUnanswered: true };
 }
 
 function throttled(retryAfterMs: number): AuthResult {

@@ -20,6 +20,10 @@ export class SplitRights implements Rights {
     return this.token.expiresAtMs;
   }
 
+  get isUnanswered(): boolean {
+    return this.permissions.isUnanswered === true;
+  }
+
   private get isValid(): boolean {
     return this.clock.wallMs() < this.expiresAtMs;
   }

@@ -47,7 +47,7 @@ import { LocalQueue } from './queue/local-queue.ts';
 import type { HolderId } from './queue/queue.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
 import { MetadataQueueOwner } from './queue-owner.ts';
-import { Refusal } from './refusal.ts';
+import { accessRefused, Refusal } from './refusal.ts';
 import { QueueClient } from './remote/queue-client.ts';
 import type { RemotePeers } from './remote/remote-peers.ts';
 import { ReplyDirectory } from './reply-to.ts';
@@ -342,7 +342,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       throw new Refusal('limit-reached', what);
     }
     if (!rights.mayEnterVhost(name)) {
-      throw new Refusal('access-refused', `access to vhost '${name}' refused for user '${user}'`);
+      throw accessRefused(rights, `access to vhost '${name}' refused for user '${user}'`);
     }
     return new BrokerSession(this.session, identity, vhost);
   }

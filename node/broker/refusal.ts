@@ -30,6 +30,14 @@ export class Refusal extends Error {
   }
 }
 
+/** A permission that is denied only because a login backend did not answer. */
+export class UnansweredRefusal extends Refusal {}
+
+/** Call it directly after the check of `rights` that has denied the permission. */
+export function accessRefused(rights: { readonly isUnanswered?: boolean }, reason: string): Refusal {
+  return new (rights.isUnanswered === true ? UnansweredRefusal : Refusal)('access-refused', reason);
+}
+
 export function preconditionFailed(reason: string): Refusal {
   return new Refusal('precondition-failed', reason);
 }

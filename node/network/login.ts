@@ -25,10 +25,13 @@ export type AcceptedLogin = Extract<AuthResult, { type: 'accepted' }>;
 /** The message is for the log, not for the client. */
 export class LoginRefused extends Error {
   readonly user: string;
+  /** True if the credentials were not checked, so they may be right. */
+  readonly isTemporary: boolean;
 
-  constructor(user: string, reason: string) {
+  constructor(user: string, reason: string, isTemporary = false) {
     super(refusedLoginText(user, reason));
     this.user = user;
+    this.isTemporary = isTemporary;
   }
 }
 
@@ -49,10 +52,11 @@ export async function logIn(
   credentials: Credentials,
   target?: LoginTarget,
 ): Promise<AcceptedLogin> {
-  const result = await check(node, credentials, transport.accessHost, target);
+  const result: AuthResult = await check(node, credentials, transport.accessHost, target);
   reportLogin(node, transport, credentials, result);
-  if (result.type === 'refused') throw new LoginRefused(credentials.user, result.reason);
-  return result;
+  if (result.type === 'accepted') return result;
+  const isTemporary = result.isUnanswered === true || result.retryAfterMs !== undefined;
+  throw new LoginRefused(credentials.user, result.reason, isTemporary);
 }
 
 export function reportLogin(

@@ -96,7 +96,10 @@ export interface Channel {
 
 /** A refusal. Its message may be sent to the client. As an unhandled rejection, it fails the plugin. */
 export interface ChannelError extends Error {
-  /** Such as `access-refused`, `not-found`, `precondition-failed`, `command-invalid`, `limit-reached`, `unavailable`. */
+  /**
+   * Such as `access-refused`, `not-found`, `precondition-failed`, `command-invalid` or `limit-reached`. It is `unavailable`
+   * if a later attempt may succeed, for example while a login backend does not answer.
+   */
   readonly kind: string;
 }
 

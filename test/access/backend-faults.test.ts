@@ -13,7 +13,11 @@ test('a login whose check throws is refused, and later logins do not wait for it
   const limit = new LoginLimit(clock, 'salt', () => Promise.resolve());
   const broken = () => Promise.reject(new Error('broken'));
   const results = await Promise.all(Array.from({ length: 15 }, (_, i) => limit.attempt('anna', `${i}`, '::1', broken)));
-  assert.deepEqual(results[0], { type: 'refused', reason: 'the login could not be checked: broken' });
+  assert.deepEqual(results[0], {
+    type: 'refused',
+    reason: 'the login could not be checked: broken',
+    isUnanswered: true,
+  });
   clock.nowMs += 5000;
   const accepted = { type: 'accepted', user: 'anna', tags: [], rights: noRights } as const;
   assert.equal(await limit.attempt('anna', 'right', '::1', async () => accepted), accepted);

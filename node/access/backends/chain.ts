@@ -36,13 +36,20 @@ export async function createBackends(
 export async function askInOrder(entries: readonly Entry[], login: Login, clock: Clock): Promise<AuthResult> {
   const reasons: string[] = [];
   let isExpired = false;
+  let isUnanswered = false;
   for (const entry of entries) {
     const result = await askEntry(entry, login, clock);
     if (result.type === 'accepted') return result;
     isExpired ||= result.isExpired === true;
+    isUnanswered ||= result.isUnanswered === true;
     reasons.push(entries.length === 1 ? result.reason : `${entry.name}: ${result.reason}`);
   }
-  return { type: 'refused', reason: reasons.join('; '), ...(isExpired ? { isExpired } : {}) };
+  return {
+    type: 'refused',
+    reason: reasons.join('; '),
+    ...(isExpired && { isExpired }),
+    ...(isUnanswered && { isUnanswered }),
+  };
 }
 
 async function askEntry({ authentication, authorisation }: Entry, login: Login, clock: Clock): Promise<AuthResult> {

@@ -6,7 +6,7 @@
 import { isObject } from '../../../proto/base/json.ts';
 import { within } from '../../base/within.ts';
 import type { Account, AuthBackend, User } from '../../plugin-api/auth-backend.ts';
-import type { AuthResult } from '../access.ts';
+import type { AuthResult, RefusedLogin } from '../access.ts';
 import { AskedRights, type PermissionServer } from '../asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from './backend.ts';
 
@@ -35,7 +35,7 @@ export class PluginBackend implements Backend {
 
   private async logIn(login: Login, knownTags: readonly string[]): Promise<AuthResult> {
     const { user, password, peerAddress, vhost = null, clientId = null } = login;
-    const refused = (reason: string): AuthResult => ({ type: 'refused', reason: `user '${user}': ${reason}` });
+    const refused = (reason: string): RefusedLogin => ({ type: 'refused', reason: `user '${user}': ${reason}` });
     const question = { user, peerAddress, vhost, clientId };
     try {
       const account = await this.ask((backend) =>
@@ -49,17 +49,17 @@ export class PluginBackend implements Backend {
       const permissions = this.permissionsOf(Object.freeze({ name, tags, peerAddress, clientId }));
       return { type: 'accepted', user: name, tags, rights: new AskedRights(this.context.answers, who, permissions) };
     } catch (fault) {
-      return refused(this.textOf(fault));
+      return { ...refused(this.textOf(fault)), isUnanswered: true };
     }
   }
 
   private permissionsOf(user: User): PermissionServer {
-    const decide = (question: (backend: AuthBackend) => unknown): Promise<boolean> =>
+    const decide = (question: (backend: AuthBackend) => unknown): Promise<boolean | null> =>
       this.ask(question).then(
         (answer) => answer === true,
         (fault: unknown) => {
           this.context.onNote(`a permission of user '${user.name}' is refused: ${this.textOf(fault)}`);
-          return false;
+          return null;
         },
       );
     return {

@@ -4,7 +4,7 @@
  */
 import type { PermissionKind } from '../../access/access.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { Refusal, type ResourceKind } from '../refusal.ts';
+import { accessRefused, type Refusal, type ResourceKind } from '../refusal.ts';
 import type { Identity } from '../session.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from './names.ts';
 
@@ -20,7 +20,7 @@ export function permissionRefusal(
   const asked = kind === 'exchange' && name === '' ? DEFAULT_EXCHANGE_ALIAS : name;
   if (identity.rights.isAllowed(identity.vhost, permission, kind, asked)) return null;
   const what = `access to ${kind} '${asked}' in vhost '${identity.vhost}' refused for user '${identity.user}'`;
-  return new Refusal('access-refused', what);
+  return accessRefused(identity.rights, what);
 }
 
 /**
@@ -44,5 +44,5 @@ export function topicRefusal(
   const name = exchange.definition.name;
   if (rights.isTopicAllowed(vhost, name, permission, routingKey, identity.clientId ?? null)) return null;
   const what = `access to topic '${routingKey}' in exchange '${name}' in vhost '${vhost}' refused for user '${user}'`;
-  return new Refusal('access-refused', what);
+  return accessRefused(rights, what);
 }

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { type LoginTarget, whenDecided } from '../../access/access.ts';
 import type { TimerHandle } from '../../base/timers.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal, UnansweredRefusal } from '../../broker/refusal.ts';
 import type { Accepted } from '../../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { connectionName, SocketTransport } from '../../network/client-socket.ts';
@@ -30,6 +30,7 @@ import { invalid, objectOf, shortText } from './values.ts';
 
 /** Time for the plugin to publish the last input of a client, and for a client to read the last output. */
 const LINGER_MS = 5000;
+const UNCHECKED_TEXT = 'the login or permission cannot be checked at present; try again later';
 
 export class PluginConnection implements PendingHandshake {
   readonly node: FrontEndContext;
@@ -120,6 +121,7 @@ export class PluginConnection implements PendingHandshake {
 
   /** Passes an error on to the plugin. */
   readonly rethrow = (error: unknown): never => {
+    if (error instanceof UnansweredRefusal) this.rethrow(new Refusal('unavailable', UNCHECKED_TEXT));
     throw error instanceof Refusal ? new RefusedCall(this.plugin, error) : error;
   };
 
@@ -214,7 +216,9 @@ export class PluginConnection implements PendingHandshake {
 
   private readonly refuseLogin = (refusal: unknown): never => {
     this.node.log.warning(this.lineOf(errorText(refusal)));
-    return this.rethrow(refusal instanceof LoginRefused ? new Refusal('access-refused', REFUSED_LOGIN_TEXT) : refusal);
+    if (!(refusal instanceof LoginRefused)) return this.rethrow(refusal);
+    if (refusal.isTemporary) return this.rethrow(new Refusal('unavailable', UNCHECKED_TEXT));
+    return this.rethrow(new Refusal('access-refused', REFUSED_LOGIN_TEXT));
   };
 
   private startTls(handshake: (() => void) | null): void {

@@ -19,11 +19,10 @@ export interface Inbox {
 const FAILED_LOGINS_MAX = 3;
 /** The least that RFC 5321 allows. A client sends the mail again for the further recipients. */
 const RECIPIENTS_MAX = 100;
-/** Reply codes by the kind of a ChannelError. Any other error is temporary. */
+/** Reply codes by the kind of a ChannelError. Any other error is temporary, also a missing exchange or vhost. */
 const PERMANENT_CODES = new Map<unknown, number>([
   ['access-refused', 550],
   ['not-allowed', 550],
-  ['not-found', 550],
   ['command-invalid', 553],
   ['precondition-failed', 554],
 ]);

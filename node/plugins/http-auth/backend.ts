@@ -45,7 +45,9 @@ export class HttpBackend implements Backend {
     const { user, password, peerAddress, vhost, clientId } = login;
     const parameters = { username: user, password, vhost, client_id: clientId };
     const answer = await this.ask(this.context.config.authHttpUserPath, parameters);
-    if (answer === null) return { type: 'refused', reason: `user '${user}': the HTTP server gave no valid answer` };
+    if (answer === null) {
+      return { type: 'refused', reason: `user '${user}': the HTTP server gave no valid answer`, isUnanswered: true };
+    }
     if (!isAllow(answer)) return { type: 'refused', reason: `user '${user}': denied by the HTTP server` };
     const tags = knownTags ?? answer.split(/\s+/).slice(1);
     const who = ['http', user, tags.join(' '), peerAddress, clientId ?? ''];
@@ -61,7 +63,10 @@ export class HttpBackend implements Backend {
   ): PermissionServer {
     const { authHttpVhostPath, authHttpResourcePath, authHttpTopicPath } = this.context.config;
     const tags = tagList.join(' ');
-    const ask = async (path: string, question: Parameters) => isAllow(await this.ask(path, { username, ...question }));
+    const ask = async (path: string, question: Parameters) => {
+      const answer = await this.ask(path, { username, ...question });
+      return answer === null ? null : isAllow(answer);
+    };
     return {
       mayEnterVhost: (vhost) => ask(authHttpVhostPath, { vhost, ip, tags, client_id: loginClientId }),
       isAllowed: (vhost, permission, resource, name) =>
@@ -108,6 +113,6 @@ export class HttpBackend implements Backend {
   }
 }
 
-function isAllow(answer: string | null): boolean {
-  return /^allow(\s|$)/i.test(answer ?? '');
+function isAllow(answer: string): boolean {
+  return /^allow(\s|$)/i.test(answer);
 }

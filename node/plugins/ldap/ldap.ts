@@ -11,8 +11,9 @@ import { type Backend, type BackendContext, type Login, messageOf } from '../../
 import { checkSupported, secureOptions } from '../../access/backends/secure-options.ts';
 import { type ErlangTerm, parseErlangTerm } from '../../config/classic/erlang-terms.ts';
 import { Secret } from '../../config/secret.ts';
+import { BindRefused } from './connection.ts';
 import { LdapPool } from './pool.ts';
-import { compileQuery, compileTagQueries, type Query, type QueryContext } from './queries.ts';
+import { compileQuery, compileTagQueries, type Query, type QueryContext, Unreadable } from './queries.ts';
 import { type LdapCredentials, type LdapSettings, ldapSettings } from './settings.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
 
@@ -21,6 +22,9 @@ interface LdapUser {
   /** The identity that runs the queries for this user. */
   readonly searcher: LdapCredentials;
 }
+
+/** A refusal that concerns the user. A refused bind of the node's own account does not. */
+class Denied extends Error {}
 
 /** @throws Error for missing or invalid settings */
 export async function createLdap(node: BackendContext): Promise<Backend> {
@@ -64,6 +68,7 @@ class LdapBackend implements Backend {
     return this.login(login).catch((error: unknown) => ({
       type: 'refused',
       reason: `user '${login.user}': ${messageOf(error)}`,
+      isUnanswered: !(error instanceof Denied || error instanceof Unreadable),
     }));
   }
 
@@ -74,7 +79,7 @@ class LdapBackend implements Backend {
 
   private async login({ user, password, vhost, clientId }: Login): Promise<AuthResult> {
     // Servers treat these credentials as an anonymous bind, which succeeds (RFC 4513, section 5.1.2).
-    if (user === '' || password === '' || password?.startsWith('\0')) throw new Error('empty name or password');
+    if (user === '' || password === '' || password?.startsWith('\0')) throw new Denied('empty name or password');
     const { config, answers } = this.context;
     const names = userVariables(user);
     const { dn, searcher } = await (password === null
@@ -104,7 +109,11 @@ class LdapBackend implements Backend {
     const isLookupFirst = ldapDnLookupAttribute !== '' && ldapDnLookupBind !== 'as_user';
     const foundDn = isLookupFirst ? await this.dnOf(names, ldapDnLookupBind, true) : null;
     const own = { dn: foundDn ?? fillDn(ldapUserBindPattern || ldapUserDnPattern, names), password };
-    await this.pool.use(own, () => Promise.resolve());
+    await this.pool
+      .use(own, () => Promise.resolve())
+      .catch((error: unknown) => {
+        throw error instanceof BindRefused ? new Denied(error.message) : error;
+      });
     return {
       dn: foundDn ?? (await this.dnOf(names, own, true)),
       searcher: ldapOtherBind === 'as_user' ? own : ldapOtherBind,
@@ -114,7 +123,7 @@ class LdapBackend implements Backend {
   /** Finds the entry of a user whose name was proven by a certificate or by another backend. */
   private async findUser(names: Variables): Promise<LdapUser> {
     const { ldapDnLookupBind, ldapOtherBind: searcher } = this.context.config;
-    if (searcher === 'as_user') throw new Error('a login without a password needs auth_ldap.other_bind');
+    if (searcher === 'as_user') throw new Denied('a login without a password needs auth_ldap.other_bind');
     const dn = await this.dnOf(names, ldapDnLookupBind === 'as_user' ? searcher : ldapDnLookupBind, false);
     return { dn, searcher };
   }
@@ -135,17 +144,17 @@ class LdapBackend implements Backend {
       found = hasPassword ? [patternDn] : await directory.find(patternDn, 'base', null);
     }
     if (found.length !== 1)
-      throw new Error(`${found.length} entries below '${base}' have this ${attribute}, expected 1`);
+      throw new Denied(`${found.length} entries below '${base}' have this ${attribute}, expected 1`);
     return found[0]!;
   }
 
   private permissionsOf(question: QueryContext): PermissionServer {
     const { queries, context } = this;
-    const ask = (query: Query, more: Variables): Promise<boolean> =>
+    const ask = (query: Query, more: Variables): Promise<boolean | null> =>
       query({ ...question, variables: { ...question.variables, ...more } }, true).catch((error: unknown) => {
         // A fault of the server, or an invalid pattern.
         context.onNote(`LDAP: a query for user '${question.variables['username']}' failed: ${messageOf(error)}`);
-        return false;
+        return null;
       });
     return {
       mayEnterVhost: (vhost) => ask(queries.vhost, { vhost }),

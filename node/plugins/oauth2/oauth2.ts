@@ -10,6 +10,7 @@ import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVeri
 import type { AuthResult, PermissionKind, RefusedLogin, Rights } from '../../access/access.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
 import { scopesOf, wordsOf } from './claims.ts';
+import { KeysUnavailable } from './provider-keys.ts';
 import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
 import { Scopes } from './scopes.ts';
 import { type Oauth2Settings, oauth2Settings } from './settings.ts';
@@ -71,6 +72,7 @@ export class Oauth2Backend implements Backend {
       type: 'refused',
       reason: `invalid token: ${messageOf(error)}`,
       isExpired: error instanceof errors.JWTExpired,
+      isUnanswered: error instanceof KeysUnavailable,
     }));
   }
 

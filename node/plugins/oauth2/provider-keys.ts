@@ -38,7 +38,12 @@ interface PublishedKey {
   readonly key: KeyObject;
 }
 
+/** The key of a token is unknown while the provider does not answer. */
+export class KeysUnavailable extends Error {}
+
 export class ProviderKeys {
+  /** True if the last download has failed. */
+  hasFailed = false;
   private readonly context: BackendContext<Oauth2Settings>;
   private readonly client: HttpClient;
   /** The URL of the keys, or of the OpenID configuration that names it. */
@@ -46,7 +51,6 @@ export class ProviderKeys {
   private readonly isDiscovery: boolean;
   private keys: readonly PublishedKey[] = [];
   private triedAtMs = Number.NEGATIVE_INFINITY;
-  private hasFailed = false;
   private downloading: Promise<void> | null = null;
 
   /** @throws Error for a URL without https */

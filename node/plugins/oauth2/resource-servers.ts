@@ -8,7 +8,7 @@ import type { BackendContext } from '../../access/backends/backend.ts';
 import { below, groupsOf, listOf, type TextMap } from '../../config/setting-collections.ts';
 import { defaultTlsClientOptions, withTlsOption } from '../../config/settings/tls-client.ts';
 import type { ScopeRules } from './claims.ts';
-import { ProviderKeys } from './provider-keys.ts';
+import { KeysUnavailable, ProviderKeys } from './provider-keys.ts';
 import { providerOf } from './providers.ts';
 import type { Oauth2Settings } from './settings.ts';
 import { readStaticKeys } from './static-keys.ts';
@@ -99,7 +99,8 @@ async function findKeys(
   const keys = key === undefined ? ((await published?.keysFor(keyId)) ?? []) : [key];
   if (keys.length > 0) return keys;
   const known = [...staticKeys.keys(), ...(published === null ? [] : ["the provider's signing keys"])];
-  throw new Error(`unknown key id, expected one of ${known.join(', ')}`);
+  const text = `unknown key id, expected one of ${known.join(', ')}`;
+  throw published?.hasFailed === true ? new KeysUnavailable(text) : new Error(text);
 }
 
 function noteUnusedFields({ config, onNote }: BackendContext<Oauth2Settings>): void {

@@ -1,7 +1,10 @@
 /** Mail that the node receives. */
 import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
+import { createServer as createTcpServer } from 'node:net';
 import { test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
+import { serve } from '../../plugin-host/tasks/connector.ts';
 import { version1 } from '../../support/proxy-headers.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { amqpClient } from '../management/objects/support.ts';
@@ -26,9 +29,10 @@ test('a mail becomes a persistent message, and each refusal has its code and is 
       { Subject: 'Grüße', 'smtp-from': 'anna@example.org', 'smtp-peer': '127.0.0.1', 'smtp-to': 'in@example.com' },
     ],
   );
-  for (const address of ['in@other.test', 'unbound@example.com', 'in@none.test', 'in@[127.0.0.1]', 'postmaster']) {
+  for (const address of ['in@other.test', 'unbound@example.com', 'in@[127.0.0.1]', 'postmaster']) {
     assert.deepEqual(await client.say(MAIL, rcpt(address), 'DATA', 'RSET'), [250, 550, 503, 250], address);
   }
+  assert.deepEqual(await client.say(MAIL, rcpt('in@none.test'), 'RSET'), [250, 451, 250], 'a missing exchange');
 
   for (const bytes of [200_001, 1_000_000]) assert.equal(await client.send('x'.repeat(bytes - 2)), 552);
   assert.deepEqual(await client.say(`${MAIL} SIZE=200001`), [552]);
@@ -88,6 +92,40 @@ test('logins, permissions and connection limits apply in the vhost of each recip
   assert.deepEqual(await (await SmtpClient.after(t, port)).say(auth()), [454]);
   await guest.say('QUIT');
   await eventually(0, names);
+});
+
+test('a login backend that does not answer causes temporary codes, and one that denies permanent codes', async (t) => {
+  let faulty = { path: '', status: 0 };
+  const backend = createServer(({ url = '' }, response) =>
+    url.startsWith(`/${faulty.path}?`) ? response.writeHead(faulty.status).end('deny') : response.end('allow'),
+  );
+  const url = `http://127.0.0.1:${await serve(t, backend)}`;
+  const paths = ['user', 'vhost', 'resource', 'topic'].map((path) => [`auth_http.${path}_path`, `${url}/${path}`]);
+  const backends = { 'auth_backends.1': 'internal', 'auth_backends.2': 'http', 'auth_http.http_method': 'get' };
+  const { port } = await startEmail(t, {}, { ...backends, ...Object.fromEntries(paths) });
+  for (const [path, status, codes] of [
+    ['user', 503, [454]],
+    ['user', 200, [535]],
+    ['vhost', 503, [454]],
+    ['vhost', 200, [535]],
+    ['resource', 503, [235, 250, 451]],
+    ['resource', 200, [235, 250, 550]],
+    ['topic', 503, [235, 250, 451]],
+    ['topic', 200, [235, 250, 550]],
+  ] as const) {
+    faulty = { path, status };
+    const client = await SmtpClient.after(t, port);
+    const [login, sender, recipient] = await client.say(auth(`${path}-${status}`, 'pw'), MAIL, rcpt());
+    assert.deepEqual(login === 235 ? [login, sender, recipient] : [login], codes, `${path} ${status}`);
+  }
+});
+
+test('an LDAP server that does not answer causes a temporary code', async (t) => {
+  const silent = createTcpServer((socket) => socket.destroy());
+  const ldap = { 'auth_ldap.servers.1': '127.0.0.1', 'auth_ldap.port': await serve(t, silent) };
+  const { port } = await startEmail(t, {}, { 'auth_backends.1': 'internal', 'auth_backends.2': 'ldap', ...ldap });
+  const client = await SmtpClient.after(t, port);
+  assert.deepEqual(await client.say(auth('anna', 'pw')), [454]);
 });
 
 test('without logins, clients act as the default user, from the address in the PROXY header', async (t) => {
