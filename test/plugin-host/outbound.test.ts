@@ -109,18 +109,21 @@ test('a name is resolved once, and its addresses are tried in their order', asyn
   );
 });
 
-test('16 connections are opened at once, and each has 10 s', async () => {
-  const { connect, expire, sockets } = guard();
-  const done = ['unanswered', ...Array(19).fill(SILENT)].map((host) =>
+test('16 connections to one server are opened at once, each has 10 s, and other servers do not wait', async () => {
+  const { connect, expire, sockets, resolved } = guard();
+  const done = [...Array(19).fill('unanswered'), ...Array(19).fill(SILENT)].map((host) =>
     assert.rejects(connect(host), /within 10 s|reset/),
   );
   await turn();
-  assert.equal(sockets.length, 15);
+  assert.deepEqual([sockets.length, resolved], [16, ['unanswered']]);
+  void connect('db');
+  await turn();
+  assert.equal(sockets.splice(16).length, 1);
   sockets[3]!.destroy(new Error('reset'));
   await Promise.all([expire(10_000), ...done]);
   assert.deepEqual(
     sockets.map(({ destroyed }) => destroyed),
-    Array(16).fill(true),
+    Array(17).fill(true),
   );
   await connect('db');
 });

@@ -15,6 +15,7 @@ import { isAmong, type OutboundRules } from '../outbound-rules.ts';
 
 /** Includes the connections that wait or are being opened. */
 const CONNECTIONS_MAX = 2000;
+/** For each server, so that a silent one delays no other. */
 const OPENING_MAX = 16;
 /** For waiting, resolving and connecting together. */
 const TIME_LIMIT_MS = 10_000;
@@ -52,8 +53,10 @@ export class Outbound {
   private readonly network: OutboundNetwork;
   private readonly timers: Timers;
   private count = 0;
-  /** The start functions of the connections that are not open yet. The first OPENING_MAX have been called. */
-  private readonly line: (() => void)[] = [];
+  /** By server, the start functions of the connections that are not open yet. The first OPENING_MAX have been called. */
+  private readonly lines = new Map<string, (() => void)[]>();
+  /** Connections share the pending lookup of a name, because each lookup occupies one of few threads. */
+  private readonly lookups = new Map<string, Promise<readonly string[]>>();
 
   constructor(rules: OutboundRules, network: OutboundNetwork, timers: Timers) {
     this.rules = rules;
@@ -84,7 +87,7 @@ export class Outbound {
     );
     const target = { host: parseHost(host)!, port, isFromClient: isFromClient !== false };
     try {
-      const socket = await this.inLine(() => this.open(target, life.signal), life.signal);
+      const socket = await this.inLine(`${target.host}:${port}`, () => this.open(target, life.signal), life.signal);
       return socket.once('close', end);
     } catch (error) {
       end(); // a refusal, or a fault of the network
@@ -94,16 +97,19 @@ export class Outbound {
     }
   }
 
-  private inLine(open: () => Promise<Socket>, signal: AbortSignal): Promise<Socket> {
+  private inLine(server: string, open: () => Promise<Socket>, signal: AbortSignal): Promise<Socket> {
+    const line = this.lines.get(server) ?? [];
+    this.lines.set(server, line);
     let start = (): void => {};
     return new Promise<Socket>((resolve, reject) => {
       start = () => void (signal.aborted || open().then(resolve, reject));
       signal.addEventListener('abort', () => reject(signal.reason));
-      if (this.line.push(start) <= OPENING_MAX) start();
+      if (line.push(start) <= OPENING_MAX) start();
     }).finally(() => {
-      const index = this.line.indexOf(start);
-      this.line.splice(index, 1);
-      if (index < OPENING_MAX) this.line[OPENING_MAX - 1]?.();
+      const index = line.indexOf(start);
+      line.splice(index, 1);
+      if (line.length === 0) this.lines.delete(server);
+      if (index < OPENING_MAX) line[OPENING_MAX - 1]?.();
     });
   }
 
@@ -145,6 +151,9 @@ export class Outbound {
   }
 
   private async addressesOf(host: string): Promise<readonly string[]> {
-    return isIP(host) === 0 ? this.network.resolve(host) : [host];
+    if (isIP(host) !== 0) return [host];
+    const addresses = this.lookups.get(host) ?? this.network.resolve(host).finally(() => this.lookups.delete(host));
+    this.lookups.set(host, addresses);
+    return addresses;
   }
 }
