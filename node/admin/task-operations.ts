@@ -1,7 +1,7 @@
 /** What operators see of the tasks of plugins. `node/plugin-host/tasks` implements it. */
 import type { TaskName, TaskReport } from '../plugin-api/index.ts';
 
-export const TASK_STATES = ['unassigned', 'waiting', 'starting', 'running', 'failed'] as const;
+export const TASK_STATES = ['unassigned', 'waiting', 'starting', 'running', 'blocked', 'failed'] as const;
 export type TaskState = TaskReport['state'];
 
 /** For this long, an error or a dropped copy is reported as a current problem. */
@@ -15,6 +15,13 @@ export interface TaskQuery extends Partial<TaskName> {
 export interface TaskStatus extends TaskReport {
   /** True if `dropped` has grown recently. */
   readonly isDropping: boolean;
+  /** True while its destination takes no messages. */
+  readonly isBlocked?: boolean;
+}
+
+/** Returns the state for operators. For plugins, and in the API of links as in RabbitMQ, a blocked task is `running`. */
+export function shownState({ state, isBlocked }: TaskStatus): (typeof TASK_STATES)[number] {
+  return state === 'running' && isBlocked === true ? 'blocked' : state;
 }
 
 export interface LocalTaskStatus extends TaskStatus {

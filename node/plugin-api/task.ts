@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 import type { Definitions } from './definitions.ts';
 import type { Binding, Exchange, Fields, Properties } from './exchange.ts';
 import type { Broker, BrokerOptions } from './link.ts';
-import type { DeliveryHandler, OutgoingMessage, PublishOutcome } from './listener.ts';
+import type { Delivery, OutgoingMessage, PublishOutcome } from './listener.ts';
 import type { Json } from './operation.ts';
 
 export interface TaskName {
@@ -95,10 +95,26 @@ export interface Task extends TaskName {
   hasDemand(queue: string): Promise<boolean>;
   /** Adds to `TaskPlan.detail` for the rest of this run. */
   describe(detail: TaskDetail): void;
-  /** Consumes a queue of the vhost. The run fails if the queue is missing, deleted or unavailable. */
-  consume(queue: string, options: { readonly prefetch: number }, onDelivery: DeliveryHandler): void;
+  /** Consumes a queue of the vhost. Deliveries pause at 32 MiB. The run fails if the queue is missing, deleted or unavailable. */
+  consume(
+    queue: string,
+    options: { readonly prefetch: number },
+    onDelivery: (delivery: TaskDelivery) => Promise<void> | void,
+  ): void;
   /** Answers `host.askTask`, within 5 s. If `answer` throws, the caller gets its message, and the run continues. */
   onRequest(answer: (request: Json) => Promise<Json> | Json): void;
+}
+
+export interface TaskDelivery extends Delivery {
+  /** Identifies the message in its queue. It is the same after `postpone`. */
+  readonly position: number;
+  /**
+   * Replaces `settle`: the message is delivered again after the delay, and the delivery limit does not count that. Until
+   * then, it counts towards the prefetch, but does not pause deliveries by its size. Keep no reference to it.
+   *
+   * The node keeps 8 MiB of postponed messages. Further ones return through their queue, whose TTL and length limit apply.
+   */
+  postpone(delayMs: number): void;
 }
 
 export interface OutboundAddress {

@@ -71,6 +71,19 @@ test('every view has the tasks, and users see only those of their virtual hosts'
   ]);
 });
 
+test('a task whose messages wait for an alarm is shown as blocked', async (t) => {
+  const { declare, control, api, explain, scrape } = await start(t);
+  const task = await declare('x');
+  const states = () => api.ok('GET', '/api/tasks?columns=state');
+  await control('set_vm_memory_high_watermark 0');
+  const published = task.publish({ routingKey: '', body: 'a' });
+  await eventually([{ state: 'blocked' }], states);
+  assert.deepEqual(await scrape('/metrics'), ['warren_tasks{state="blocked"} 1']);
+  assert.ok((await explain('exchange/%2F/x')).includes('problem task-blocked'));
+  await control('set_vm_memory_high_watermark 0.9');
+  assert.deepEqual([await published, await states()], ['confirmed', [{ state: 'running' }]]);
+});
+
 test('a stored message is explained with its task, and never as unroutable', async (t) => {
   const { declare, channel, send, explain, scrape } = await start(t);
   await declare('x', { base: 'direct' });

@@ -1,6 +1,6 @@
 /** The list of tasks for warrenctl. `/api/tasks` has the same rows, for the virtual hosts of its user. */
 import type { JsonObject } from '../../../proto/base/json.ts';
-import type { TaskStatus } from '../task-operations.ts';
+import { shownState, type TaskStatus } from '../task-operations.ts';
 import { type CoreOperation, VHOST } from './declaration.ts';
 
 export const listTasks: CoreOperation = {
@@ -14,7 +14,17 @@ export const listTasks: CoreOperation = {
 };
 
 export function taskJson(task: TaskStatus): JsonObject {
-  const { vhost, name, kind, state, node, counters, gauges, lastError, lastErrorAtMs } = task;
+  const { vhost, name, kind, node, counters, gauges, lastError, lastErrorAtMs } = task;
   const time = lastErrorAtMs === null ? null : new Date(lastErrorAtMs).toISOString();
-  return { vhost, name, kind, state, node, counters, gauges, last_error: lastError, last_error_at: time };
+  return {
+    vhost,
+    name,
+    kind,
+    state: shownState(task),
+    node,
+    counters,
+    gauges,
+    last_error: lastError,
+    last_error_at: time,
+  };
 }

@@ -1,6 +1,6 @@
 /** Explains a task of a plugin: why it does not run, and whether it loses messages. Pure. */
 import { duration } from '../../base/words.ts';
-import { TASK_RECENT_MS, type TaskStatus } from '../task-operations.ts';
+import { shownState, TASK_RECENT_MS, type TaskStatus } from '../task-operations.ts';
 import { type Finding, note, problem, warning } from './finding.ts';
 
 /** The kind of such a task is the exchange type. Other tasks cannot have that prefix. */
@@ -18,7 +18,9 @@ export function explainTask(task: TaskStatus, wallMs: number): Finding[] {
   return [state, problem('task-dropping', text, [`dropped so far: ${task.counters.dropped}`], advice)];
 }
 
-function explainState(subject: string, { state, node, lastError }: TaskStatus, errorAgeMs: number): Finding {
+function explainState(subject: string, task: TaskStatus, errorAgeMs: number): Finding {
+  const { node, lastError } = task;
+  const state = shownState(task);
   if (state === 'unassigned') {
     const advice = 'A task needs a node that has its plugin enabled, is not drained, and reaches the majority.';
     return problem('task-unassigned', `${subject} runs on no node: ${lastError}.`, [], advice);
@@ -31,6 +33,10 @@ function explainState(subject: string, { state, node, lastError }: TaskStatus, e
   if (state === 'failed') {
     const advice = 'Check its settings and the system that it connects to. The task keeps retrying.';
     return problem('task-failed', `${subject} has failed on node '${node}'.`, evidence, advice);
+  }
+  if (state === 'blocked') {
+    const advice = 'Look for an alarm, or for a full or unavailable queue among its destinations.';
+    return problem('task-blocked', `${subject} cannot pass on its messages on node '${node}'.`, evidence, advice);
   }
   const text = `${subject} is ${state} on node '${node}'`;
   if (lastError === null || errorAgeMs >= TASK_RECENT_MS) return note('task', `${text}.`, evidence);

@@ -32,6 +32,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'slow-process': 'Overloaded',
     'stalled-disk': 'Disk stalled',
     'store-down': 'Unavailable',
+    'task-blocked': 'Task blocked',
     'task-dropping': 'Losing messages',
     'task-failed': 'Task failed',
     'task-unassigned': 'Not running',

@@ -4,9 +4,12 @@ import type { Task } from '../../plugin-api/index.ts';
 
 /** Pause between two checks of a false condition. A lease is often missing for only a few milliseconds. */
 const RETRY_MS = 5;
+/** After this many checks without an effect, the run counts as blocked. */
+const BLOCKED_CHECKS = 200;
 
 export class Line {
-  private readonly run: Pick<Task, 'after' | 'signal'>;
+  private readonly run: Pick<Task, 'after' | 'signal'> & { readonly blockedLines: Set<Line> };
+  private idleChecks = 0;
   private readonly waiting = new RingQueue<{ readonly isOpen: () => boolean; readonly effect: () => void }>();
 
   constructor(run: Line['run']) {
@@ -22,10 +25,14 @@ export class Line {
   }
 
   private readonly resume = (): void => {
+    this.idleChecks++;
     for (let next = this.waiting.peek(); next?.isOpen() === true; next = this.waiting.peek()) {
       next.effect();
       this.waiting.shift();
+      this.idleChecks = 0;
     }
+    if (this.idleChecks >= BLOCKED_CHECKS) this.run.blockedLines.add(this);
+    else this.run.blockedLines.delete(this);
     if (this.waiting.length > 0) this.run.after(RETRY_MS, this.resume);
   };
 }

@@ -2,31 +2,33 @@
  * The consumer of a task. It continues with the next leader of its queue; any other end of the subscription fails the
  * run. Deliveries wait for a microtask, so that the plugin is never called from inside a queue.
  */
+import { hasFeature } from '../../../cluster/metadata/features.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type {
-  CancelReason,
-  ConsumerSink,
-  HolderId,
-  Queue,
-  QueueReply,
+import {
+  type CancelReason,
+  type ConsumerSink,
+  type HolderId,
+  type Queue,
+  type QueueReply,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
 import type { QueueDestination } from '../../broker/vhost.ts';
-import type { Delivery } from '../../plugin-api/index.ts';
+import type { TaskDelivery } from '../../plugin-api/index.ts';
 import { invalid, outcomeOf } from '../listener/values.ts';
 import type { TaskRun } from './task-run.ts';
 
 const PREFETCH_MAX = 65_535;
+/** Postponed messages stay in memory up to this size. Further ones are read from their queue again. */
+const POSTPONED_BYTES_MAX = 8 * 1024 * 1024;
 const ENDS: Readonly<Record<CancelReason, string>> = {
   'queue-deleted': 'was deleted',
   failover: 'has moved',
   unavailable: 'is unavailable',
 };
 
-export interface Held extends Pick<Delivery, 'isRedelivered' | 'settle'> {
+export interface Held extends Pick<TaskDelivery, 'isRedelivered' | 'position' | 'settle' | 'postpone'> {
   readonly message: Message;
   readonly epoch: number;
-  readonly position: number;
 }
 
 export class TaskConsumer implements ConsumerSink {
@@ -35,9 +37,10 @@ export class TaskConsumer implements ConsumerSink {
   private readonly limits: { readonly prefetch: number; readonly bytesMax: number };
   private readonly handler: (held: Held) => unknown;
   private readonly holder: HolderId;
-  /** By position. */
-  private readonly held = new Map<number, Held>();
+  /** The epochs of the unsettled messages, by position. */
+  private readonly epochs = new Map<number, number>();
   private heldBytes = 0;
+  private postponedBytes = 0;
   private arrived: Held[] = [];
 
   constructor(run: TaskRun, limits: TaskConsumer['limits'], handler: TaskConsumer['handler']) {
@@ -78,17 +81,25 @@ export class TaskConsumer implements ConsumerSink {
 
   onDelivery(_holder: HolderId, epoch: number, position: number, message: Message, isRedelivered: boolean): void {
     // A new leader delivers a held message again if it has learned of the holder too late.
-    if (this.held.get(position)?.epoch === epoch) return;
+    if (this.epochs.get(position) === epoch) return;
     message.own();
+    this.epochs.set(position, epoch);
+    this.addBytes(message.memoryBytes);
+    this.hold(epoch, position, message, isRedelivered);
+  }
+
+  private hold(epoch: number, position: number, message: Message, isRedelivered: boolean): void {
     let isSettled = false;
     const settle: Held['settle'] = (name) => {
       const outcome = outcomeOf(name);
-      if (!isSettled) this.run.act(() => this.settle(held, outcome));
+      if (!isSettled) this.run.act(() => this.settle(epoch, position, outcome, message.memoryBytes));
       isSettled = true;
     };
-    const held = { message, epoch, position, isRedelivered, settle };
-    this.held.set(position, held);
-    this.addBytes(message.memoryBytes);
+    const postpone = (delayMs: number): void => {
+      if (!isSettled) this.postpone(held, delayMs);
+      isSettled = true;
+    };
+    const held: Held = { message, epoch, position, isRedelivered, settle, postpone };
     if (this.arrived.push(held) === 1) queueMicrotask(this.passOn);
   }
 
@@ -106,10 +117,32 @@ export class TaskConsumer implements ConsumerSink {
     for (const held of arrived) this.run.guard(() => this.handler(held));
   };
 
-  private settle(held: Held, outcome: SettleOutcome): void {
-    if (this.held.get(held.position) === held) this.held.delete(held.position);
-    this.queue?.settle(this.holder, held.epoch, held.position, outcome);
-    this.addBytes(-held.message.memoryBytes);
+  private postpone({ epoch, position, message, isRedelivered }: Held, delayMs: number): void {
+    const bytes = message.memoryBytes;
+    // A stream takes no message back, and nodes without the feature do not know the outcome `unsent`.
+    const canReturn =
+      this.queue?.definition.type !== 'stream' && hasFeature(this.run.context.metadata.view, 'amqp_1_0');
+    if (canReturn && this.postponedBytes + bytes > POSTPONED_BYTES_MAX) {
+      this.addBytes(-bytes);
+      this.returnAfter(delayMs, epoch, position);
+      return;
+    }
+    this.postponedBytes += bytes;
+    this.run.after(delayMs, () => {
+      this.postponedBytes -= bytes;
+      this.hold(epoch, position, message, isRedelivered);
+    });
+  }
+
+  /** A separate method, so that the timer has no reference to the message. */
+  private returnAfter(delayMs: number, epoch: number, position: number): void {
+    this.run.after(delayMs, () => this.run.act(() => this.settle(epoch, position, SettleOutcome.unsent, 0)));
+  }
+
+  private settle(epoch: number, position: number, outcome: SettleOutcome, bytes: number): void {
+    if (this.epochs.get(position) === epoch) this.epochs.delete(position);
+    this.queue?.settle(this.holder, epoch, position, outcome);
+    this.addBytes(-bytes);
   }
 
   private addBytes(bytes: number): void {

@@ -164,6 +164,7 @@ export class TaskReports implements TaskOperations {
       counters,
       gauges,
       isDropping: inlets.some(({ droppedAtMs }) => broker.clock.monotonicMs() - droppedAtMs < TASK_RECENT_MS),
+      ...(task?.run?.isBlocked === true && { isBlocked: true }),
       isElsewhere: task === undefined && record !== null && isOwnerUp(metadata.view, record),
     };
   }

@@ -29,6 +29,7 @@ export class TaskRun implements api.Task {
   readonly context: TaskContext;
   readonly gauges = new Map<string, () => Promise<number> | number>();
   answer: ((request: api.Json) => Promise<api.Json> | api.Json) | null = null;
+  readonly blockedLines = new Set<Line>();
   private readonly owner: RunOwner;
   private readonly ending = new AbortController();
   readonly signal: AbortSignal = this.ending.signal;
@@ -46,6 +47,10 @@ export class TaskRun implements api.Task {
     this.name = name;
     this.owner = owner;
     setMaxListeners(0, this.signal);
+  }
+
+  get isBlocked(): boolean {
+    return this.blockedLines.size > 0;
   }
 
   readonly mayAct = (): boolean => !this.isOver && this.owner.mayAct();
@@ -159,13 +164,13 @@ export class TaskRun implements api.Task {
     this.detail = { ...this.detail, ...detail };
   }
 
-  consume(queue: string, { prefetch }: { readonly prefetch: number }, onDelivery: api.DeliveryHandler): void {
+  consume(...[queue, { prefetch }, onDelivery]: Parameters<api.Task['consume']>): void {
     const destination = this.context.broker.topology.vhosts.get(this.vhost)?.queues.get(queue);
     const what = resourceText('queue', queue, this.vhost);
     if (destination === undefined) throw new Error(`no ${what}`);
     if (destination.queue.definition.isExclusive) throw new Error(`${what} is exclusive`);
-    new TaskConsumer(this, { prefetch, bytesMax: CONSUMED_BYTES_MAX }, ({ message, isRedelivered, settle }) =>
-      onDelivery({ ...contentOf(message), isRedelivered, settle }),
+    new TaskConsumer(this, { prefetch, bytesMax: CONSUMED_BYTES_MAX }, ({ message, epoch: _, ...rest }) =>
+      onDelivery({ ...contentOf(message), ...rest }),
     ).subscribe(destination);
   }
 

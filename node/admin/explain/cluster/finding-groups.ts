@@ -26,6 +26,7 @@ const URGENT_CODES: readonly string[] = [
   'task-unassigned',
   'task-failed',
   'task-dropping',
+  'task-blocked',
   'wrong-binding',
   'dead-letter-exchange-missing',
   'dead-letters-unroutable',

@@ -1,12 +1,12 @@
 /** The metrics of the tasks of plugins. A node reports the tasks that it owns, and those without a running owner. */
-import { type LocalTaskStatus, TASK_STATES } from '../../../admin/task-operations.ts';
+import { type LocalTaskStatus, shownState, TASK_STATES } from '../../../admin/task-operations.ts';
 import { counter, gauge } from '../../../base/metric.ts';
 import type { Labels, Metric, Sample } from '../../../plugin-api/metric.ts';
 
 export function taskTotals(tasks: readonly LocalTaskStatus[]): Metric[] {
   const byState = TASK_STATES.map((state) => ({
     labels: { state },
-    value: tasks.filter((task) => task.state === state && !task.isElsewhere).length,
+    value: tasks.filter((task) => shownState(task) === state && !task.isElsewhere).length,
   }));
   const dropping = tasks.filter(({ isDropping }) => isDropping);
   return [
@@ -25,7 +25,7 @@ export function taskMetrics(tasks: readonly LocalTaskStatus[]): Metric[] {
     tasks.flatMap((task) =>
       Object.entries(valuesOf(task)).map(([key, value]) => ({ labels: { ...labelsOf(task), [label]: key }, value })),
     );
-  const states = samples('state', ({ state, isElsewhere }) => (isElsewhere ? {} : { [state]: 1 }));
+  const states = samples('state', (task) => (task.isElsewhere ? {} : { [shownState(task)]: 1 }));
   const events = samples('counter', ({ counters }) => counters);
   const values = samples('gauge', ({ gauges }) => gauges);
   return [

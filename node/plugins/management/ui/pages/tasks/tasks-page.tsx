@@ -8,7 +8,14 @@ import { formatCount, formatTime } from '../../format.ts';
 import { inVhost, selectedVhost, vhostNames, vhostOption } from '../../state/preferences.ts';
 import { NameLink } from '../exchanges/names.tsx';
 
-const TONES = { unassigned: 'bad', waiting: 'warn', starting: null, running: null, failed: 'bad' } as const;
+const TONES = {
+  unassigned: 'bad',
+  waiting: 'warn',
+  starting: null,
+  running: null,
+  blocked: 'warn',
+  failed: 'bad',
+} as const;
 
 interface Task {
   readonly vhost: string;
