@@ -1,23 +1,9 @@
-/** The connection of one task to the relay. It is opened when needed, and tells refused mails from faults of the relay. */
+/** One connection of a task to the relay. It is opened when needed. */
 import { readFile } from 'node:fs/promises';
 import SMTPConnection from 'nodemailer/lib/smtp-connection';
 import type { Task } from '../../plugin-api/index.ts';
+import { type MailRefusal, refusalOf } from './replies.ts';
 import type { EmailSettings, Outbox } from './settings.ts';
-
-export interface MailRefusal {
-  /** `unauthorized` concerns the client or the sender, but may not apply to other recipients. */
-  readonly kind: 'temporary' | 'permanent' | 'unauthorized';
-  readonly reply: string;
-}
-
-/** The relay is closing, accepts no mail, has lost track of the dialogue, or wants TLS or a login. */
-const RELAY_CODES = [421, 503, 521, 530, 534, 535, 538];
-/**
- * Relays often refuse the client or the sender only after the recipient, and with the same codes as a recipient. The
- * numbers are the enhanced codes for a bad sender, an exhausted quota and a sender that the login may not use.
- */
-const UNAUTHORIZED =
-  /\b(relay(ing)? (access|denied|not|prohibited)|(to|not) relay|client host|sender|authenticat\w+|not verified)\b|^\d+.5\.(1\.[78]|4\.5|7\.60) /i;
 
 export class Relay {
   private readonly task: Task;
@@ -62,11 +48,11 @@ export class Relay {
   async send(to: string, mail: Buffer): Promise<MailRefusal | null> {
     const connection = await this.open();
     await this.task.whenOwner();
-    const envelope = { from: this.outbox.sender, to: [to], use8BitMime: true };
+    const envelope = { from: this.outbox.sender, to: [to], size: mail.length, use8BitMime: true };
     return call(connection, (done) => connection.send(envelope, mail, done)).then(
       () => null,
       async (error: SMTPConnection.SMTPError) => {
-        const refusal = refusalOf(error);
+        const refusal = refusalOf(error, envelope.from, to);
         if (refusal === null) throw error;
         await call(connection, (done) => connection.reset(done)).catch(() => this.close());
         return refusal;
@@ -78,19 +64,6 @@ export class Relay {
     this.connection?.close();
     this.connection = null;
   }
-}
-
-/** Returns null if the error does not concern the mail. MAIL FROM never does, because it is the same for all. */
-function refusalOf({ command, responseCode = 0, response }: SMTPConnection.SMTPError): MailRefusal | null {
-  if ((command !== 'RCPT TO' && command !== 'DATA') || responseCode < 400 || RELAY_CODES.includes(responseCode))
-    return null;
-  const reply = `${response}`;
-  const withoutAddresses = reply
-    .split(/\s/)
-    .filter((word) => !word.includes('@'))
-    .join(' ');
-  if (UNAUTHORIZED.test(withoutAddresses)) return { kind: 'unauthorized', reply };
-  return { kind: responseCode < 500 ? 'temporary' : 'permanent', reply };
 }
 
 /** Waits for a call of the library, which reports some faults only as events. */

@@ -45,6 +45,37 @@ test('4xx is retried while other mail is sent, and only a 5xx about the mail is 
   for (const to of ['sender@a.test', 'spam@a.test', 'a@a.test,b@a.test']) assert.equal(`${(await get()).content}`, to);
 });
 
+test('refused mails of any size block no other mail, and are sent when the relay takes them', async (t) => {
+  const { keys, mails, refusals } = await startRelay(t);
+  const { channel, send, shows, countOf } = await startSending(t, keys);
+  const large = ['a', 'b', 'c', 'd', 'e'].map((name) => `${name}@far.test`);
+  for (const to of large) {
+    refusals.set(`RCPT ${to}`, to < 'c' ? '450 4.2.0 greylisted' : '554 5.7.1 Relay access denied');
+    // A multipart body is not encoded, which is faster.
+    channel.publish('amq.fanout', to, Buffer.alloc(9 << 20, `${to.repeat(90)}\n`), { contentType: 'multipart/mixed' });
+  }
+  send('anna');
+  await waitFor(() => mails.length === 1);
+  await shows(/"state":"failed"/);
+  refusals.delete('RCPT e@far.test');
+  for (const to of large.slice(0, -1)) refusals.set(`RCPT ${to}`, '550 5.1.1 unknown');
+  await shows(/"state":"running".*"sent":2,.*"rejected":4,.*"deferred":0/);
+  assert.ok(mails[1]!.content.length > 9 << 20 && mails[1]!.content.includes('e@far.test'.repeat(90)));
+  await eventually([4, 0], async () => [await countOf(), await countOf('out')]);
+});
+
+test('a mail above the size limit of the relay is dead-lettered, and one without an answer is overtaken', async (t) => {
+  const { keys, mails, refusals } = await startRelay(t, { disabledCommands: ['STARTTLS'], size: 1000 });
+  const { send, shows, get, countOf } = await startSending(t, keys);
+  refusals.set('RCPT slow@a.test', 'silence');
+  send('large@a.test', { headers: { Subject: 'x '.repeat(1000) } });
+  send('slow@a.test');
+  send('anna');
+  await shows(/"state":"running".*"sent":1,.*"rejected":1,"relay_faults":0/);
+  await eventually(1, countOf);
+  assert.deepEqual([`${(await get()).content}`, mails[0]!.to], ['large@a.test', 'anna@example.com']);
+});
+
 test('retry_timeout applies to a refused mail, but not to a fault of the relay', async (t) => {
   const { keys, mails, refusals } = await startRelay(t);
   const { send, shows, countOf } = await startSending(t, { ...keys, retry_timeout: 0 });

@@ -80,7 +80,7 @@ export class SmtpClient extends LineClient {
   }
 }
 
-/** `refusals` has replies such as `450 later`, by `MAIL`, `RCPT address` or `DATA address`. */
+/** `refusals` has replies such as `450 later`, by `MAIL`, `RCPT address` or `DATA address`. RCPT may also get `silence`. */
 export async function startRelay(
   context: TestContext,
   options: SMTPServerOptions = { disabledCommands: ['STARTTLS'] },
@@ -97,7 +97,9 @@ export async function startRelay(
     disableReverseLookup: true,
     onAuth: ({ username, password }, _session, done) => done(null, password === 'secret' ? { user: username } : {}),
     onMailFrom: (_address, _session, done) => done(refusalOf('MAIL')),
-    onRcptTo: ({ address }, _session, done) => done(refusalOf(`RCPT ${address}`)),
+    onRcptTo({ address }, _session, done) {
+      if (refusals.get(`RCPT ${address}`) !== 'silence') done(refusalOf(`RCPT ${address}`));
+    },
     onData(stream, { envelope: { mailFrom, rcptTo }, user, secure }, done) {
       const to = rcptTo.map(({ address }) => address).join();
       text(stream).then((content) => {
