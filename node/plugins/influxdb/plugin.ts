@@ -33,7 +33,7 @@ export const influxdb = {
         // `checkExchange` cannot know whether a policy will supply it.
         if (target.version === 2 && !target.org) return task.setOutage('InfluxDB 2 needs the setting org');
         const { Writer } = await import('./writer.ts');
-        new Writer(task, target).consume(queue);
+        new Writer(task, target, queue).start();
       },
     });
   },

@@ -18,7 +18,7 @@ export const settings = {
     default: 30_000,
     min: 100,
     max: 3_600_000,
-    summary: 'Time limit of a request in milliseconds.',
+    summary: 'Time limit of a request in milliseconds, and the pause of points that exceed a limit of the server.',
   },
   max_bytes: { type: 'integer', default: 1024 ** 3, min: 1, summary: 'Limit of the waiting points of each exchange.' },
 } as const satisfies SettingFields;

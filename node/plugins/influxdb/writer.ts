@@ -1,9 +1,11 @@
 /**
  * The task of an exchange: writes its stored messages to InfluxDB, one batch at a time. A message leaves its queue when
  * InfluxDB has stored or rejected its line. Every other result is retried within the run, which keeps the gauge visible.
+ * Points that exceed a limit of the server go to the end of the queue, so that they block no others.
  */
 import type { ExchangeQueue, StoredDelivery, Task } from '../../plugin-api/index.ts';
-import { type Answer, Client } from './client.ts';
+import { verdictOf } from './answers.ts';
+import { Client } from './client.ts';
 import { InvalidPoint, lineOf } from './line.ts';
 import type { Target } from './settings.ts';
 
@@ -18,33 +20,39 @@ const BATCH_CHARACTERS_MAX = 512 * 1024;
 const LIMITS = { prefetch: 2 * BATCH_POINTS_MAX, bytesMax: 8 * 1024 * 1024 };
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 5000;
-/** Status 400 has other causes too, such as HTTP on a port for HTTPS. They must not discard points. */
-const ABOUT_LINES = /partial write|unable to parse|parsing failed|line protocol|field type conflict|\bpoints\b/i;
-/** Versions 1 and 2 have stored all lines but this many. */
-const DROPPED = /partial write: .* dropped=(\d+)( for database: [^"]*)?"\s*\}$/;
-/** Version 3 has stored all lines but those that it lists. */
-const LISTED = /^\{\s*"error":\s*"partial write of line protocol/;
 
 export class Writer {
   private readonly task: Task;
   private readonly target: Target;
   private readonly client: Client;
   private readonly points: Point[] = [];
+  private readonly queue: ExchangeQueue;
   private isWriting = false;
+  private progressAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(task: Task, target: Target) {
+  constructor(task: Task, target: Target, queue: ExchangeQueue) {
+    this.queue = queue;
     this.task = task;
     this.target = target;
     this.client = new Client(task, target);
     for (const name of ['written', 'invalid', 'rejected']) task.count(name, 0);
   }
 
-  consume(queue: ExchangeQueue): void {
-    queue.consume(LIMITS, (delivery) => {
-      this.encode(delivery);
-      if (!this.isWriting) this.task.after(0, () => this.writeAll());
-      this.isWriting = true;
+  start(): void {
+    this.queue.consume(LIMITS, (delivery) => {
+      // Only a postponed point has come to the queue later than it was stored.
+      if (delivery.queuedAtMs <= delivery.storedAtMs) this.add(delivery);
+      else
+        this.task.after(Math.max(0, delivery.queuedAtMs + this.target.timeout - this.task.nowMs()), () =>
+          this.add(delivery),
+        );
     });
+  }
+
+  private add(delivery: StoredDelivery): void {
+    this.encode(delivery);
+    if (!this.isWriting) this.task.after(0, () => this.writeAll());
+    this.isWriting = true;
   }
 
   private encode(delivery: StoredDelivery): void {
@@ -71,44 +79,47 @@ export class Writer {
     this.isWriting = false;
   }
 
-  /** Halves a refused batch until the number of rejected lines is known. Lines that are written twice are one point. */
+  /** Halves a refused batch until the fate of its lines is known. Lines that are written twice are one point. */
   private async write(batch: readonly Point[]): Promise<void> {
-    const refusal = await this.send(batch.map(({ line }) => line).join('\n'));
+    const { task } = this;
+    const { verdict, problem } = await this.send(batch.map(({ line }) => line).join('\n'));
     let rejected = 0;
-    if (refusal !== null) {
-      rejected = batch.length === 1 ? 1 : Math.min(batch.length, rejectedCountOf(refusal));
-      if (rejected === 0) {
+    if (verdict.type !== 'stored') {
+      rejected = batch.length === 1 ? 1 : Math.min(batch.length, verdict.count);
+      if (rejected === 0 || (verdict.type === 'limited' && rejected < batch.length)) {
         await this.write(batch.slice(0, batch.length >> 1));
         return this.write(batch.slice(batch.length >> 1));
       }
-      this.task.warn(`InfluxDB has rejected a point: status ${refusal.status} ${refusal.text}`);
+      if (verdict.type === 'limited') return this.postpone(batch, problem);
+      task.warn(`InfluxDB has rejected a point: ${problem}`);
     }
-    this.task.count('rejected', rejected);
-    this.task.count('written', batch.length - rejected);
+    this.progressAtMs = task.nowMs();
+    task.setOutage(null);
+    task.count('rejected', rejected);
+    task.count('written', batch.length - rejected);
     for (const { delivery } of batch) delivery.settle();
   }
 
-  /** Repeats the request until InfluxDB decides about the lines. Returns null if it has stored all of them. */
-  private async send(lines: string): Promise<Answer | null> {
+  /** Moves the points to the end of the queue. */
+  private async postpone(batch: readonly Point[], problem: string): Promise<void> {
+    const { task } = this;
+    const text = `points wait for a limit of InfluxDB: ${problem}`;
+    if (task.nowMs() - this.progressAtMs >= this.target.timeout) task.setOutage(text);
+    else task.warn(text);
+    await Promise.all(batch.map(({ delivery }) => this.queue.add(delivery)));
+    for (const { delivery } of batch) delivery.settle();
+  }
+
+  /** Repeats the request until InfluxDB decides about the lines. */
+  private async send(lines: string) {
     const { task, target } = this;
     for (let pauseMs = RETRY_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
       const answer = await this.client.write(lines).catch((fault: Error) => fault.message);
-      if (typeof answer !== 'string' && isFinal(answer)) {
-        task.setOutage(null);
-        return answer.status === 204 ? null : answer;
-      }
       const problem = typeof answer === 'string' ? answer : `status ${answer.status} ${answer.text}`;
+      const verdict = typeof answer === 'string' ? null : verdictOf(answer);
+      if (verdict !== null && verdict.type !== 'outage') return { verdict, problem };
       task.setOutage(`InfluxDB at ${target.host}:${target.port}: ${problem}`);
       await new Promise<void>((resolve) => task.after(pauseMs, resolve));
     }
   }
-}
-
-/** Returns 0 unless the answer says that the other lines are stored. */
-function rejectedCountOf({ text }: Answer): number {
-  return LISTED.test(text) ? text.split('"line_number":').length - 1 : Number(DROPPED.exec(text)?.[1] ?? 0);
-}
-
-function isFinal({ status, text }: Answer): boolean {
-  return status === 204 || status === 413 || status === 422 || (status === 400 && ABOUT_LINES.test(text));
 }

@@ -11,17 +11,18 @@ import { eventually } from '../../support/wait-for.ts';
 const TYPE = 'x-influxdb-storage';
 const ALLOW = { 'warren.outbound.allow': '127.0.0.1' };
 
-/** Refuses the measurement `bad`. Status 0 stores the lines without answering. */
+/** Refuses one measurement. Status 0 stores the lines without answering. */
 class Mock {
   readonly requests = new Set<string>();
   readonly stored = new Set<string>();
   lineCount = 0;
   status = 204;
+  refused = 'bad';
   refusal = { status: 400, isPartial: false, body: {} };
 
   readonly listener: RequestListener = async (request, response) => {
     const lines = (await text(request).catch(() => 'bad')).split('\n');
-    const good = lines.filter((line) => !line.startsWith('bad'));
+    const good = lines.filter((line) => !line.startsWith(this.refused));
     const { status, isPartial, body } = this.refusal;
     this.requests.add(`${request.method} ${request.url} ${request.headers.authorization}`);
     this.lineCount += lines.length;
@@ -100,6 +101,46 @@ test('points wait up to the limit during an outage, and later runs repeat the sa
   mock.status = 204;
   await db.expectTask({ state: 'running', waiting: 0, written: 3 });
   assert.equal(mock.stored.size, 3);
+});
+
+test('a limit of the server discards no point, and the points that exceed it block no others', async (t) => {
+  const mock = new Mock();
+  const db = await startConnector(t, TYPE, { port: await serve(t, createServer(mock.listener)), timeout: 300 });
+  const tables = 'Update to schema would exceed number of tables limit of 2000 tables';
+  for (const [status, isPartial, body] of [
+    [400, true, { error: 'partial write: max-series-per-database limit exceeded: (9) dropped=1' }],
+    [422, false, { error: tables, data: null }],
+    [
+      400,
+      true,
+      { error: 'partial write of line protocol occurred', data: [{ line_number: 1, error_message: tables }] },
+    ],
+  ] as const) {
+    mock.refusal = { status, isPartial, body };
+    mock.refused = 'bad';
+    await db.declare();
+    for (const key of ['a', 'bad', 'a']) db.send(key, '{"v":1}');
+    await db.expectTask({ state: 'failed', written: 2, rejected: 0, waiting: 1, lastError: /limit/ });
+    db.send('a', '{"v":1}');
+    await db.expectTask({ written: 3 });
+    mock.refused = 'none';
+    await db.expectTask({ state: 'running', written: 4, rejected: 0, waiting: 0 });
+  }
+  assert.equal(mock.stored.size, 12);
+});
+
+test('status 422 discards no point unless the answer blames a line', async (t) => {
+  const mock = new Mock();
+  const db = await startConnector(t, TYPE, { port: await serve(t, createServer(mock.listener)), version: 3 });
+  await db.declare();
+  for (const [index, error] of ['Adding a new database would exceed limit of 5 databases', 'unknown'].entries()) {
+    mock.refusal = { status: 422, isPartial: false, body: { error, data: null } };
+    mock.refused = 'bad';
+    db.send('bad', '{"v":1}');
+    await db.expectTask({ state: 'failed', rejected: 0, waiting: 1, lastError: new RegExp(error) });
+    mock.refused = 'none';
+    await db.expectTask({ state: 'running', written: index + 1, waiting: 0 });
+  }
 });
 
 test('https verifies the name of the server', async (t) => {
