@@ -111,6 +111,21 @@ test('a channel that the database cannot encode does not stop the others', async
   await db.expectTask({ state: 'running', channels: 3, failures: 0, lastError: /LISTEN "注文"/ });
 });
 
+test('PgBouncer works in session mode, and its other modes are named', async (t) => {
+  const db = await start(t, { port: await postgres.startPooler(t), dbname: 'session', timeout: 2000 });
+  await db.expectTask({ state: 'running', channels: 1 });
+  await notify('orders', 'a');
+  await db.expectTask({ notifications: 1, confirmed: 1, failures: 0, lastError: null });
+  for (const [dbname, state, lastError] of [
+    ['transaction', 'failed', /PgBouncer in transaction mode/],
+    ['single', 'running', /could not check/],
+    ['statement', 'failed', /PgBouncer in transaction mode/],
+  ] as const) {
+    await db.control(`set_policy p db {"pgsql-listen-dbname":"${dbname}"}`);
+    await db.expectTask({ state, lastError });
+  }
+});
+
 test('a burst loses nothing; in a long alarm, the task keeps what it has read and disconnects', async (t) => {
   const db = await start(t, { timeout: 3000 });
   const burst = () => postgres.query("SELECT pg_notify('orders', rpad(n::text, 7000)) FROM generate_series(1, 2000) n");

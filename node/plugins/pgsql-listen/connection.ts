@@ -4,6 +4,7 @@
  *
  * Source: the PostgreSQL manual, "Frontend/Backend Protocol".
  */
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { isIP, type Socket } from 'node:net';
@@ -20,6 +21,9 @@ export interface ConnectionSink {
 }
 
 const SSL_REQUEST = Buffer.from('0000000804d2162f', 'hex');
+const TERMINATE = Buffer.from('5800000004', 'hex');
+/** Time limit for each step of the second connection of a probe. */
+const PROBE_MS_MAX = 5000;
 /** Limit of the input between two answers, without complete notifications. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
 /** Type, length, process id, and the ends of two strings. */
@@ -39,6 +43,9 @@ export class Connection {
     { setNoDelay() {}, connect: () => queueMicrotask(() => this.stream.emit('connect')) },
   );
   private answerBytes = 0;
+  private notifiedAtMs = Number.NEGATIVE_INFINITY;
+  private readonly probeChannel = `warren_probe_${randomUUID().replaceAll('-', '')}`;
+  private isProbeHeard = false;
   private isClosed = false;
 
   constructor(task: Task, server: Server, sink: ConnectionSink) {
@@ -57,7 +64,9 @@ export class Connection {
     });
     this.client.on('error', this.close).on('notification', ({ channel, payload = '' }) => {
       this.answerBytes -= NOTIFICATION_OVERHEAD_BYTES + Buffer.byteLength(channel) + Buffer.byteLength(payload);
-      sink.onNotification(channel, payload);
+      this.notifiedAtMs = task.nowMs();
+      if (channel === this.probeChannel) this.isProbeHeard = true;
+      else sink.onNotification(channel, payload);
     });
   }
 
@@ -67,12 +76,41 @@ export class Connection {
     });
   }
 
-  /** PostgreSQL answers after the notifications that it has not sent yet, so the time limit also limits the lag. */
-  ping(): Promise<void> {
-    return this.inTime(this.client.query('SELECT 1'));
+  /** Returns true if a pooler is in between: it names another process at the login than the one that answers. */
+  async ping(): Promise<boolean> {
+    const answer = this.client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid');
+    await this.inTime(answer);
+    return (await answer).rows.some(({ pid }) => pid !== Reflect.get(this.client, 'processID'));
   }
 
-  command(verb: 'LISTEN' | 'UNLISTEN', channel: string): Promise<void> {
+  /**
+   * Sends a notification on a second connection, and returns true if it does not arrive. A pooler in transaction mode
+   * accepts LISTEN, but passes on nothing between two statements.
+   */
+  async isDeaf(): Promise<boolean> {
+    this.isProbeHeard = false;
+    await this.command('LISTEN', this.probeChannel);
+    const problem = await new Promise<string | null>((resolve) => {
+      const server = { ...this.server, timeout: Math.min(this.server.timeout, PROBE_MS_MAX) };
+      const sender = new Connection(this.task, server, { onNotification() {}, onClosed: resolve });
+      void sender.open().then(async () => {
+        await sender.command('NOTIFY', this.probeChannel);
+        resolve(null);
+        sender.end('the probe is sent');
+      });
+    });
+    if (problem !== null) this.task.warn(`could not check that the pooler passes on notifications: ${problem}`);
+    await this.ping(); // its answer follows the notifications of earlier commits
+    await this.command('UNLISTEN', this.probeChannel);
+    return problem === null && !this.isProbeHeard;
+  }
+
+  end(reason: string): void {
+    this.socket?.write(TERMINATE);
+    this.close(reason);
+  }
+
+  command(verb: 'LISTEN' | 'UNLISTEN' | 'NOTIFY', channel: string): Promise<void> {
     const sql = `${verb} ${pg.escapeIdentifier(channel)}`;
     const answer = this.client.query(sql).catch((refusal: pg.DatabaseError) => {
       if (refusal.code !== UNTRANSLATABLE) throw refusal;
@@ -107,18 +145,29 @@ export class Connection {
     if (this.answerBytes > ANSWER_BYTES_MAX) this.close(`an answer has more than ${ANSWER_BYTES_MAX} bytes`);
   };
 
-  /** Closes the connection if `answer` is rejected or late. */
+  /**
+   * Closes the connection if `answer` is rejected or late. PostgreSQL answers after the notifications that it has not
+   * sent yet, so each of them extends the time limit.
+   */
   private inTime(answer: Promise<unknown>): Promise<void> {
     const { timeout } = this.server;
-    const cancel = this.task.after(timeout, () => {
+    const check = (): void => {
+      const leftMs = this.notifiedAtMs + timeout - this.task.nowMs();
+      if (leftMs > 0) {
+        cancel = this.task.after(leftMs, check);
+        return;
+      }
       const problem = this.socket?.isPaused() ? 'an alarm or a slow queue has delayed notifications' : 'no answer';
       this.close(`${problem} for ${timeout} ms`);
-    });
+    };
+    let cancel = this.task.after(timeout, check);
     return new Promise((resolve) => {
-      answer.finally(cancel).then(() => {
-        this.answerBytes = 0;
-        if (!this.isClosed) resolve();
-      }, this.close);
+      answer
+        .finally(() => cancel())
+        .then(() => {
+          this.answerBytes = 0;
+          if (!this.isClosed) resolve();
+        }, this.close);
     });
   }
 

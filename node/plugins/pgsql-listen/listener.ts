@@ -10,6 +10,10 @@ import { Connection, type ConnectionSink } from './connection.ts';
 import type { Server } from './settings.ts';
 
 const RECONNECT_MS = 500;
+/** The pause after a pooler has lost the probe, and the interval of probes while it passes them on. */
+const PROBE_MS = { afterLoss: 5000, interval: 60_000 };
+const DEAF =
+  'notifications do not arrive through this pooler, as with PgBouncer in transaction mode: use session mode, or connect directly';
 const PINGS_PER_TIMEOUT = 6;
 /** Reading pauses while the unconfirmed messages have this size. */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;
@@ -60,7 +64,7 @@ export class Listener implements ConnectionSink {
     this.listening.clear();
     this.task.setOutage(`PostgreSQL at ${this.address}: ${reason}`);
     this.onAttempted();
-    this.connectAfter(RECONNECT_MS);
+    this.connectAfter(reason === DEAF ? PROBE_MS.afterLoss : RECONNECT_MS);
   }
 
   private connectAfter(delayMs: number): void {
@@ -73,9 +77,18 @@ export class Listener implements ConnectionSink {
     const connection = new Connection(this.task, this.server, this);
     this.connection = connection;
     await connection.open();
+    let probeAtMs = 0;
     while (this.connection === connection) {
       const channels = this.channels();
       await this.follow(connection, channels);
+      const isPooled = await connection.ping();
+      if (isPooled && this.task.nowMs() >= probeAtMs) {
+        probeAtMs = this.task.nowMs() + PROBE_MS.interval;
+        if (await connection.isDeaf()) {
+          await this.follow(connection, new Map()); // the next client of the pooler would get the notifications
+          return connection.end(DEAF);
+        }
+      }
       this.task.setOutage(null);
       this.onAttempted();
       if (channels === this.audiences) await this.idle();
@@ -93,7 +106,6 @@ export class Listener implements ConnectionSink {
       await connection.command('UNLISTEN', channel);
       this.listening.delete(channel);
     }
-    await connection.ping();
   }
 
   /** Resolves when the bindings change or a ping is due. */

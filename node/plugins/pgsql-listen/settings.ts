@@ -14,7 +14,7 @@ export const settings = {
     default: 30_000,
     min: 100,
     max: 3_600_000,
-    summary: 'Milliseconds after which a connection that is silent or lags behind is closed.',
+    summary: 'Milliseconds after which a connection without an answer or a notification is closed.',
   },
 } as const satisfies SettingFields;
 

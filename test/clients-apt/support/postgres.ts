@@ -1,7 +1,10 @@
 /** A private PostgreSQL server from apt, in a temporary folder and on a free port of 127.0.0.1. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { chownSync, readdirSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
+import type { TestContext } from 'node:test';
 import pg from 'pg';
 import { freePort } from '../../support/broker/ports.ts';
 import type { TestCertificate } from '../../support/certificates.ts';
@@ -44,6 +47,33 @@ export class Postgres {
 
   async stop(): Promise<void> {
     await this.server?.stop('SIGINT');
+  }
+
+  /** Starts PgBouncer in front of the server, with one database for each of its modes. Returns its port. */
+  async startPooler(context: TestContext): Promise<number> {
+    const port = await freePort();
+    const target = `host=${this.host} port=${this.port} dbname=postgres`;
+    const lines = [
+      '[databases]',
+      ...['session', 'transaction', 'statement'].map((mode) => `${mode} = ${target} pool_mode=${mode}`),
+      `single = ${target} pool_mode=session pool_size=1`,
+      '[pgbouncer]',
+      `listen_addr = ${this.host}`,
+      `listen_port = ${port}`,
+      'unix_socket_dir =',
+      'auth_type = scram-sha-256',
+      `auth_file = ${this.file('users', `"${this.user}" "${this.password}"`)}`,
+    ];
+    const pooler = new ServerProcess('/usr/sbin/pgbouncer', [this.file('pooler.ini', lines.join('\n'))], {
+      ...this.owner,
+    });
+    context.after(() => pooler.stop('SIGQUIT'));
+    await pooler.whenReady(async () => {
+      const socket = connect(port, this.host);
+      await once(socket, 'connect');
+      socket.destroy();
+    });
+    return port;
   }
 
   /** Runs SQL in the database `postgres`, on a new connection. Returns the rows of a single statement. */

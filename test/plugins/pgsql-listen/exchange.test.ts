@@ -1,6 +1,6 @@
 /** Settings, refusals and faulty servers. test/clients-apt/postgresql.test.ts uses a real server. */
 import assert from 'node:assert/strict';
-import { createServer } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { bindingProblem } from '../../../node/plugins/pgsql-listen/bindings.ts';
 import { serverOf } from '../../../node/plugins/pgsql-listen/settings.ts';
@@ -101,4 +101,28 @@ test('a faulty server is reported, and the task recovers with the server', async
   await db.declare({ 'x-dbname': 'other' });
   await db.expectTask({ state: 'failed', lastError: /warren\.outbound\.allow/ });
   await assert.rejects(db.declare({ 'x-host': '127.0.0.1' }), /406.*warren\.outbound\.allow/);
+});
+
+test('notifications are a sign of life while the answer to a ping waits behind them', async (t) => {
+  const ready = message('Z', 'I');
+  let connectionCount = 0;
+  let onPing = (socket: Socket): unknown => socket.write(ready);
+  const server = createServer((socket) => {
+    connectionCount++;
+    socket
+      .on('error', () => {})
+      .on('data', (chunk) => (chunk.includes('SELECT') ? onPing(socket) : socket.write(ready)));
+  });
+  const db = await startConnector(t, 'x-pgsql-listen', { port: await serve(t, server), timeout: 500 });
+  await db.declare();
+  await db.channel.bindQueue('db', 'db', 'a');
+  await db.expectTask({ state: 'running', channels: 1 });
+  const socket = await new Promise<Socket>((resolve) => (onPing = resolve));
+  const before = connectionCount;
+  let count = 0;
+  const sending = setInterval(() => ++count <= 60 && socket.write(message('A', '....a\0text\0')), 20);
+  t.after(() => clearInterval(sending));
+  await db.expectTask({ confirmed: 60 });
+  assert.equal(connectionCount, before);
+  await db.expectTask({ state: 'failed', lastError: /no answer for 500 ms/ });
 });
