@@ -50,6 +50,7 @@ const FEATURES = {
     level: 9,
     description: 'An active stream consumer that is cut off stops before the next begins',
   },
+  stream_imports: { level: 10, description: 'A copy of a stream keeps the offsets of its messages' },
   stream_queue: { level: 8, description: 'Queues of the type stream' },
   stream_single_active_consumer: { level: 8, description: 'Groups of stream consumers with one active member' },
   web_sessions: { level: 3, description: 'A login to the web UI is valid on every node' },

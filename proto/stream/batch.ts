@@ -3,7 +3,8 @@
  *
  *   batch   [kind u8] payload of the chunk (see chunk.ts), then for a named publisher the id (u64) of each entry
  *
- * The leader fills in the time, the epoch and the first offset.
+ * The leader fills in the time, the epoch and the first offset. With the kind PLACED_CHUNK, the ids are the offsets that
+ * the messages ask for. That needs the feature `stream_imports`.
  */
 import { crc32 } from 'node:zlib';
 import { ByteWriter } from '../base/byte-writer.ts';
@@ -11,6 +12,9 @@ import { readU32BE } from '../base/integers.ts';
 import { CHUNK_HEADER_BYTES, ChunkField, chunkEntryEnd, chunkEntryRecords, readChunk } from './chunk.ts';
 import { EntryKind } from './entry.ts';
 import { addToFilter } from './filter.ts';
+
+/** A kind of batch that is stored as `EntryKind.chunk`. */
+export const PLACED_CHUNK = 0x80 | EntryKind.chunk;
 
 const CHUNK_MAGIC = 0x50;
 /** Room in front of the data, for the kind and the longest beginning of a payload. */
@@ -21,6 +25,7 @@ export class BatchBuilder {
   /** Write each entry here, and then call `added`. */
   readonly data: ByteWriter;
   entries = 0;
+  isPlaced = false;
   private readonly name: string;
   private readonly filterBytes: number;
   private readonly ids: ByteWriter | null;
@@ -75,7 +80,7 @@ export class BatchBuilder {
     const nameBytes = Buffer.byteLength(name);
     const start = filterAt - 11 - nameBytes;
     bytes.fill(0, start, HEAD_ROOM);
-    bytes[start] = EntryKind.chunk;
+    bytes[start] = this.isPlaced ? PLACED_CHUNK : EntryKind.chunk;
     bytes[start + 1] = nameBytes;
     bytes.write(name, start + 2);
     ids?.copy(bytes, filterAt - 9, ids.length - 8);

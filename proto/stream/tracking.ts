@@ -52,11 +52,13 @@ export class Tracking {
   /** Returns a batch of offsets without the changes that would lower the offset of a name for which `isKept` is true. */
   forward(batch: Buffer, isKept: (name: string) => boolean): Buffer {
     const changes = new Map<string, bigint | null>();
+    const writers = new Map<string, bigint>();
     readRows(batch.subarray(1), (type, name, value) => {
       if (type === Row.deleted) changes.set(name, null);
+      else if (type === Row.writer) writers.set(name, value);
       else if (value >= (this.offsets.get(name) ?? 0n) || !isKept(name)) changes.set(name, value);
     });
-    return offsetsBatch(changes);
+    return offsetsBatch(changes, writers);
   }
 
   checkpoint({ segmentAt, segmentBytes, lastChunkId, timestampMs }: Checkpoint): Buffer {
@@ -75,11 +77,15 @@ export class Tracking {
 }
 
 /** Returns a batch for the leader: the kind, and the payload. @param changes null deletes an offset */
-export function offsetsBatch(changes: ReadonlyMap<string, bigint | null>): Buffer {
+export function offsetsBatch(
+  changes: ReadonlyMap<string, bigint | null>,
+  writers: Iterable<[string, bigint]> = [],
+): Buffer {
   const writer = new ByteWriter();
   writer.u8(EntryKind.offsets);
   for (const [name, offset] of changes)
     writeRow(writer, offset === null ? Row.deleted : Row.offset, name, offset ?? 0n);
+  for (const [name, id] of writers) writeRow(writer, Row.writer, name, id);
   return writer.finish();
 }
 

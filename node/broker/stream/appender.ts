@@ -81,14 +81,15 @@ export class Appender implements PublishSink, Flushable {
   }
 
   /** Hot path. */
-  append({ name, bytes, places, filterValues }: Append, sink: PublishSink, token: number): void {
+  append({ name, bytes, places, filterValues, isPlaced = false }: Append, sink: PublishSink, token: number): void {
     // RabbitMQ's JavaScript client reads a sub-entry only if it is alone in its chunk.
     const isSubEntry = bytes[places[1]!]! >= 0x80;
-    const isSeparate = isSubEntry || (filterValues !== null && filterValues.length >= FILTERED_ENTRIES_MIN);
+    const isSeparate = isSubEntry || isPlaced || (filterValues !== null && filterValues.length >= FILTERED_ENTRIES_MIN);
     if (isSeparate) this.close(name);
     const batch = this.batchFor(name, places.length / 3);
     const { builder } = batch;
     const before = builder.bytes;
+    builder.isPlaced = isPlaced;
     for (let i = 0; i < places.length; i += 3) {
       builder.copy(bytes, places[i]!, places[i + 1]!, places[i + 2]!, filterValues?.[i / 3] ?? null);
     }
@@ -103,6 +104,10 @@ export class Appender implements PublishSink, Flushable {
     }
     this.offsets.set(name, offset);
     this.turn.markDirty(this);
+  }
+
+  storeSequence(name: string, id: bigint): void {
+    this.send(carrierOf([offsetsBatch(new Map(), [[name, id]])]), { sinks: [], tokens: [] }, 0);
   }
 
   private batchFor(name: string, entries: number): OpenBatch {

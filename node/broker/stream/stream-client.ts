@@ -130,6 +130,10 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     this.appender.storeOffset(name, offset);
   }
 
+  storeSequence(name: string, id: bigint): void {
+    this.appender.storeSequence(name, id);
+  }
+
   sendAll(): void {
     this.appender.sendAll();
   }

@@ -8,7 +8,7 @@
  * entry, which no wall clock changes (docs/decisions/0029-one-time-for-message-ttl.md).
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import { payloadOf, stampChunk, writerOf } from '../../../proto/stream/batch.ts';
+import { lastIdOf, PLACED_CHUNK, payloadOf, stampChunk, writerOf } from '../../../proto/stream/batch.ts';
 import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { ENTRY_HEAD_BYTES, EntryKey, EntryKind, PART_BYTES, writeEntryHead } from '../../../proto/stream/entry.ts';
 import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
@@ -153,7 +153,8 @@ export class StreamContent {
    * @param timeMs the message time, or null while a later leader may not understand it
    */
   append(batch: Buffer, publisherId: number, sequence: number, wallMs: number, timeMs: number | null): number {
-    const kind = batch[0] as EntryKind;
+    const isPlaced = batch[0] === PLACED_CHUNK;
+    const kind = isPlaced ? EntryKind.chunk : (batch[0] as EntryKind);
     const isNamed = kind === EntryKind.chunk && batch[1] !== 0;
     const payload = isNamed
       ? payloadOf(batch, this.tracking.writers.get(writerOf(batch.subarray(1))) ?? null)
@@ -164,9 +165,10 @@ export class StreamContent {
     this.timestampMs = Math.max(this.timestampMs, Math.floor(wallMs));
     this.timeMs = Math.max(this.timeMs, timeMs ?? this.timestampMs);
     this.hasMessageTime = timeMs !== null;
-    const before = this.appended.nextOffset;
-    this.write(kind, payload, publisherId, sequence);
-    return this.appended.nextOffset - before;
+    const asked = isPlaced ? Number(lastIdOf(payload)) + 1 - readChunk(payload).records : 0;
+    const offset = Math.max(this.appended.nextOffset, asked);
+    this.write(kind, payload, publisherId, sequence, offset);
+    return this.appended.nextOffset - offset;
   }
 
   /** Appends a checkpoint if enough has followed the last one. Needs the feature `stream_checkpoints`. */
@@ -186,7 +188,8 @@ export class StreamContent {
     this.write(EntryKind.snapshot, this.tracking.snapshot(), 0, 0);
   }
 
-  private write(kind: EntryKind, payload: Buffer, publisherId: number, sequence: number): void {
+  /** @param offset that of the first message of a chunk */
+  private write(kind: EntryKind, payload: Buffer, publisherId: number, sequence: number, offset = 0): void {
     const { writer, timestampMs, timeMs, hasMessageTime } = this;
     const before = this.appended;
     const position = writer.nextPosition;
@@ -194,8 +197,8 @@ export class StreamContent {
     const isChunk = kind === EntryKind.chunk;
     const after: End = {
       position: position + parts - 1,
-      nextOffset: before.nextOffset + (isChunk ? readChunk(payload).records : 0),
-      lastChunkId: isChunk ? before.nextOffset : before.lastChunkId,
+      nextOffset: isChunk ? offset + readChunk(payload).records : before.nextOffset,
+      lastChunkId: isChunk ? offset : before.lastChunkId,
       bytes: before.bytes + (isChunk ? payload.length : 0),
     };
     for (let part = 0; part < parts; part++) {
@@ -203,8 +206,7 @@ export class StreamContent {
       const piece = payload.subarray(part * PART_BYTES, (part + 1) * PART_BYTES);
       const entry = writer.entryRoom(ENTRY_HEAD_BYTES + piece.length);
       entry.set(piece, ENTRY_HEAD_BYTES);
-      if (isChunk && part === 0)
-        stampChunk(entry.subarray(ENTRY_HEAD_BYTES), before.nextOffset, timestampMs, writer.epoch);
+      if (isChunk && part === 0) stampChunk(entry.subarray(ENTRY_HEAD_BYTES), offset, timestampMs, writer.epoch);
       // Only the last part changes the stream, because the leader may fail before it.
       if (!hasMore) this.note(kind, payload, position);
       const { nextOffset: endOffset, bytes: endBytes } = hasMore ? before : after;
@@ -213,8 +215,7 @@ export class StreamContent {
       writer.publish(true, hasMore ? 0 : publisherId, hasMore ? 0 : sequence, entry);
     }
     if (isChunk && this.oldest === null) {
-      const { nextOffset: offset, bytes: startBytes } = before;
-      this.oldest = { offset, timestampMs, timeMs, hasMessageTime, startBytes, endBytes: after.bytes };
+      this.oldest = { offset, timestampMs, timeMs, hasMessageTime, startBytes: before.bytes, endBytes: after.bytes };
     }
     this.appended = after;
     this.uncommitted.push(after);

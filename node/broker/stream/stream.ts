@@ -50,6 +50,11 @@ export interface Append {
   readonly places: readonly number[];
   /** The filter value of each entry, or null if none has one. */
   readonly filterValues: readonly (string | null)[] | null;
+  /**
+   * For a named copy of a stream: the ids are consecutive, and each message gets its id as its offset unless the stream has
+   * passed that. Skipped offsets stay unused. Needs the feature `stream_imports`.
+   */
+  readonly isPlaced?: boolean;
 }
 
 export interface ReadRequest {
@@ -131,6 +136,8 @@ export interface Stream extends LiveQueue {
   browse(start: StreamStart, bytesMax: number): Promise<readonly Chunk[]>;
   /** Stores an offset without an answer. Later queries on this node find it. @param offset null deletes it */
   storeOffset(name: string, offset: bigint | null): void;
+  /** Like `storeOffset`, for the highest id of a publisher in a copy of a stream. Needs the feature `stream_imports`. */
+  storeSequence(name: string, id: bigint): void;
   queryOffset(name: string): Promise<bigint | null>;
   /** Returns the highest publishing id of a named publisher, or null. */
   querySequence(name: string): Promise<bigint | null>;

@@ -9,6 +9,7 @@ import type { StreamClient } from '../../../node/broker/stream/stream-client.ts'
 import type { StreamContent } from '../../../node/broker/stream/stream-content.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { KEYED_ID_MIN } from '../../../proto/entry/message.ts';
+import { PLACED_CHUNK } from '../../../proto/stream/batch.ts';
 import { PART_BYTES } from '../../../proto/stream/entry.ts';
 import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
@@ -16,7 +17,7 @@ import { Random } from '../../fuzz/core/random.ts';
 import { Client } from '../support/client.ts';
 import { message } from '../support/messages.ts';
 import { batchOf, Leaders } from './leaders.ts';
-import { Scene } from './scene.ts';
+import { appendOf, Scene } from './scene.ts';
 
 const FIRST = { type: 'first' } as const;
 
@@ -39,6 +40,51 @@ describe('publishing', () => {
     for (const { bytes } of await scene.result(remote.browse(FIRST, 10_000))) {
       assert.equal(bytes.readUInt32BE(32), crc32(bytes.subarray(48)));
     }
+  });
+
+  test('a copy keeps its offsets and their gaps, and never takes an offset that is used', async () => {
+    const scene = new Scene();
+    const remote = scene.on(scene.two.b);
+    const copy = (...ids: readonly number[]) => {
+      const items = ids.map((id) => [`m${id}`, id] as const);
+      remote.append({ ...appendOf('copy', items), isPlaced: true }, scene, 0);
+    };
+    copy(1000, 1001);
+    copy(1005);
+    copy(1005, 1006);
+    await scene.settle();
+    await scene.append(remote, '', ['own']);
+    copy(1007);
+    await scene.settle();
+    assert.deepEqual(await scene.all(), [
+      '1000:m1000',
+      '1001:m1001',
+      '1005:m1005',
+      '1006:m1006',
+      '1007:own',
+      '1008:m1007',
+    ]);
+    assert.equal((await scene.all({ type: 'offset', offset: 1003 }))[0], '1005:m1005');
+    const { firstOffset, nextOffset } = await scene.result(remote.streamStatus());
+    assert.deepEqual([firstOffset, nextOffset, scene.on().counters.publish], [1000, 1009, 6]);
+  });
+
+  test('a new leader finds the offsets of a copy', async () => {
+    const leaders = new Leaders();
+    await leaders.elect(null);
+    for (const id of [70, 90]) leaders.append(batchOf('copy', id, 'm').fill(PLACED_CHUNK, 0, 1));
+    leaders.restart();
+    await leaders.elect(null);
+    leaders.append(batchOf('', 0, 'own'));
+    assert.deepEqual(await leaders.texts(FIRST), ['70:m', '90:m', '91:own']);
+    assert.equal(leaders.content.status().firstOffset, 70);
+  });
+
+  test('a copied id of a publisher makes its earlier ids duplicates', async () => {
+    const scene = new Scene();
+    scene.on(scene.two.b).storeSequence('p', 5n);
+    await scene.append(scene.on(scene.two.b), 'p', ['again', 5], ['new', 6]);
+    assert.deepEqual(await scene.all(), ['0:new']);
   });
 
   test('a broken link neither loses nor repeats a message, for publishers and readers', async () => {
