@@ -8,6 +8,10 @@ import type { MetadataState } from './state.ts';
 export const FILTER_ARGUMENT = 'x-mqtt-filter';
 /** The argument of a binding that contains the QoS of the subscription. */
 export const QOS_ARGUMENT = 'x-mqtt-qos';
+/** The arguments of a binding with the options of MQTT 5. */
+export const NO_LOCAL_ARGUMENT = 'x-mqtt-no-local';
+export const RETAIN_AS_PUBLISHED_ARGUMENT = 'x-mqtt-retain-as-published';
+export const IDENTIFIER_ARGUMENT = 'x-mqtt-subscription-id';
 /** Each member of a shared subscription has its own binding to the queue. This argument contains its client id. */
 export const MEMBER_ARGUMENT = 'x-mqtt-client-id';
 
@@ -19,6 +23,17 @@ export function isSubscriptionQueue(queue: { readonly name: string }): boolean {
 export function sessionOfQueue(name: string): { readonly clientId: string; readonly isQos0: boolean } | null {
   const match = /^mqtt-subscription-(.*)qos([01])$/s.exec(name);
   return match === null ? null : { clientId: match[1]!, isQos0: match[2] === '0' };
+}
+
+/** Returns the arguments of a durable queue for subscriptions. */
+export function durableQueueArguments(type: string, isShared: boolean): Record<string, string | boolean> {
+  return {
+    'x-queue-type': type,
+    // After a takeover, the new connection gets no message until the unacknowledged ones are back in the queue.
+    ...(!isShared && { 'x-single-active-consumer': true }),
+    // Packet ids follow from positions, and only a committed message keeps its position in a failover.
+    'x-committed-delivery': true,
+  };
 }
 
 /** Returns true for the binding of a member of a shared subscription with QoS 0. */

@@ -104,6 +104,17 @@ test('a queue and a binding from imported definitions are resumed as a session',
   assert.deepEqual([await receiveTexts(client, 1), await client.unsubscribe('old/+')], [['a'], 0]);
 });
 
+test('a filter with a dot replaces or removes an imported binding with its key', async () => {
+  const path = '/api/bindings/%2F/e/amq.topic/q/mqtt-subscription-dotsqos1';
+  await api.ok('PUT', '/api/queues/%2F/mqtt-subscription-dotsqos1', { durable: true });
+  for (const key of ['v1.0.a', 'v1.0.b']) await api.ok('POST', path, { routing_key: key });
+  const client = await connect5(port, persistent('dots'));
+  await client.subscribe('v1.0/a', 1);
+  assert.equal(await client.unsubscribe('v1.0/b'), 0);
+  const filters = (await api.ok('GET', path)).map((it: { arguments: object }) => Object.values(it.arguments)[0]);
+  assert.deepEqual(filters, ['v1.0/a']);
+});
+
 test('a user without the permissions for a session can neither take it over nor discard its queues', async () => {
   const owner = await subscriberOf(port, 'secret', persistent('guarded'));
   for (const [login, clean] of [

@@ -5,7 +5,8 @@
 
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
-import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
+import { durableQueueArguments } from '../../../../cluster/metadata/subscription-queue.ts';
+import { fieldTable } from '../../../../proto/amqp091/plain-table.ts';
 import { whenDecided } from '../../../access/access.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
@@ -34,11 +35,7 @@ export async function openQueue(
   const isDurable = isShared || expirySeconds > 0;
   // The members of a shared subscription must not depend on the node of the first one.
   const durableType = isShared && metadata.view.size('nodes') > 1 ? 'quorum' : durableQueueType;
-  const table: FieldTable[number][] = [['x-queue-type', { t: 'S', v: isDurable ? durableType : 'classic' }]];
-  // After a takeover, the new connection gets no message until the unacknowledged ones are back in the queue.
-  if (isDurable && !isShared) table.push(['x-single-active-consumer', { t: 't', v: true }]);
-  // Packet ids follow from positions, and only a committed message keeps its position in a failover.
-  if (isDurable) table.push(['x-committed-delivery', { t: 't', v: true }]);
+  const table = fieldTable(isDurable ? durableQueueArguments(durableType, isShared) : { 'x-queue-type': 'classic' });
   return broker.declareQueue({
     name,
     isPassive: false,

@@ -8,6 +8,7 @@ import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/defin
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
 import { sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { filterOf } from '../../../broker/exchange/mqtt/filters.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type {
@@ -21,7 +22,7 @@ import { ATTEMPTS_MAX, propose, type SessionsContext } from './context.ts';
 import { Locks } from './locks.ts';
 import { ignoreRefusal, openQueue, queuesOf } from './queues.ts';
 import { connectedRecord, putRecord, takenOver } from './records.ts';
-import { checkSubscription, newSubscription, type Subscription } from './subscription.ts';
+import { checkSubscription, filterOfKey, newSubscription, type Subscription } from './subscription.ts';
 import { DEFAULT_MATCH, SubscriptionTable } from './subscription-table.ts';
 
 /** Limits of one session. Each subscription is a binding on every node, and each shared one also a queue. */
@@ -71,6 +72,7 @@ export class Subscriber {
         throw new Refusal('limit-reached', `a session may have at most ${SUBSCRIPTIONS_MAX} subscriptions`);
       }
       // Messages can arrive before the binding is confirmed, and need the options by then.
+      if (previous !== null) this.table.delete(previous.filter);
       this.table.set(subscription, previous?.kind === subscription.kind);
       try {
         if (subscription.kind === 'shared' && previous === null) await this.join(subscription);
@@ -79,8 +81,8 @@ export class Subscriber {
           await this.bind(subscription, previous);
         }
       } catch (error) {
-        if (previous === null) this.table.delete(request.filter);
-        else this.table.set(previous, true);
+        this.table.delete(request.filter);
+        if (previous !== null) this.table.set(previous, true);
         throw error;
       }
       this.table.set(subscription, true);
@@ -93,7 +95,7 @@ export class Subscriber {
       if (previous === null) return false;
       if (previous.kind === 'shared') await this.leave(previous);
       else await propose(this.context, { type: 'delete-binding', binding: previous.binding });
-      this.table.delete(filter);
+      this.table.delete(previous.filter);
       return true;
     });
   }
@@ -109,10 +111,17 @@ export class Subscriber {
     const unlock = await this.locks.acquire(filter.startsWith(SHARED_LOCK) ? SHARED_LOCK : filter);
     try {
       if (this.isClosed) throw new Refusal('unavailable', 'the connection is closed');
-      return await apply(this.table.get(filter));
+      return await apply(this.table.get(filter) ?? this.withKeyOf(filter));
     } finally {
       unlock();
     }
+  }
+
+  /** Returns the subscription with the key of `filter`, if its binding has no filter. A key does not tell a dot from a slash. */
+  private withKeyOf(filter: string): Subscription | null {
+    const key = filter.startsWith(SHARED_LOCK) ? null : this.context.mapping.routingKeyOf(filter);
+    const subscription = key === null ? null : this.table.get(filterOfKey(key));
+    return subscription !== null && filterOf(subscription.binding) === null ? subscription : null;
   }
 
   /** Replaces a binding in one command, so that every message is routed by exactly one of the two. */

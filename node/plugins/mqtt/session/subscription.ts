@@ -7,9 +7,12 @@ import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/def
 import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import {
   FILTER_ARGUMENT,
+  IDENTIFIER_ARGUMENT,
   MEMBER_ARGUMENT,
   memberOf,
+  NO_LOCAL_ARGUMENT,
   QOS_ARGUMENT,
+  RETAIN_AS_PUBLISHED_ARGUMENT,
 } from '../../../../cluster/metadata/subscription-queue.ts';
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
@@ -18,9 +21,6 @@ import { Refusal } from '../../../broker/refusal.ts';
 import type { MessageSource, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { SessionsContext } from './context.ts';
 
-const NO_LOCAL = 'x-mqtt-no-local';
-const RETAIN_AS_PUBLISHED = 'x-mqtt-retain-as-published';
-const IDENTIFIER = 'x-mqtt-subscription-id';
 const NAME_BYTES_MAX = 255;
 
 export interface Subscription extends SubscriptionRequest {
@@ -52,9 +52,9 @@ export function newSubscription(
     [FILTER_ARGUMENT, { t: 'S', v: request.filter }],
     [QOS_ARGUMENT, { t: 'I', v: request.qos }],
   ];
-  if (request.isNoLocal) table.push([NO_LOCAL, { t: 't', v: true }]);
-  if (request.isRetainAsPublished) table.push([RETAIN_AS_PUBLISHED, { t: 't', v: true }]);
-  if (request.identifier !== 0) table.push([IDENTIFIER, { t: 'I', v: request.identifier }]);
+  if (request.isNoLocal) table.push([NO_LOCAL_ARGUMENT, { t: 't', v: true }]);
+  if (request.isRetainAsPublished) table.push([RETAIN_AS_PUBLISHED_ARGUMENT, { t: 't', v: true }]);
+  if (request.identifier !== 0) table.push([IDENTIFIER_ARGUMENT, { t: 'I', v: request.identifier }]);
   if (shareName !== null) table.push([MEMBER_ARGUMENT, { t: 'S', v: clientId }]);
   const { vhost, user } = broker.identity;
   return subscriptionOf(
@@ -105,16 +105,21 @@ function subscriptionOf(binding: BindingDefinition, kind: Subscription['kind']):
     const field = findField(binding.arguments, name);
     return field !== null && 'v' in field ? field.v : null;
   };
-  const [filter, qos, identifier] = [FILTER_ARGUMENT, QOS_ARGUMENT, IDENTIFIER].map(argument);
+  const [filter, qos, identifier] = [FILTER_ARGUMENT, QOS_ARGUMENT, IDENTIFIER_ARGUMENT].map(argument);
   return {
-    filter: typeof filter === 'string' ? filter : binding.routingKey.replaceAll('.', '/').replaceAll('*', '+'),
+    filter: typeof filter === 'string' ? filter : filterOfKey(binding.routingKey),
     qos: kind === 'qos0' || qos === 0 ? 0 : qos === 2 ? 2 : 1,
-    isNoLocal: argument(NO_LOCAL) === true,
-    isRetainAsPublished: argument(RETAIN_AS_PUBLISHED) === true,
+    isNoLocal: argument(NO_LOCAL_ARGUMENT) === true,
+    isRetainAsPublished: argument(RETAIN_AS_PUBLISHED_ARGUMENT) === true,
     identifier: typeof identifier === 'number' ? identifier & 0x0fff_ffff : 0,
     kind,
     binding,
   };
+}
+
+/** Returns the filter of a binding that has only its key, as in RabbitMQ. */
+export function filterOfKey(routingKey: string): string {
+  return routingKey.replaceAll('.', '/').replaceAll('*', '+');
 }
 
 /**
