@@ -13,7 +13,7 @@ export class LinkedBroker implements api.Broker {
   readonly uri: string;
   readonly vhost: string;
   readonly clusterName: string;
-  private readonly connection: LinkConnection;
+  connection: LinkConnection;
   private channel: LinkChannel | null = null;
   private calls: Promise<unknown> = Promise.resolve();
 

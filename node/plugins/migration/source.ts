@@ -13,6 +13,9 @@ const LIMITS = { connectionTimeoutMs: CONNECT_MS, requestTimeoutMs: 20_000, byte
 /** Its text is for the operator. */
 export class MigrationFault extends Error {}
 
+/** The port is not that of a management API, or the API lacks a plugin. */
+export class UnknownRoute extends MigrationFault {}
+
 export interface SourceQueue extends QueueName {
   readonly type?: string;
   readonly exclusive?: boolean;
@@ -108,7 +111,7 @@ export class Source {
     } catch {
       // The same mistake as another status.
     }
-    throw new MigrationFault(`${shown} is not a management API: expected the port of the plugin rabbitmq_management.`);
+    throw new UnknownRoute(`${shown} is not a management API: expected the port of the plugin rabbitmq_management.`);
   }
 
   async list<Item>(path: string): Promise<readonly Item[]> {

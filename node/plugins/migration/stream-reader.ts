@@ -1,0 +1,78 @@
+/**
+ * Reads a stream of RabbitMQ to its end over AMQP 0-9-1, which has no exact count.
+ *
+ * Once its first message is on the way, a consumer gets all that its prefetch allows before the channel answers another
+ * method. So a read that stays below its prefetch has reached the end. Each read begins with a message that is known to
+ * exist. Only an empty stream has to be recognised by its silence.
+ *
+ * Source: observed with RabbitMQ 3.10, 3.13 and 4.2.
+ */
+
+import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
+import type { BasicDeliver } from '../../../proto/amqp091/methods.generated.ts';
+import type * as api from '../../plugin-api/index.ts';
+import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
+import { ForwardedMessage, typedTable } from '../../plugin-host/links/changes.ts';
+
+/** One read keeps about this size. It drops further messages, and the next one asks for fewer. */
+const READ_BYTES = 4 * 1024 * 1024;
+const PREFETCH_MIN = 2;
+const PREFETCH_FIRST = 16;
+const PREFETCH_MAX = 4096;
+/** The silence of a channel that answers, in steps: of a stream that counts no message, and of any other. */
+const STEP_MS = 25;
+const EMPTY_STEPS = 10;
+const SILENT_STEPS = 400;
+const FLAGS = { noLocal: false, noAck: false, exclusive: false, noWait: false };
+
+export interface StreamMessage {
+  readonly offset: number;
+  readonly shown: ForwardedMessage;
+  readonly body: Buffer;
+}
+
+/** Yields the messages after an offset, some at a time. @param after -1, or at most the offset of the last message */
+export async function* messagesAfter(old: api.Broker, queue: string, after: number): AsyncGenerator<StreamMessage[]> {
+  const isCounted = after >= 0 || (await old.call('queue.declare', { queue, passive: true })).messageCount > 0;
+  for (let prefetch = PREFETCH_FIRST; ; ) {
+    const { messages, bytes, isAll } = await read(old, queue, after, prefetch, isCounted ? SILENT_STEPS : EMPTY_STEPS);
+    if (messages.length === 0 && after >= 0) {
+      const remedy = 'if it was declared anew there, delete it on Warren';
+      throw new Error(`the stream '${queue}' of the old broker no longer has offset ${after}: ${remedy}`);
+    }
+    const added = messages.filter(({ offset }) => offset > after);
+    if (added.length > 0) yield added;
+    if (isAll) return;
+    after = messages.at(-1)!.offset;
+    prefetch = Math.min(Math.max(Math.floor((READ_BYTES * messages.length) / bytes), PREFETCH_MIN), PREFETCH_MAX);
+  }
+}
+
+async function read(old: api.Broker, queue: string, from: number, prefetchCount: number, stepsMax: number) {
+  const { connection } = old as LinkedBroker;
+  const messages: StreamMessage[] = [];
+  let [count, bytes] = [0, 0];
+  let wake = (): void => {};
+  const channel = connection.openChannel({
+    onMessage(method, { properties, parts, bodyBytes }) {
+      wake();
+      if (count++ >= PREFETCH_MIN && bytes >= READ_BYTES) return;
+      const shown = new ForwardedMessage(method as BasicDeliver, properties);
+      messages.push({ offset: Number(shown.headers[OFFSET_HEADER]), shown, body: Buffer.concat(parts) });
+      bytes += properties.length + bodyBytes;
+    },
+    onLost: connection.run.fail,
+  });
+  const setPrefetch = () => channel.call({ name: 'basic.qos', prefetchSize: 0, prefetchCount, global: false });
+  await setPrefetch();
+  const table = typedTable({ [OFFSET_HEADER]: from < 0 ? 'first' : from });
+  await channel.call({ name: 'basic.consume', queue, consumerTag: '', ...FLAGS, arguments: table });
+  for (let step = 0, isDone = false; !isDone; step++) {
+    if (count === 0) await new Promise<void>((resolve) => connection.run.after(STEP_MS, (wake = resolve)));
+    const hasBegun = count > 0;
+    await setPrefetch();
+    isDone = hasBegun || (count === 0 && step >= stepsMax);
+  }
+  await channel.close();
+  return { messages, bytes, isAll: count < prefetchCount && count === messages.length };
+}
