@@ -37,18 +37,29 @@ export interface LoginTarget {
   readonly clientId?: string;
 }
 
+/** Decides about a password that the backends have refused. The limit of attempts and `loopback_users` still apply. */
+export type SecondOpinion = (refusal: RefusedLogin) => Promise<AuthResult>;
+
 export interface Access {
   /**
    * Checks name and password, and that the user may connect from `peerAddress`. The password may be a token. Never
    * throws for a wrong login.
    */
-  authenticate(user: string, password: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult>;
+  authenticate(
+    user: string,
+    password: string,
+    peerAddress: string,
+    target?: LoginTarget,
+    otherwise?: SecondOpinion,
+  ): Promise<AuthResult>;
   /** Checks the login of a client that has proven its name without a password, such as by certificate. */
   authenticateProven(user: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult>;
 }
 
 /** The permissions of one login. The three checks throw `Undecided` if another server has to be asked first. */
 export interface Rights {
+  /** The kind of the task, if it has connected to its own node without a user. */
+  readonly taskKind?: string;
   /** True if the user has any permission in the vhost. */
   mayEnterVhost(vhost: string): boolean;
   isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): boolean;

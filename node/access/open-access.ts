@@ -116,8 +116,8 @@ function guarded(access: Access, protocol: string, limit: LoginLimit, attempts: 
     return result;
   };
   return {
-    authenticate: async (user, password, address, target) => {
-      const check = (): Promise<AuthResult> => access.authenticate(user, password, address, target);
+    authenticate: async (user, password, address, target, otherwise) => {
+      const check = (): Promise<AuthResult> => access.authenticate(user, password, address, target, otherwise);
       return counted(user, address, await limit.attempt(user, password, address, check));
     },
     authenticateProven: async (user, address, target) =>

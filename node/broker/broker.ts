@@ -118,6 +118,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly topology: Topology;
   readonly internalQueues: InternalQueues;
   readonly exchangeQueues: ExchangeQueues;
+  /** Returns why a client must not publish or consume in its vhost at present, or null. A migration replaces it. */
+  sessionRefusal: (identity: Identity) => Refusal | null = () => null;
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly session: SessionContext;
@@ -329,6 +331,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 
   openSession(identity: Identity): Session {
     const { user, vhost: name, rights } = identity;
+    const refusal = this.sessionRefusal(identity);
+    if (refusal !== null) throw refusal;
     const vhost = this.topology.vhosts.get(name);
     if (vhost === undefined) throw new Refusal('not-found', `vhost ${name} not found`);
     const maxOfVhost = vhost.definition.maxConnections;

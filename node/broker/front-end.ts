@@ -19,6 +19,7 @@ export interface BrokerForFrontEnds {
   /**
    * Opens the session of a client that has logged in.
    * @throws Refusal not-found (no such vhost), access-refused, limit-reached: texts as in behaviours 13, 14, 146, 147.
+   *   Unavailable during a migration.
    */
   openSession(identity: Identity): Session;
   nextHolderId(): HolderId;

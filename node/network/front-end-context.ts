@@ -8,6 +8,7 @@ import type { Endings } from './consuming/endings.ts';
 import type { InputTurn } from './input/input-turn.ts';
 import type { UnfinishedContents } from './input/unfinished-contents.ts';
 import type { BufferPool } from './output/buffer-pool.ts';
+import type { Relay } from './relay.ts';
 import type { CertificateLogin } from './tls/certificate-user.ts';
 
 export interface FrontEndSettings {
@@ -59,4 +60,6 @@ export interface FrontEndContext {
   readonly endings: Endings;
   readonly unfinished: UnfinishedContents;
   readonly inputTurn: InputTurn;
+  /** Null unless vhosts migrate. */
+  readonly relay: { current: Relay | null };
 }

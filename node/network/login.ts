@@ -3,7 +3,7 @@
  * has them checked by the backends, reports the result to the event exchange, and creates the identity for a session.
  */
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
-import { type AuthResult, type LoginTarget, whenDecided } from '../access/access.ts';
+import { type AuthResult, type LoginTarget, type SecondOpinion, whenDecided } from '../access/access.ts';
 import type { Identity } from '../broker/session.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import { connectionName, type Transport } from './client-socket.ts';
@@ -51,8 +51,9 @@ export async function logIn(
   transport: Transport,
   credentials: Credentials,
   target?: LoginTarget,
+  otherwise?: SecondOpinion,
 ): Promise<AcceptedLogin> {
-  const result: AuthResult = await check(node, credentials, transport.accessHost, target);
+  const result: AuthResult = await check(node, credentials, transport.accessHost, target, otherwise);
   reportLogin(node, transport, credentials, result);
   if (result.type === 'accepted') return result;
   const isTemporary = result.isUnanswered === true || result.retryAfterMs !== undefined;
@@ -101,8 +102,15 @@ export async function renewLogin(
   return null;
 }
 
-function check({ access }: FrontEndContext, credentials: Credentials, address: string, target?: LoginTarget) {
-  if ('password' in credentials) return access.authenticate(credentials.user, credentials.password, address, target);
+function check(
+  { access }: FrontEndContext,
+  credentials: Credentials,
+  address: string,
+  target?: LoginTarget,
+  otherwise?: SecondOpinion,
+) {
+  if ('password' in credentials)
+    return access.authenticate(credentials.user, credentials.password, address, target, otherwise);
   if ('certificate' in credentials) return access.authenticateProven(credentials.user, address, target);
   return { type: 'refused', reason: credentials.problem } as const;
 }

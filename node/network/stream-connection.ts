@@ -12,6 +12,7 @@ import type { ClientSocket } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';
 import type { InputOwner, StreamInput, StreamParser } from './input/stream-input.ts';
 import { Outbox, type OutboxOwner } from './output/outbox.ts';
+import type { LeftInput } from './relay.ts';
 
 /** Time for the client to read the last output and close its side. */
 const CLOSE_TIMEOUT_MS = 5000;
@@ -109,6 +110,13 @@ export abstract class StreamConnection implements InputOwner, OutboxOwner, Pendi
     }
     this.setTimer(CLOSE_TIMEOUT_MS, () => socket.destroy());
     outbox.end();
+  }
+
+  /** Ends the connection before its login, without closing the socket. See `Newcomer.handOver`. */
+  protected leaveSocket(unparsed: readonly Buffer[]): LeftInput {
+    this.isSocketClosed = true;
+    this.end();
+    return { unparsed, isLast: this.input.endCause !== null };
   }
 
   /** Completes the login. @param silentMsMax the longest time without input; 0 for no limit */

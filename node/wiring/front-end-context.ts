@@ -66,5 +66,6 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
     endings: new Endings(broker.turn),
     inputTurn: new InputTurn(broker.turn, broker.clock),
     unfinished,
+    relay: { current: null },
   };
 }

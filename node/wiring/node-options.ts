@@ -3,6 +3,7 @@
  * process (`main`), the embedding program (`index`) and the wiring (`node`).
  */
 import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
+import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
 import type { AlarmSetter } from '../alarms/alarm-setter.ts';
@@ -30,6 +31,7 @@ export interface Operable {
   readonly admin: BrokerOperations;
   readonly alarms: AlarmSetter;
   readonly added: Additions;
+  readonly parts: NodeParts;
 }
 
 export interface MemberOptions extends Basics {

@@ -75,7 +75,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   }
 
   const ports = portsOf(frontEnds.status(), admin?.port ?? null);
-  testing?.onOperable?.({ admin: operations, alarms: node.alarms.setter, added: pluginHost.added });
+  testing?.onOperable?.({ admin: operations, alarms: node.alarms.setter, added: pluginHost.added, parts: node });
   log.info('serving', { node: node.name, ...ports, version: warrenVersion });
   const unwrittenBytes = (): number => node.stores.messages.unwrittenBytes;
   const portOf = (protocol: string) => frontEnds.status().find((port) => port.protocol === protocol)?.port ?? null;

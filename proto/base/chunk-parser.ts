@@ -37,6 +37,11 @@ export abstract class ChunkParser {
     return this.segment.length - this.at + this.gatheredBytes + this.backlogBytes;
   }
 
+  /** The input after the last packet. Use it only if the sink has stopped the parser. */
+  get unparsed(): readonly Buffer[] {
+    return [this.segment.subarray(this.at), ...this.backlog];
+  }
+
   /**
    * Parses a chunk, or keeps it if the parser is stopped.
    * @throws whatever `parsePacket` throws. After that, all input is ignored.

@@ -64,6 +64,11 @@ export class FrameParser {
     return this.end - this.at;
   }
 
+  /** The input after the last frame. */
+  get unparsed(): readonly Buffer[] {
+    return [this.bytes.subarray(this.at, this.end)];
+  }
+
   /** Sets the version and the size limit for the frames after the login. */
   agree(version: StompVersion, frameBytesMax: number): void {
     this.version = version;

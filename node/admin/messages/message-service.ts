@@ -82,8 +82,11 @@ export class MessageService {
 
   /** Resolves when all queues have confirmed the message. @returns whether it was routed to a queue */
   async publish(actor: Actor, request: PublishRequest): Promise<boolean> {
+    return this.publishIn(await this.movingSessionOf(actor), request);
+  }
+
+  private async publishIn(session: Session, request: PublishRequest): Promise<boolean> {
     const { broker, maxMessageBytes } = this.parts;
-    const session = await this.sessionOf(actor);
     const bytes = request.body.length;
     if (bytes > maxMessageBytes) {
       throw preconditionFailed(`message size ${bytes} is larger than configured max size ${maxMessageBytes}`);
@@ -94,7 +97,10 @@ export class MessageService {
 
   /** Takes up to `count` messages with basic.get. The caller must call `finish`. */
   async get(actor: Actor, name: string, count: number): Promise<TakenMessages> {
-    const session = await this.sessionOf(actor);
+    return this.getIn(await this.movingSessionOf(actor), name, count);
+  }
+
+  private async getIn(session: Session, name: string, count: number): Promise<TakenMessages> {
     const queue = await whenDecided(() => session.queueForReading(name));
     if (isStream(queue))
       throw preconditionFailed(`basic.get not supported by stream queues: browse the messages of '${name}' instead`);
@@ -111,8 +117,8 @@ export class MessageService {
     // Check the read permission first, so that a refusal leaves no message in the queue.
     await whenDecided(() => session.queueForReading(ALIVENESS_QUEUE));
     const body = Buffer.from('test_message');
-    await this.publish(actor, { exchange: '', routingKey: ALIVENESS_QUEUE, properties: {}, body });
-    const taken = await this.get(actor, ALIVENESS_QUEUE, 1);
+    await this.publishIn(session, { exchange: '', routingKey: ALIVENESS_QUEUE, properties: {}, body });
+    const taken = await this.getIn(session, ALIVENESS_QUEUE, 1);
     const isEmpty = taken.messages.length === 0;
     await taken.finish('accept');
     if (isEmpty) throw unavailable(`the test message did not arrive in queue '${ALIVENESS_QUEUE}'`);
@@ -137,7 +143,7 @@ export class MessageService {
   async startTransfer(actor: Actor, request: TransferRequest): Promise<TransferStatus> {
     checkTransfer(request);
     const { broker, nodeName } = this.parts;
-    const session = await this.sessionOf(actor);
+    const session = await this.movingSessionOf(actor);
     const origin = { id: randomUUID(), node: nodeName, user: session.identity.user, vhost: actor.vhost };
     const transfer = await whenDecided(() => {
       const source = new SourceQueue(session, request.queue, this.askLeader);
@@ -203,6 +209,14 @@ export class MessageService {
     } finally {
       this.peekCount--;
     }
+  }
+
+  /** Opens a session that adds or removes messages of applications. */
+  private async movingSessionOf(actor: Actor): Promise<Session> {
+    const session = await this.sessionOf(actor);
+    const refusal = this.parts.broker.sessionRefusal(session.identity);
+    if (refusal !== null) throw refusal;
+    return session;
   }
 
   /** Opens a session for the actor. The session owns no channels and no exclusive queues, so it need not be closed. */

@@ -42,6 +42,12 @@ export class ConnectionLifecycle {
     this.setState('running');
   }
 
+  /** Ends the connection without closing its socket. */
+  leaveSocket(): void {
+    this.connection.outbox.flush();
+    this.onSocketClosed('');
+  }
+
   onSocketClosed(cause: string): void {
     if (this.state === 'running') this.warn(`connection lost: ${cause}`);
     this.setState('gone');

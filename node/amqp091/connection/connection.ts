@@ -22,6 +22,7 @@ import { ReadingGate } from '../../network/input/reading-gate.ts';
 import { UnfinishedShare } from '../../network/input/unfinished-contents.ts';
 import { type AcceptedLogin, identityOf } from '../../network/login.ts';
 import { Outbox } from '../../network/output/outbox.ts';
+import type { LeftInput, Newcomer } from '../../network/relay.ts';
 import type { Channel } from '../channel/channel.ts';
 import type { ChannelHost } from '../channel/channel-host.ts';
 import { Channels } from '../channel/channels.ts';
@@ -41,7 +42,7 @@ const BODY_FRAME_BYTES_MAX = 2 ** 30 - 1;
 /** The weight of a lent byte in the input limit of a turn. It is low because lent bytes are only copied. */
 const LENT_WEIGHT = 1 / 4;
 
-export class Connection implements ChannelHost, SocketListener, ClientConnection, PendingHandshake {
+export class Connection implements ChannelHost, SocketListener, ClientConnection, PendingHandshake, Newcomer {
   readonly context: AmqpContext;
   readonly socket: ClientSocket;
   readonly handshake: Handshake;
@@ -208,20 +209,30 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
     if (heartbeatSeconds > 0) this.heartbeats = startHeartbeats(this);
   }
 
-  /** @throws AmqpError 530; Undecided */
+  /** @throws AmqpError 530; Refusal unavailable; Undecided */
   onOpen(login: AcceptedLogin, vhost: string): void {
     const { broker, log } = this.context;
     try {
       this.openSession = broker.openSession(identityOf(this.context, this.socket, login, { vhost }));
     } catch (error) {
       // Expected: no such vhost, no permission, a limit. All get 530 (behaviours 13, 14, 146, 147).
-      if (error instanceof Refusal) throw connectionError(ReplyCode.notAllowed, error.message, MethodId.connectionOpen);
+      if (error instanceof Refusal && error.kind !== 'unavailable')
+        throw connectionError(ReplyCode.notAllowed, error.message, MethodId.connectionOpen);
       throw error;
     }
     this.lifecycle.onOpen();
     broker.connections.add(this);
     this.alarmBlocker.start();
     log.info(`${this.name}: user '${login.user}' connected to vhost '${vhost}'`);
+  }
+
+  get isEnded(): boolean {
+    return this.state !== 'handshake' && this.state !== 'running';
+  }
+
+  handOver(): LeftInput {
+    this.lifecycle.leaveSocket();
+    return { unparsed: this.parser.unparsed, isLast: false };
   }
 
   get name(): string {

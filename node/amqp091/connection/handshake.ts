@@ -14,6 +14,7 @@ import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
 import type { ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import { Undecided } from '../../access/access.ts';
+import { Refusal } from '../../broker/refusal.ts';
 import {
   type AcceptedLogin,
   type Credentials,
@@ -21,6 +22,7 @@ import {
   LoginRefused,
   logIn,
 } from '../../network/login.ts';
+import type { AmqpGreeting, Relay } from '../../network/relay.ts';
 import type { ClientCapabilities } from '../channel/channel-host.ts';
 import { connectionError } from '../method-errors.ts';
 import type { Connection } from './connection.ts';
@@ -37,6 +39,8 @@ export class Handshake {
   private readonly connection: Connection;
   /** Exists from the state `tuning` on. */
   private login: AcceptedLogin | null = null;
+  /** Exists from the login until connection.open, if vhosts migrate. It has the password. */
+  private forRelay: ({ readonly relay: Relay } & Pick<AmqpGreeting, 'startOk' | 'credentials' | 'early'>) | null = null;
 
   constructor(connection: Connection) {
     this.connection = connection;
@@ -68,12 +72,12 @@ export class Handshake {
     const { context, socket, lifecycle } = this.connection;
     const { mechanism, response } = method;
     if (!this.offeredMechanisms().includes(mechanism)) lifecycle.closeSilently('unknown authentication mechanism');
-    else if (mechanism === 'EXTERNAL') void this.authenticate(certificateCredentials(context, socket)!);
+    else if (mechanism === 'EXTERNAL') void this.authenticate(method, certificateCredentials(context, socket)!);
     else {
       const credentials = mechanism === 'PLAIN' ? plainCredentials(response) : amqPlainCredentials(response);
       if (credentials === 'malformed') lifecycle.closeSilently(`malformed ${mechanism} response`);
       else if (credentials === 'empty') lifecycle.drop('empty AMQPLAIN response');
-      else void this.authenticate({ mechanism, ...credentials });
+      else void this.authenticate(method, { mechanism, ...credentials });
     }
   }
 
@@ -85,21 +89,22 @@ export class Handshake {
     );
   }
 
-  private async authenticate(credentials: Credentials): Promise<void> {
-    const { context, socket, lifecycle } = this.connection;
+  private async authenticate(startOk: ConnectionStartOk, credentials: Credentials): Promise<void> {
+    const { context, socket } = this.connection;
+    const relay = context.relay.current;
     this.state = 'authenticating';
     try {
-      this.login = await logIn(context, socket, credentials);
+      if (relay !== null)
+        this.forRelay = { relay, startOk, credentials, early: await relay.logIn(context, socket, credentials) };
+      this.login = this.forRelay?.early.login ?? (await logIn(context, socket, credentials));
     } catch (error) {
-      if (!(error instanceof LoginRefused)) throw error;
-      if (this.capabilities.authenticationFailureClose)
-        lifecycle.refuseLogin(refusedText(this.mechanism), error.message);
-      else lifecycle.closeSilently(error.message);
+      this.refuse(error);
       return;
     }
     this.state = 'tuning';
-    const { channelMax, frameMax, heartbeatSeconds } = context.settings;
-    this.connection.sendMethod({ name: 'connection.tune', channelMax, frameMax, heartbeat: heartbeatSeconds });
+    const { channelMax, frameMax, heartbeatSeconds: heartbeat } = context.settings;
+    const limits = this.forRelay?.early.limits ?? { channelMax, frameMax, heartbeat };
+    this.connection.sendMethod({ name: 'connection.tune', ...limits });
   }
 
   /** The client may only lower the offered limits. 0 means no limit (behaviours 15 to 17). */
@@ -117,26 +122,52 @@ export class Handshake {
   }
 
   private onOpen(vhost: string): void {
+    if (this.forRelay === null) this.enter(vhost);
+    else void this.offerToRelay(vhost, this.forRelay);
+  }
+
+  private async offerToRelay(vhost: string, { relay, ...login }: NonNullable<Handshake['forRelay']>): Promise<void> {
+    const { connection } = this;
+    const { context, version, channelMax, tunedFrameMax: frameMax, heartbeatSeconds: heartbeat } = connection;
+    const limits = { channelMax, frameMax, heartbeat };
+    this.forRelay = null;
+    this.state = 'entering';
+    connection.pauseReading('relay', 'a migration');
+    try {
+      if (await relay.take(context, connection, { protocol: 'amqp', vhost, version, limits, ...login })) return;
+      this.enter(vhost);
+    } catch (error) {
+      this.refuse(error);
+    }
+    connection.resumeReading('relay');
+  }
+
+  private enter(vhost: string): void {
+    if (this.connection.state !== 'handshake') return;
     try {
       this.connection.onOpen(this.login!, vhost);
     } catch (error) {
-      if (!(error instanceof Undecided)) throw error;
       this.state = 'entering';
-      void error.decided.then(() => this.onDecided(vhost));
+      if (error instanceof Undecided) void error.decided.then(() => this.enter(vhost));
+      else this.refuse(error);
       return;
     }
     this.state = 'done';
     this.connection.sendMethod({ name: 'connection.open-ok' });
   }
 
-  private onDecided(vhost: string): void {
-    if (this.connection.state !== 'handshake') return;
-    this.state = 'opening';
-    try {
-      this.onOpen(vhost);
-    } catch (error) {
-      // Handled like an error of the first attempt: a refusal closes the connection, and a bug is rethrown.
-      this.connection.onInputError(error);
+  /** Closes the connection. Rethrows a bug. */
+  private refuse(error: unknown): void {
+    const { lifecycle } = this.connection;
+    if (!(error instanceof LoginRefused)) {
+      this.state = 'opening'; // in which the client is told the reason
+      // Clients connect again after 320, which a restart also uses.
+      const isTemporary = error instanceof Refusal && error.kind === 'unavailable';
+      this.connection.onInputError(isTemporary ? connectionError(ReplyCode.connectionForced, error.message, 0) : error);
+    } else if (this.capabilities.authenticationFailureClose) {
+      lifecycle.refuseLogin(refusedText(this.mechanism), error.message);
+    } else {
+      lifecycle.closeSilently(error.message);
     }
   }
 }

@@ -38,9 +38,16 @@ export class Links {
     const { context } = node.frontEnds;
     const { authenticateProven } = context.access;
     const authenticate = async (user: string, password: string) =>
-      password === 'all' ? OWN_LOGIN : authenticateProven(user, LOOPBACK);
+      password === ''
+        ? authenticateProven(user, LOOPBACK)
+        : { ...OWN_LOGIN, rights: { ...ALL_RIGHTS, taskKind: password } };
     const settings = { ...context.settings, mechanisms: ['PLAIN'] };
-    this.localProtocol = amqp091({ ...context, settings, access: { authenticate, authenticateProven } });
+    this.localProtocol = amqp091({
+      ...context,
+      relay: { current: null },
+      settings,
+      access: { authenticate, authenticateProven },
+    });
     node.metadata.subscribe(this);
   }
 
@@ -66,7 +73,7 @@ export class Links {
     if (host === null) {
       await run.whenOwner();
       socket = this.localSocket();
-      const password = options.user === null ? 'all' : 'own';
+      const password = options.user === null ? run.kind : '';
       uri = { ...uri, user: options.user ?? OWN_LOGIN.user, password, query: new URLSearchParams() };
     } else {
       const plain = await run.connect({ host, port, isFromClient: false });

@@ -52,13 +52,15 @@ export class Outbound {
   private readonly rules: OutboundRules;
   private readonly network: OutboundNetwork;
   private readonly timers: Timers;
+  private readonly countMax: number;
   private count = 0;
   /** By server, the start functions of the connections that are not open yet. The first OPENING_MAX have been called. */
   private readonly lines = new Map<string, (() => void)[]>();
   /** Connections share the pending lookup of a name, because each lookup occupies one of few threads. */
   private readonly lookups = new Map<string, Promise<readonly string[]>>();
 
-  constructor(rules: OutboundRules, network: OutboundNetwork, timers: Timers) {
+  constructor(rules: OutboundRules, network: OutboundNetwork, timers: Timers, countMax = CONNECTIONS_MAX) {
+    this.countMax = countMax;
     this.rules = rules;
     this.network = network;
     this.timers = timers;
@@ -71,8 +73,8 @@ export class Outbound {
     const problem = this.rules.hostProblem(host, isFromClient !== false);
     if (problem !== null) throw new Error(problem);
     if (!Number.isInteger(port) || port < 1 || port > 65535) throw new Error('port: expected a number from 1 to 65535');
-    if (this.count === CONNECTIONS_MAX)
-      throw new Error(`the node has its maximum of ${CONNECTIONS_MAX} outgoing connections`);
+    if (this.count === this.countMax)
+      throw new Error(`the node has its maximum of ${this.countMax} outgoing connections`);
 
     const life = new AbortController();
     const end = (): void => life.abort(signal.reason);

@@ -83,6 +83,7 @@ export class TestClient {
         () => {},
       ),
       endings: new Endings(this.turns.turn),
+      relay: { current: null },
       inputTurn: new InputTurn(this.turns.turn, this.broker.clock),
       unfinished: new UnfinishedContents(() => unfinishedLimits(UNFINISHED_BYTES_MAX, 0, 0)),
     };

@@ -28,12 +28,13 @@ import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { StreamInput } from '../../../network/input/stream-input.ts';
 import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
+import type { LeftInput, MqttGreeting, Newcomer } from '../../../network/relay.ts';
 import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { MqttContext } from '../context.ts';
 import { expectedError } from '../reason-codes.ts';
 import { MqttClient } from './client.ts';
 import { MissingExchange } from './exchange-check.ts';
-import { loginOf } from './login.ts';
+import { loginOf, vhostOfPort } from './login.ts';
 import { connackProperties, type Terms, termsOf } from './terms.ts';
 
 /** A client is considered dead after this many keep-alive intervals without input (MQTT 5, section 3.1.2.10). */
@@ -42,7 +43,7 @@ const SILENT_INTERVALS_MAX = 1.5;
 const BARE_CONNACK_BYTES = 5;
 const PROTOCOL_LABELS = { 3: 'mqtt310', 4: 'mqtt311', 5: 'mqtt50' } as const;
 
-export class MqttConnection extends StreamConnection implements PacketSink {
+export class MqttConnection extends StreamConnection implements PacketSink, Newcomer {
   readonly context: MqttContext;
   readonly input: StreamInput<PacketParser>;
   private terms: Terms | null = null;
@@ -95,6 +96,8 @@ export class MqttConnection extends StreamConnection implements PacketSink {
     const oversized = this.sizeError(connack(false));
     if (oversized !== null) throw oversized;
     const login = loginOf(this.context, this.socket, connect);
+    const relay = node.relay.current;
+    if (relay !== null && (await relay.take(node, this, this.greetingOf(connect, login)))) return;
     const target = { vhost: login.vhost, clientId: terms.clientId };
     const accepted = await logIn(node, this.socket, login, target);
     const identity = identityOf(node, this.socket, accepted, { ...target, protocol: PROTOCOL_LABELS[terms.version] });
@@ -111,6 +114,16 @@ export class MqttConnection extends StreamConnection implements PacketSink {
     this.input.parser.packetBytesMax = settings.packetBytesMax;
     this.input.resume('login');
     client.start();
+  }
+
+  private greetingOf(connect: Connect, credentials: ReturnType<typeof loginOf>): MqttGreeting {
+    const { context } = this;
+    const { vhost } = credentials;
+    return { protocol: 'mqtt', vhost, credentials, connect, vhostOfPort: (port) => vhostOfPort(context, port) };
+  }
+
+  handOver(): LeftInput {
+    return this.leaveSocket(this.input.parser.unparsed);
   }
 
   /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */

@@ -23,7 +23,7 @@ export function loginOf(context: MqttContext, socket: ClientSocket, connect: Con
     const text = 'authentication methods are not supported, expected a password, a token as password, or a certificate';
     throw new MqttError(ReasonCode.badAuthenticationMethod, text);
   }
-  const vhost = mappedVhost(context, PORT_MAPPING, String(socket.port)) ?? settings.vhost;
+  const vhost = vhostOfPort(context, socket.port);
   if (username !== null || password !== null) {
     // The name may be missing if the password is a token, which contains the name.
     const name = username ?? '';
@@ -39,6 +39,10 @@ export function loginOf(context: MqttContext, socket: ClientSocket, connect: Con
   }
   const problem = 'the client gave no credentials, and mqtt.allow_anonymous is false';
   return { mechanism: 'ANONYMOUS', user: '', problem, vhost };
+}
+
+export function vhostOfPort(context: MqttContext, port: number): string {
+  return mappedVhost(context, PORT_MAPPING, String(port)) ?? context.settings.vhost;
 }
 
 function vhostOfCertificate(context: MqttContext, credentials: Credentials): string | null {

@@ -17,6 +17,7 @@ import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { StreamInput } from '../../../network/input/stream-input.ts';
 import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
+import type { LeftInput, Newcomer } from '../../../network/relay.ts';
 import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { StompContext } from '../context.ts';
 import type { Headers } from '../mapping/header-values.ts';
@@ -30,7 +31,7 @@ const SILENT_INTERVALS_MAX = 3;
 const LOGGED_ERRORS_MAX = 10;
 const HEARTBEAT = Buffer.from('\n');
 
-export class StompConnection extends StreamConnection implements FrameSink {
+export class StompConnection extends StreamConnection implements FrameSink, Newcomer {
   readonly context: StompContext;
   readonly input: StreamInput<FrameParser>;
   version: StompVersion = '1.0';
@@ -72,9 +73,9 @@ export class StompConnection extends StreamConnection implements FrameSink {
         obstacle = error.decided;
       }
     } else if (head.command === 'CONNECT' || head.command === 'STOMP') {
-      return this.connect(head.headers, true);
+      return this.connect(head.headers, null);
     } else if (this.context.settings.isConnectImplicit) {
-      obstacle = this.connect(new Map(), false);
+      obstacle = this.connect(new Map(), encoded(head, bytes.subarray(start, end)));
     } else {
       throw new StompError('Illegal command', 'You must log in using CONNECT first');
     }
@@ -97,12 +98,19 @@ export class StompConnection extends StreamConnection implements FrameSink {
     this.input.resume('frame');
   }
 
-  private async connect(headers: Headers, isAnswered: boolean): Promise<void> {
+  /** @param firstFrame null, unless the client has sent that frame instead of CONNECT */
+  private async connect(headers: Headers, firstFrame: Buffer | null): Promise<void> {
     const { node, settings } = this.context;
     this.state = 'connecting';
     const terms = termsOf(headers);
     const vhost = await vhostOf(this.context, headers);
     const credentials = credentialsOf(this.context, this.socket, headers);
+    const relay = node.relay.current;
+    if (relay !== null) {
+      const said = { vhost, credentials, headers, firstFrame, version: terms.version };
+      const prefersText = settings.webSocketFrame === 'text';
+      if (await relay.take(node, this, { protocol: 'stomp', ...said, prefersText })) return;
+    }
     const accepted = await logIn(node, this.socket, credentials, { vhost });
     const identity = identityOf(node, this.socket, accepted, { vhost, protocol: 'stomp' });
     await whenDecided(() => this.isEnded || this.enterVhost(identity, terms, credentials.mechanism));
@@ -115,8 +123,12 @@ export class StompConnection extends StreamConnection implements FrameSink {
       ['version', terms.version],
     ];
     if (!settings.isServerHidden) connected.unshift(['server', `RabbitMQ/${RABBITMQ_VERSION}`]);
-    if (isAnswered) this.sendFrame('CONNECTED', connected);
+    if (firstFrame === null) this.sendFrame('CONNECTED', connected);
     if (terms.sendMs > 0) this.heartbeatTimer = this.whenQuiet(terms.sendMs, () => this.sendHeartbeat());
+  }
+
+  handOver(): LeftInput {
+    return this.leaveSocket(this.input.parser.unparsed);
   }
 
   /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */
@@ -125,7 +137,7 @@ export class StompConnection extends StreamConnection implements FrameSink {
     try {
       this.client = new StompClient(this, node.broker.openSession(identity), terms, mechanism);
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof Refusal) || error.kind === 'unavailable') throw error;
       if (error.kind === 'limit-reached') throw new StompError('Bad CONNECT', error.message);
       this.warn(error.message);
       throw new StompError('Bad CONNECT', `Virtual host '${identity.vhost}' access denied`);
@@ -217,6 +229,11 @@ export class StompConnection extends StreamConnection implements FrameSink {
     this.heartbeatTimer?.cancel();
     void this.client?.release();
   }
+}
+
+function encoded({ command, headers }: FrameHead, body: Buffer): Buffer {
+  const head = frameText(command, [...headers], '', '1.0').slice(0, -1); // without the NUL
+  return Buffer.concat([Buffer.from(head), body, Buffer.of(0)]);
 }
 
 /** Returns an expected error as a StompError. Any other error is a bug and is thrown again. */

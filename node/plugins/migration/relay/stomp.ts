@@ -1,0 +1,75 @@
+/** Repeats the CONNECT of a STOMP client on the old broker. Source: STOMP 1.2, "Connecting". */
+import { StompError } from '../../../../proto/stomp/errors.ts';
+import { STOMP_VERSIONS } from '../../../../proto/stomp/frame-head.ts';
+import { FrameParser } from '../../../../proto/stomp/frame-parser.ts';
+import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts';
+import type { StompGreeting } from '../../../network/relay.ts';
+import type { PasswordCredentials } from './amqp.ts';
+import type { Dialect } from './dialect.ts';
+import { StompFrameEnds } from './frame-ends.ts';
+import { Unreachable, type Upstream } from './upstream.ts';
+
+export class StompDialect implements Dialect {
+  readonly label = 'stomp';
+  readonly clientName = null;
+  readonly status: Dialect['status'];
+  readonly webSocketMessages: 'text' | 'binary';
+  private readonly greeting: StompGreeting;
+  private readonly credentials: PasswordCredentials;
+
+  constructor(greeting: StompGreeting, credentials: PasswordCredentials) {
+    this.greeting = greeting;
+    this.credentials = credentials;
+    this.status = { protocol: `STOMP ${greeting.version}`, clientProperties: {} };
+    this.webSocketMessages = greeting.prefersText ? 'text' : 'binary';
+  }
+
+  frameEnds(): StompFrameEnds {
+    return new StompFrameEnds();
+  }
+
+  async greet(upstream: Upstream): Promise<readonly Buffer[]> {
+    const { vhost, firstFrame } = this.greeting;
+    const { mechanism, user, password } = this.credentials;
+    const headers = new Map(this.greeting.headers).set('host', vhost);
+    headers.delete('content-length');
+    // They may come from the HTTP request. An anonymous client gets the default user of the old broker.
+    if (mechanism === 'PLAIN') headers.set('login', user).set('passcode', password);
+    upstream.send(Buffer.from(frameText('CONNECT', [...headers], '', '1.2')));
+    const frame = await upstream.read(this.frameEnds());
+    const error = errorIn(frame);
+    if (error !== null) throw error;
+    return firstFrame === null ? [frame] : [];
+  }
+
+  goodbye(text: string): Buffer {
+    const headers: Header[] = [
+      ['message', 'connection_forced'],
+      ['content-type', 'text/plain'],
+      ['version', STOMP_VERSIONS.join()],
+    ];
+    return Buffer.from(frameText('ERROR', headers, text, this.greeting.version));
+  }
+}
+
+/** Returns null for CONNECTED. @throws Unreachable for a frame that is not ERROR either */
+function errorIn(frame: Buffer): StompError | null {
+  if (/^CONNECTED\r?\n/.test(frame.toString('latin1'))) return null;
+  const errors: StompError[] = [];
+  const parser = new FrameParser(
+    {
+      onFrame({ command, headers }, bytes, start, end) {
+        const text = bytes.toString('utf8', start, end);
+        if (command === 'ERROR') errors.push(new StompError(headers.get('message') ?? 'Bad CONNECT', text, true));
+      },
+    },
+    frame.length,
+  );
+  try {
+    parser.push(frame);
+  } catch {
+    // A fault of the old broker, which the next line reports.
+  }
+  if (errors.length === 0) throw new Unreachable('expected CONNECTED or ERROR');
+  return errors[0]!;
+}
