@@ -20,11 +20,15 @@ test('only the list of built-in plugins imports a plugin from outside node/plugi
   );
 });
 
-test(`at most ${MQTT_FILES_MAX} source files outside folders named mqtt mention MQTT`, () => {
+// The migration has to know each protocol of the old broker.
+test(`at most ${MQTT_FILES_MAX} source files outside folders named mqtt or migration mention MQTT`, () => {
   const paths = rooms
     .flatMap((room) => readdirSync(join(repositoryRoot, room), { recursive: true, withFileTypes: true }))
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name).slice(repositoryRoot.length))
-    .filter((path) => !/[/\\]mqtt[/\\]/.test(path) && /mqtt/i.test(readFileSync(join(repositoryRoot, path), 'utf8')));
+    .filter(
+      (path) =>
+        !/[/\\](mqtt|migration)[/\\]/.test(path) && /mqtt/i.test(readFileSync(join(repositoryRoot, path), 'utf8')),
+    );
   assert.ok(paths.length > 0 && paths.length <= MQTT_FILES_MAX, `${paths.length} files:\n${paths.join('\n')}`);
 });
