@@ -193,7 +193,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     }
     if (target.alarm !== null) return this.hold(target, message, token);
     if (target.isMoved) {
-      if (target.isAway && !message.isPersistent) return PublishOutcome.rejected;
+      if (target.isAway && !this.mayWait(message)) return PublishOutcome.rejected;
       target.buffer(token, message);
       return PublishOutcome.pending;
     }
@@ -281,9 +281,13 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     return outcome === PublishOutcome.unavailable ? this.whileAway(target, message) : outcome;
   }
 
+  private mayWait(message: Message): boolean {
+    return message.isPersistent || this.sink.waitsWithTransient === true;
+  }
+
   /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */
   private whileAway(target: PublishTarget, message: Message): PublishOutcome {
-    if (this.sink.waitsForLeaders === true && !this.isClosed && message.isPersistent) {
+    if (this.sink.waitsForLeaders === true && !this.isClosed && this.mayWait(message)) {
       target.isAway = true;
       return PublishOutcome.moved;
     }

@@ -91,6 +91,8 @@ export interface PublisherSink {
    * closed. For protocols that cannot report a rejection.
    */
   readonly waitsForLeaders?: boolean;
+  /** If true, `waitsForLeaders` also applies to transient messages, so that all messages keep their order. */
+  readonly waitsWithTransient?: boolean;
   /**
    * Called once for each pending publish, when all its queues have answered. Tokens may complete in any order, also
    * during a later call of `publish`.

@@ -56,7 +56,10 @@ export interface Broker {
   call(method: BrokerMethod, fields: Fields): Promise<BrokerReply>;
   /** Declares a queue or an exchange unless it exists, whatever its properties are. @throws BrokerError */
   ensure(method: 'queue.declare' | 'exchange.declare', fields: Fields): Promise<BrokerReply>;
-  /** Consumes a queue of this broker, and publishes its messages. The run fails if the queue is deleted. */
+  /**
+   * Consumes a queue of this broker, and publishes its messages. The run fails if the queue is deleted. From then on, the
+   * loss of the destination's connection is an outage of the run: the connection is replaced, and its calls wait for that.
+   */
   forward(options: Forwarding): Promise<Flow>;
   close(): void;
 }
@@ -65,7 +68,7 @@ export type AckMode = 'on-confirm' | 'on-publish' | 'no-ack';
 
 /**
  * A message that the destination refuses is sent again after a pause, which grows from 0.1 to 10 s. Later messages wait.
- * Reading pauses while 16 MiB are unconfirmed.
+ * A flow returns no message to its source, and begins to consume only when the destination has no alarm.
  *
  * The task gets the counters `forwarded`, `refused`, `unroutable` and `skipped`, and the gauges `unconfirmed`,
  * `oldest_unconfirmed_ms` and `blocked`.
@@ -76,14 +79,16 @@ export interface Forwarding {
   readonly to: Broker | { readonly queue: string };
   /** When the source may forget a message. Only `on-confirm` loses none. */
   readonly ackMode: AckMode;
-  /** 0 for no limit. */
+  /** 0 means 1000. The flow uses less for large messages, and 1 while the destination takes nothing. */
   readonly prefetch: number;
   readonly consumerTag?: string | undefined;
   readonly arguments?: Fields;
   /** The flow ends after this many messages. */
   readonly limit?: number;
-  /** If true, an unroutable message fails the run, and stays in the source. Otherwise, it is counted and dropped. */
+  /** If true, an unroutable message is sent again after `prepare`, or fails the run without it. Otherwise, it is dropped. */
   readonly isRouteRequired?: boolean;
+  /** Declares the destination again, after a reconnect or an unroutable message. It is repeated until it succeeds. */
+  prepare?(): Promise<unknown>;
   /** Returns null to drop the message. */
   change(message: ForwardedMessage): MessageChanges | null;
   onForwarded?(count: number): void;
@@ -109,6 +114,6 @@ export interface MessageChanges {
 export interface Flow {
   /** Resolves after `stop` or `limit`, when the source has got all acknowledgements. */
   readonly ended: Promise<void>;
-  /** Forwards what has arrived. If the destination refuses a message, the source takes back the rest. Returns `ended`. */
+  /** Cancels the consumer, and forwards what has arrived, however long the destination refuses it. Returns `ended`. */
   stop(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** The `Broker` of the public interface, on an open connection. */
+/**
+ * The `Broker` of the public interface. Once it is the destination of a flow, it replaces a lost connection: a new run would
+ * return the messages of all flows to their sources.
+ */
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { typedTable } from './changes.ts';
@@ -7,6 +10,7 @@ import type { LinkConnection } from './connection.ts';
 import { Flow } from './flow.ts';
 
 const METHODS = /^(queue\.(declare|bind|unbind|purge|delete)|exchange\.(declare|bind|unbind|delete))$/;
+const HEALTHY_MS = 10_000;
 const TEXTS = { queue: '', exchange: '', source: '', destination: '', routingKey: '', type: 'direct' };
 
 export class LinkedBroker implements api.Broker {
@@ -14,11 +18,17 @@ export class LinkedBroker implements api.Broker {
   readonly vhost: string;
   readonly clusterName: string;
   connection: LinkConnection;
+  private readonly reopen: () => Promise<LinkedBroker>;
+  /** Pending while the connection is being replaced. */
+  private reconnected: Promise<void> = Promise.resolve();
+  private failureCount = 0;
+  private isClosed = false;
   private channel: LinkChannel | null = null;
   private calls: Promise<unknown> = Promise.resolve();
 
-  constructor(connection: LinkConnection, vhost: string) {
+  constructor(connection: LinkConnection, vhost: string, reopen: () => Promise<LinkedBroker>) {
     this.connection = connection;
+    this.reopen = reopen;
     this.uri = connection.uri;
     this.vhost = vhost;
     this.clusterName = connection.clusterName;
@@ -29,6 +39,7 @@ export class LinkedBroker implements api.Broker {
     const result = this.calls.then(async () => {
       if (!METHODS.test(name)) throw new Error(`method '${name}': expected one of the classes queue and exchange`);
       const table = typedTable(Object(fields['arguments']));
+      await this.reconnected;
       await run.whenOwner();
       if (this.channel?.error !== null) this.channel = this.connection.openChannel();
       // The codec refuses values of other types, and takes an absent flag as false.
@@ -47,14 +58,46 @@ export class LinkedBroker implements api.Broker {
   }
 
   async forward(options: api.Forwarding): Promise<api.Flow> {
-    const { connection } = this;
-    const { to } = options;
-    await connection.run.whenOwner();
-    const flow = new Flow(connection, 'queue' in to ? to.queue : (to as LinkedBroker).connection, options);
-    return connection.run.whileRunning(flow.start());
+    const { run } = this.connection;
+    const to = 'queue' in options.to ? options.to.queue : (options.to as LinkedBroker);
+    await this.reconnected;
+    await run.whenOwner();
+    if (typeof to !== 'string' && to.connection.error === null) to.connection.onLost = to.reconnect;
+    const flow = new Flow(this.connection, to, options);
+    const { flows } = run;
+    flows.add(flow);
+    void flow.ended.then(() => flows.delete(flow));
+    run.gauge('unconfirmed', () => [...flows].reduce((sum, it) => sum + it.unconfirmedCount, 0));
+    run.gauge('oldest_unconfirmed_ms', () => Math.max(0, ...[...flows].map((it) => it.oldestUnconfirmedMs)));
+    run.gauge('blocked', () => Number([...flows].some((it) => it.isBlocked)));
+    await run.whileRunning(flow.started);
+    return flow;
   }
 
   close(): void {
+    this.isClosed = true;
     this.connection.close();
   }
+
+  private readonly reconnect = (error: BrokerError): void => {
+    const { run } = this.connection;
+    this.reconnected = new Promise((resolve) => {
+      const retry = (fault: unknown): void => {
+        if (this.isClosed) resolve();
+        else run.retryLater(fault, this.failureCount++, () => this.reopen().then(adopt, retry));
+      };
+      const adopt = ({ connection }: LinkedBroker): void => {
+        this.connection = connection;
+        connection.onLost = this.reconnect;
+        if (this.isClosed) connection.close();
+        // A broker that accepts the login and then fails still gets growing pauses.
+        run.after(HEALTHY_MS, () => {
+          if (connection.error === null) this.failureCount = 0;
+        });
+        run.setOutage(null);
+        resolve();
+      };
+      retry(error);
+    });
+  };
 }

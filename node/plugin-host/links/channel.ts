@@ -22,12 +22,14 @@ export interface Content {
   properties: Buffer;
   readonly parts: Buffer[];
   bodyBytes: number;
+  /** Why the message cannot be forwarded. */
+  fault: string | null;
 }
 
 export interface ChannelUser {
   onMessage(method: BasicDeliver | BasicReturn, content: Content): void;
   onConfirm?(tag: number, isMultiple: boolean, isAck: boolean): void;
-  /** Called when the broker has closed the channel, or cancelled its consumer. */
+  /** Called when the broker has closed the channel or cancelled its consumer, or the connection is lost. */
   onLost(error: BrokerError): void;
 }
 
@@ -36,7 +38,7 @@ export class LinkChannel {
   /** Why the channel has closed. */
   error: BrokerError | null = null;
   private readonly connection: LinkConnection;
-  private readonly user: ChannelUser | null;
+  private user: ChannelUser | null;
   private readonly calls: ((answer: Method | BrokerError) => void)[] = [];
   private incoming: BasicDeliver | BasicReturn | null = null;
   private content: Content | null = null;
@@ -60,7 +62,7 @@ export class LinkChannel {
       const { connection } = this;
       const request = method?.name ?? 'the protocol header';
       const onLate = (): void => {
-        if (connection.isHeldUp) cancel = connection.run.after(withinMs, onLate);
+        if (connection.isBlocked) cancel = connection.run.after(withinMs, onLate);
         else connection.fail(`no answer to ${request} within ${withinMs / 1000} s`);
       };
       let cancel = connection.run.after(withinMs, onLate);
@@ -83,9 +85,20 @@ export class LinkChannel {
     this.end(new BrokerError('the channel is closed'));
   }
 
+  /** Closes the channel in the background. Its user hears no more of it. */
+  abandon(): void {
+    this.user = null;
+    this.close().catch(() => {}); // it has closed already
+  }
+
+  lose(error: BrokerError): void {
+    this.end(error);
+    this.user?.onLost(error);
+  }
+
   end(error: BrokerError): void {
     this.error ??= error;
-    this.connection.channels.delete(this.number);
+    if (this.connection.channels.get(this.number) === this) this.connection.channels.delete(this.number);
     for (const answer of this.calls.splice(0)) answer(error);
   }
 
@@ -100,8 +113,7 @@ export class LinkChannel {
     } else if (method.name === 'channel.close') {
       const error = new BrokerError(`${this.connection.uri}: ${method.replyText}`, method.replyCode);
       this.send({ name: 'channel.close-ok' });
-      this.end(error);
-      this.user?.onLost(error);
+      this.lose(error);
     } else if (method.name === 'basic.cancel') {
       this.user?.onLost(new BrokerError(`${this.connection.uri}: the queue was deleted, or is unavailable`));
     } else if (this.calls.length === 0) throw new Error(`unexpected ${method.name}`);
@@ -114,10 +126,9 @@ export class LinkChannel {
     }
     const bodyBytes = bytes.readUInt32BE(start + 4) * 2 ** 32 + bytes.readUInt32BE(start + 8);
     const { maxMessageBytes } = this.connection.run.context;
-    if (bodyBytes > maxMessageBytes) {
-      throw new Error(`a message of ${bodyBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)`);
-    }
-    this.content = { properties: bytes.subarray(start + HEADER_BYTES, end), parts: [], bodyBytes };
+    const fault =
+      bodyBytes > maxMessageBytes ? `${bodyBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)` : null;
+    this.content = { properties: bytes.subarray(start + HEADER_BYTES, end), parts: [], bodyBytes, fault };
     this.leftBytes = bodyBytes;
     if (bodyBytes === 0) this.complete();
   }
@@ -126,7 +137,7 @@ export class LinkChannel {
     this.leftBytes -= end - start;
     if (this.content === null || this.leftBytes < 0) throw new Error('unexpected body frame');
     const { parts } = this.content;
-    if (end > start) parts.push(bytes.subarray(start, end));
+    if (end > start && this.content.fault === null) parts.push(bytes.subarray(start, end));
     // Tiny frames would cost an object each. Each byte is copied a logarithmic number of times.
     while (parts.length > 1 && parts.at(-2)!.length < 2048 && parts.at(-2)!.length <= 2 * parts.at(-1)!.length) {
       parts.push(Buffer.concat(parts.splice(-2)));

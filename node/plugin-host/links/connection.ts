@@ -42,14 +42,16 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
   readonly channels = new Map<number, LinkChannel>();
   clusterName = '';
   frameMax = FRAME_MAX;
+  /** True for a connection inside the process. */
+  isLocal = false;
   /** True during an alarm of the broker. */
   isBlocked = false;
-  /** Called once, unless the task has closed the connection. */
-  onLost: (error: BrokerError) => void = () => {};
+  /** Called once, unless the task has closed the connection. If it is set, the users of the channels are told too. */
+  onLost: ((error: BrokerError) => void) | null = null;
   private readonly socket: ClientSocket;
   private readonly parser = new FrameParser(this, RECEIVED_FRAME_MAX);
   private readonly control = new LinkChannel(this, 0, null);
-  private isPaused = false;
+  private readonly forget: () => void;
   private silentTicks = 0;
   private hasInput = false;
 
@@ -60,12 +62,13 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
     this.outbox = new Outbox(socket, buffers, run.context.broker.turn, this);
     this.channels.set(0, this.control);
     socket.listen(this);
-    run.onEnd(() => this.close());
+    this.forget = run.onEnd(() => this.close());
   }
 
   /** Logs in, after the protocol header has been sent. @throws BrokerError */
   async open({ user, password, query, host }: ParsedUri, vhost: string, name: string): Promise<void> {
     const { control } = this;
+    this.isLocal = host === null;
     const withinMs = Number(query.get('connection_timeout') ?? HANDSHAKE_MS);
     const call = (method: Method | null) => control.call(method, withinMs);
     const start = await call(null);
@@ -99,11 +102,6 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
     return this.control.error;
   }
 
-  /** True while one side does not read, so that answers are late through no fault of the broker. */
-  get isHeldUp(): boolean {
-    return this.isPaused || this.isBlocked;
-  }
-
   /** The channel can be used immediately. */
   openChannel(user: ChannelUser | null = null): LinkChannel {
     let number = 1;
@@ -115,15 +113,8 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
     return channel;
   }
 
-  setPaused(isPaused: boolean): void {
-    if (isPaused === this.isPaused) return;
-    this.isPaused = isPaused;
-    if (isPaused) this.socket.pause();
-    else this.socket.resume();
-  }
-
   close(): void {
-    this.onLost = () => {};
+    this.onLost = null;
     this.control.send({ name: 'connection.close', ...NORMAL_CLOSE });
     this.fail('the connection is closed');
   }
@@ -131,18 +122,22 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
   fail(text: string, code = 0): BrokerError {
     if (this.control.error !== null) return this.control.error;
     const error = new BrokerError(`${this.uri}: ${text}`, code);
-    for (const channel of [...this.channels.values()]) channel.end(error);
+    const channels = [...this.channels.values()];
+    for (const channel of channels) channel.end(error);
+    this.forget();
     this.outbox.end();
     this.outbox.close();
     this.socket.destroy();
+    if (this.onLost === null) return error;
     this.onLost(error);
+    for (const channel of channels) channel.lose(error);
     return error;
   }
 
   private tick(seconds: number): void {
     const { outbox } = this;
     if (this.control.error !== null) return;
-    if (!this.isPaused && this.silentTicks++ > SILENT_TICKS_MAX) {
+    if (this.silentTicks++ > SILENT_TICKS_MAX) {
       this.fail(`no heartbeat for ${2 * seconds} s`);
       return;
     }

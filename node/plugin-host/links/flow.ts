@@ -1,28 +1,46 @@
 /**
- * Forwards the messages of one consumer to an outlet.
+ * Forwards the messages of an intake to an outlet.
  *
  *   delivered --> unsent --> in flight --confirmed--> acknowledged, in ranges
- *                    ^           | refused
+ *                    ^           | refused, or the connection was lost
  *                    '-- pause --'
  *
- * A refused message is not requeued, because that would count towards the delivery limit of its queue. After a pause, one
- * message is sent, and each confirm allows one more. So a message that closes the channel repeats few others.
+ * A message is never requeued, because that would count towards the delivery limit of its queue. The flow begins to
+ * consume when the outlet is not blocked. Its prefetch is 1 until the first confirm and while the outlet takes nothing, and
+ * otherwise follows the size of the messages. After a refusal, messages are sent one at a time, which keeps their order.
  */
-import type { BasicDeliver, BasicReturn } from '../../../proto/amqp091/methods.generated.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
-import { ForwardedMessage, typedTable } from './changes.ts';
-import type { BrokerError, ChannelUser, Content, LinkChannel } from './channel.ts';
+import type { ForwardedMessage } from './changes.ts';
+import type { Content } from './channel.ts';
 import type { LinkConnection } from './connection.ts';
-import { ChannelOutlet, type Outgoing, type Outlet, type OutletUser, QueueOutlet } from './outlets.ts';
+import { Intake, type IntakeUser } from './intake.ts';
+import {
+  ChannelOutlet,
+  type Destination,
+  type Outgoing,
+  type Outlet,
+  type OutletUser,
+  QueueOutlet,
+} from './outlets.ts';
 
-const UNCONFIRMED_BYTES_MAX = 16 * 1024 * 1024;
+/** Limits the messages in flight, and the prefetch multiplied by the average size. */
+const WINDOW_BYTES = 16 * 1024 * 1024;
 const BYTES_PER_MESSAGE = 512;
+/** The weight of a new message in the average size. */
+const SIZE_WEIGHT = 1 / 16;
+/** Replaces a prefetch of 0. */
+const PREFETCH_DEFAULT = 1000;
+/** The confirms after a refusal until several messages may be in flight. Each further confirm allows one more. */
+const CALM_CONFIRMS = 100;
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
 /** Pause between two checks of a missing lease. */
 const LEASE_MS = 5;
+/** Pause between two checks whether the outlet is blocked. */
+const WATCH_MS = 200;
 
 interface Held extends Outgoing {
   readonly tag: number;
@@ -31,105 +49,106 @@ interface Held extends Outgoing {
   isDone: boolean;
 }
 
-export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
+export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
   readonly ended: Promise<void>;
+  /** Resolves when the flow consumes, or knows that it has to wait. */
+  readonly started: Promise<void>;
   private readonly run: TaskRun;
-  private readonly source: LinkConnection;
   private readonly options: api.Forwarding;
-  private readonly channel: LinkChannel;
+  private readonly intake: Intake;
   private readonly outlet: Outlet<Held>;
   /** These three are in the order of delivery. */
   private readonly unconfirmed = new Set<Held>();
   private readonly unsent = new RingQueue<Held>();
   private readonly unacknowledged = new RingQueue<Held>();
-  private unconfirmedBytes = 0;
+  private averageBytes = 0;
   private inFlight = 0;
+  private inFlightBytes = 0;
+  /** At least one message may be in flight, whatever this says. */
   private inFlightMax = Number.POSITIVE_INFINITY;
   private confirmedCount = 0;
-  /** The number of deliveries that are still wanted. The source takes back further ones when the channel closes. */
-  private left: number;
-  private consumerTag = '';
-  private state: 'sending' | 'refused' | 'pausing' = 'sending';
+  private hasConfirm = false;
+  private state: 'sending' | 'refused' | 'pausing' | 'closing' = 'sending';
   private pauseMs = PAUSE_MS_MIN;
-  private ending: 'no' | 'cancelling' | 'cancelled' | 'closing' = 'no';
-  private isStopped = false;
+  private wasBlocked = false;
   private hasDropped = false;
   private isDue = false;
   private onEnded: () => void = () => {};
+  private onStarted: () => void = () => {};
 
-  constructor(source: LinkConnection, to: LinkConnection | string, options: api.Forwarding) {
-    this.run = source.run;
-    this.source = source;
-    this.left = options.limit ?? Number.POSITIVE_INFINITY;
-    // Without acknowledgements, the source would not take back the deliveries beyond the limit.
-    const needsAcks = options.ackMode === 'no-ack' && Number.isFinite(this.left);
-    this.options = needsAcks ? { ...options, ackMode: 'on-publish' } : options;
-    this.channel = source.openChannel(this);
-    this.outlet = typeof to === 'string' ? new QueueOutlet(this.run, to, this) : new ChannelOutlet(to, this);
+  constructor(source: LinkConnection, to: Destination | string, options: api.Forwarding) {
+    const { run } = source;
+    this.run = run;
+    this.options = options;
     this.ended = new Promise((resolve) => {
       this.onEnded = resolve;
     });
+    this.started = new Promise((resolve) => {
+      this.onStarted = resolve;
+    });
+    this.intake = new Intake(source, options, this);
+    this.outlet = typeof to === 'string' ? new QueueOutlet(run, to, this) : new ChannelOutlet(to, options, this);
+    for (const name of ['forwarded', 'refused', 'unroutable', 'skipped']) run.count(name, 0);
+    this.watch();
   }
 
-  async start(): Promise<this> {
-    const { run, channel, unconfirmed } = this;
-    const { queue, prefetch, ackMode, consumerTag } = this.options;
-    for (const name of ['forwarded', 'refused', 'unroutable', 'skipped']) run.count(name, 0);
-    run.gauge('unconfirmed', () => unconfirmed.size);
-    run.gauge('oldest_unconfirmed_ms', () => {
-      const [oldest] = unconfirmed;
-      return oldest === undefined ? 0 : Math.round(this.nowMs - oldest.atMs);
-    });
-    run.gauge('blocked', () => Number(this.outlet.isBlocked || (this.pauseMs > PAUSE_MS_MIN && unconfirmed.size > 0)));
-    const prefetchCount = this.left < 65_536 ? Math.min(prefetch || this.left, this.left) : prefetch;
-    channel.tell({ name: 'basic.qos', prefetchSize: 0, prefetchCount, global: false });
-    this.consumerTag = consumerTag || `task-${run.kind}`;
-    if (this.left === 0) this.cancel();
-    else {
-      const flags = { noLocal: false, noAck: ackMode === 'no-ack', exclusive: false, noWait: false };
-      const table = typedTable(this.options.arguments);
-      await channel.call({ name: 'basic.consume', queue, consumerTag: this.consumerTag, ...flags, arguments: table });
-    }
-    return this;
+  get unconfirmedCount(): number {
+    return this.unconfirmed.size;
+  }
+
+  get oldestUnconfirmedMs(): number {
+    const [oldest] = this.unconfirmed;
+    return oldest === undefined ? 0 : Math.round(this.nowMs - oldest.atMs);
+  }
+
+  get isBlocked(): boolean {
+    return this.wasBlocked || (this.pauseMs > PAUSE_MS_MIN && this.unconfirmed.size > 0);
   }
 
   stop(): Promise<void> {
-    this.isStopped = true;
-    this.cancel();
-    this.schedule();
+    this.intake.cancel();
     return this.ended;
   }
 
-  onMessage(method: BasicDeliver | BasicReturn, content: Content): void {
-    if (this.left === 0 || method.name !== 'basic.deliver') return;
-    if (--this.left === 0) this.cancel();
-    const message = new ForwardedMessage(method, content.properties);
-    const changes = this.options.change(message);
-    const { exchange = method.exchange, routingKey = method.routingKey } = changes ?? {};
-    const held = { exchange, routingKey, content, tag: method.deliveryTag, atMs: this.nowMs, isDone: changes === null };
-    if (this.options.ackMode !== 'no-ack') this.unacknowledged.push(held);
+  onDelivery(tag: number, message: ForwardedMessage, content: Content): void {
+    let changes: api.MessageChanges | null = {};
+    try {
+      if (content.fault === null) changes = this.options.change(message);
+      if (changes !== null) content.properties = message.changedProperties(changes);
+    } catch (fault) {
+      content.fault = errorText(fault); // invalid properties, or a fault of the plugin
+    }
+    const { exchange = message.exchange, routingKey = message.routingKey } = changes ?? {};
+    const held = { exchange, routingKey, content, tag, atMs: this.nowMs, isDone: changes === null };
+    this.averageBytes += (bytesOf(held) - this.averageBytes) * (this.averageBytes === 0 ? 1 : SIZE_WEIGHT);
+    this.unacknowledged.push(held);
     this.schedule();
-    if (changes === null) this.run.count('skipped');
-    else {
-      content.properties = message.changedProperties(changes);
+    if (changes === null) {
+      this.run.count('skipped');
+      this.hasConfirm = true;
+    } else {
       this.unconfirmed.add(held);
       this.unsent.push(held);
-      this.unconfirmedBytes += bytesOf(held);
     }
   }
 
-  onLost(error: BrokerError): void {
-    this.run.fail(error);
+  /** A new consumer would use up another delivery. So the flow first gets rid of its copies, which will arrive twice. */
+  onReturned(reason: string): boolean {
+    if (this.unconfirmed.size === 0 || !(this.isBlocked || this.state !== 'sending')) return false;
+    this.run.warn(reason);
+    this.unacknowledged.clear();
+    return true;
   }
 
   onOutcome(held: Held, refusal: string | null): void {
     this.inFlight--;
+    this.inFlightBytes -= bytesOf(held);
     this.schedule();
     if (refusal === null) {
       held.isDone = true;
       this.unconfirmed.delete(held);
-      this.unconfirmedBytes -= bytesOf(held);
       this.confirmedCount++;
+      this.hasConfirm = true;
       this.inFlightMax++;
       if (this.state === 'sending') this.pauseMs = PAUSE_MS_MIN;
       return;
@@ -139,60 +158,88 @@ export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
     this.state = 'refused';
   }
 
-  onUnroutable(exchange: string, routingKey: string): void {
-    // The broker does not say which message it returns, so none of the later confirms can be trusted.
-    const text = `exchange '${exchange}' has no route for the key '${routingKey}'`;
-    if (this.options.isRouteRequired) return void this.run.fail(text);
-    if (!this.hasDropped) this.run.warn(`a message was dropped: ${text}`);
+  onDropped(reason: string): void {
+    if (!this.hasDropped) this.run.warn(`a message was dropped: ${reason}`);
     this.hasDropped = true;
     this.run.count('unroutable');
+  }
+
+  schedule(): void {
+    if (this.isDue) return;
+    this.isDue = true;
+    queueMicrotask(this.guardedStep);
   }
 
   private get nowMs(): number {
     return this.run.context.broker.clock.monotonicMs();
   }
 
-  private schedule(): void {
-    if (this.isDue) return;
-    this.isDue = true;
-    queueMicrotask(this.guardedStep);
-  }
+  private readonly watch = (): void => {
+    this.schedule();
+    if (this.state !== 'closing') this.run.after(WATCH_MS, this.watch);
+  };
 
   private readonly guardedStep = (): void => this.run.guard(() => this.step());
 
   private step(): void {
-    if (!this.run.mayAct()) {
-      this.limitInput();
-      return void this.run.after(LEASE_MS, this.guardedStep);
-    }
+    if (!this.run.mayAct()) return void this.run.after(LEASE_MS, this.guardedStep);
     this.isDue = false;
-    if (this.ending === 'closing') return;
-    const isGivingUp = this.isStopped && this.state !== 'sending' && this.options.ackMode === 'on-confirm';
-    if (isGivingUp) this.left = 0;
+    if (this.state === 'closing') return;
+    const { intake, outlet } = this;
     if (this.state === 'refused' && this.inFlight === 0) this.pause();
-    while (this.state === 'sending' && this.inFlight < this.inFlightMax && this.unsent.length > 0) {
-      const held = this.unsent.shift()!;
-      held.isDone ||= this.options.ackMode !== 'on-confirm';
-      this.inFlight++;
-      this.outlet.send(held);
-    }
+    const outletState = outlet.poll();
+    if (outletState === 'open') this.send();
+    const isStuck = (this.unsent.peek()?.content.fault ?? null) !== null;
+    this.wasBlocked = outletState === 'blocked' || isStuck;
+    if (!intake.isBusy && (intake.prefetch > 0 || (outletState === 'open' && this.unconfirmed.size === 0)))
+      this.fitPrefetch();
+    if (this.wasBlocked || intake.isCancelled || (intake.prefetch > 0 && !intake.isBusy)) this.onStarted();
     this.acknowledge();
-    this.limitInput();
-    if (this.ending !== 'cancelled' || this.inFlight > 0 || (this.unconfirmed.size > 0 && !isGivingUp)) return;
-    this.ending = 'closing';
-    this.unconfirmed.clear();
-    Promise.all([this.channel.close(), this.outlet.close()]).then(this.onEnded, this.run.fail);
+    if (!intake.isCancelled || this.unconfirmed.size > 0) return;
+    this.state = 'closing';
+    outlet.close();
+    intake.close().then(this.onEnded, this.run.fail);
   }
 
-  private limitInput(): void {
-    this.source.setPaused(this.unconfirmedBytes >= UNCONFIRMED_BYTES_MAX && this.left > 0);
+  private send(): void {
+    const inFlightMax = this.outlet.mayBeFull ? 1 : Math.max(1, this.inFlightMax);
+    while (this.state === 'sending' && this.inFlight < inFlightMax && this.inFlightBytes < WINDOW_BYTES) {
+      const held = this.unsent.peek();
+      if (held === null) return;
+      // A restart would get the same message, and use up one of its deliveries.
+      if (held.content.fault !== null) {
+        if (!this.run.hasOutage) this.run.setOutage(`cannot forward the next message: ${held.content.fault}`);
+        return;
+      }
+      this.unsent.shift();
+      held.isDone ||= this.options.ackMode !== 'on-confirm';
+      this.inFlight++;
+      this.inFlightBytes += bytesOf(held);
+      this.outlet.send(held);
+    }
+  }
+
+  /** Small changes are left out, because each one replaces the consumer. */
+  private fitPrefetch(): void {
+    const { intake } = this;
+    const { prefetch } = intake;
+    const most = this.options.prefetch || PREFETCH_DEFAULT;
+    if (prefetch === 0) intake.resize(intake.isResizable ? 1 : most);
+    else if (!intake.isResizable) return;
+    else if (this.wasBlocked || this.state !== 'sending') {
+      if (prefetch > 1 && this.unacknowledged.length < prefetch) intake.resize(1);
+    } else if (this.hasConfirm) {
+      const fit = Math.max(1, Math.min(most, Math.floor(WINDOW_BYTES / this.averageBytes)));
+      const mayGrow = this.inFlightMax > 0 && this.unconfirmed.size < fit && fit > prefetch;
+      if (2 * fit <= prefetch || (mayGrow && fit >= Math.min(2 * prefetch, most))) intake.resize(fit);
+    }
   }
 
   private acknowledge(): void {
     const { unacknowledged, confirmedCount } = this;
     let deliveryTag = 0;
     while (unacknowledged.peek()?.isDone === true) deliveryTag = unacknowledged.shift()!.tag;
-    if (deliveryTag > 0) this.channel.send({ name: 'basic.ack', deliveryTag, multiple: true });
+    if (deliveryTag > 0) this.intake.acknowledge(deliveryTag, true);
     if (confirmedCount === 0) return;
     this.confirmedCount = 0;
     this.run.count('forwarded', confirmedCount);
@@ -204,27 +251,18 @@ export class Flow implements api.Flow, ChannelUser, OutletUser<Held> {
     // Confirmed messages behind a refused one must not wait for it.
     for (let count = unacknowledged.length; count > 0; count--) {
       const held = unacknowledged.shift()!;
-      if (held.isDone) this.channel.send({ name: 'basic.ack', deliveryTag: held.tag, multiple: false });
+      if (held.isDone) this.intake.acknowledge(held.tag, false);
       else unacknowledged.push(held);
     }
     unsent.clear();
     for (const held of this.unconfirmed) unsent.push(held);
     this.state = 'pausing';
+    this.inFlightMax = -CALM_CONFIRMS;
     this.run.after(this.pauseMs, () => {
       this.state = 'sending';
-      this.inFlightMax = 1;
       this.schedule();
     });
     this.pauseMs = Math.min(this.pauseMs * 2, PAUSE_MS_MAX);
-  }
-
-  private cancel(): void {
-    if (this.ending !== 'no') return;
-    this.ending = 'cancelling';
-    this.channel.call({ name: 'basic.cancel', consumerTag: this.consumerTag, noWait: false }).then(() => {
-      this.ending = 'cancelled';
-      this.schedule();
-    }, this.run.fail);
   }
 }
 

@@ -51,7 +51,7 @@ export class Links {
     node.metadata.subscribe(this);
   }
 
-  async open(run: TaskRun, options: api.BrokerOptions): Promise<api.Broker> {
+  async open(run: TaskRun, options: api.BrokerOptions): Promise<LinkedBroker> {
     const uris = options.uris.map((text) => parseUri(text, options.user === null));
     uris.push(...uris.splice(0, Math.floor(Math.random() * uris.length)));
     const faults: string[] = [];
@@ -66,7 +66,7 @@ export class Links {
     throw new Error(faults.join('; ') || 'expected at least one URI');
   }
 
-  private async openOne(run: TaskRun, uri: ParsedUri, options: api.BrokerOptions): Promise<api.Broker> {
+  private async openOne(run: TaskRun, uri: ParsedUri, options: api.BrokerOptions): Promise<LinkedBroker> {
     const { host, port, query } = uri;
     const vhost = uri.vhost ?? options.defaultVhost;
     let socket: ClientSocket;
@@ -90,7 +90,7 @@ export class Links {
     }
     if (connection.error !== null) throw connection.error; // it has ended directly after the login
     if (options.isExpendable !== true) connection.onLost = run.fail;
-    return new LinkedBroker(connection, vhost);
+    return new LinkedBroker(connection, vhost, () => this.open(run, options));
   }
 
   private localSocket(): ClientSocket {

@@ -6,14 +6,27 @@ import { errorText } from '../../../proto/base/error-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
+import type { QueueDestination } from '../../broker/vhost.ts';
+import type * as api from '../../plugin-api/index.ts';
 import { admitted } from '../listener/values.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
-import type { TaskWriter } from '../tasks/task-writer.ts';
-import type { BrokerError, ChannelUser, Content, LinkChannel } from './channel.ts';
+import { TaskWriter } from '../tasks/task-writer.ts';
+import { BrokerError, type ChannelUser, type Content, type LinkChannel } from './channel.ts';
 import type { LinkConnection } from './connection.ts';
 
 /** Frame overhead, class, weight and body size. */
 const HEADER_FRAME_BYTES = 20;
+/** It has a body, because RabbitMQ blocks a connection only after the header. */
+const PROBE: Outgoing = {
+  exchange: '',
+  routingKey: '',
+  content: { properties: Buffer.alloc(2), parts: [Buffer.alloc(1)], bodyBytes: 1, fault: null },
+};
+
+/** A broker whose connection is replaced when it is lost. */
+export interface Destination {
+  readonly connection: LinkConnection;
+}
 
 export interface Outgoing {
   readonly exchange: string;
@@ -24,19 +37,31 @@ export interface Outgoing {
 export interface OutletUser<Item> {
   /** Called once for each `send`, after it has returned. @param refusal null if the message is confirmed */
   onOutcome(item: Item, refusal: string | null): void;
-  onUnroutable(exchange: string, routingKey: string): void;
+  /** Called for a message that has no route and will be confirmed. */
+  onDropped(reason: string): void;
+  /** Called when `poll` may have another result. */
+  schedule(): void;
 }
 
 export interface Outlet<Item> {
-  readonly isBlocked: boolean;
+  /** True if it is known that the destination can refuse one message and accept the next. */
+  readonly mayBeFull: boolean;
+  /** Returns whether `send` may be called. */
+  poll(): 'open' | 'checking' | 'blocked';
   send(item: Item): void;
-  close(): Promise<void> | undefined;
+  close(): void;
 }
 
-/** A channel error refuses all unconfirmed messages. The next message opens another channel. */
+/** An error of the channel or its connection refuses all unconfirmed messages. The next message opens another channel. */
 export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, ChannelUser {
-  private readonly connection: LinkConnection;
+  readonly mayBeFull = false;
+  private readonly destination: Destination;
+  private readonly options: api.Forwarding;
   private readonly user: OutletUser<Item>;
+  private connection: LinkConnection;
+  /** The plugin has prepared the first connection. */
+  private phase: 'unprepared' | 'prepared' | 'preparing' | 'probing' | 'ready' = 'prepared';
+  private failureCount = 0;
   private channel: LinkChannel | null = null;
   /** By delivery tag. */
   private readonly pending = new Map<number, Item>();
@@ -45,41 +70,43 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   private answeredTag = 0;
   private last: { readonly exchange: string; readonly routingKey: string; readonly frame: Buffer } | null = null;
 
-  constructor(connection: LinkConnection, user: OutletUser<Item>) {
-    this.connection = connection;
+  constructor(destination: Destination, options: api.Forwarding, user: OutletUser<Item>) {
+    this.destination = destination;
+    this.options = options;
     this.user = user;
+    this.connection = destination.connection;
   }
 
-  get isBlocked(): boolean {
-    return this.connection.isBlocked;
+  poll(): 'open' | 'checking' | 'blocked' {
+    if (this.phase === 'preparing') return 'blocked';
+    if (this.phase !== 'probing' && this.connection !== this.destination.connection) {
+      this.connection = this.destination.connection;
+      this.phase = 'unprepared';
+    }
+    const { run, error, isBlocked, isLocal } = this.connection;
+    if (error !== null || isBlocked || (isLocal && run.context.broker.alarms.reason !== null)) return 'blocked';
+    if (this.phase === 'unprepared') {
+      run.guard(() => this.prepare());
+      return 'blocked';
+    }
+    if (this.phase === 'prepared' && isLocal) this.phase = 'ready';
+    if (this.phase === 'prepared') run.guard(() => this.probe());
+    return this.phase === 'ready' ? 'open' : 'checking';
   }
 
   send(item: Item): void {
-    const { outbox, frameMax } = this.connection;
     const { number } = this.channel ?? this.open();
     const { exchange, routingKey } = item;
-    const { properties, parts, bodyBytes } = item.content;
     if (this.last?.routingKey !== routingKey || this.last.exchange !== exchange) {
-      const method = { name: 'basic.publish', exchange, routingKey, mandatory: true, immediate: false } as const;
-      this.last = { exchange, routingKey, frame: methodFrame(number, method) };
+      this.last = { exchange, routingKey, frame: publishFrame(number, item) };
     }
-    outbox.appendContent(this.last.frame, 0, this.last.frame.length);
-    outbox.reserve(HEADER_FRAME_BYTES + properties.length);
-    writeHeaderFrame(outbox.buffer, outbox.at, number, bodyBytes, properties, 0, properties.length);
-    outbox.wroteContent(HEADER_FRAME_BYTES + properties.length);
-    for (const part of parts) {
-      for (let at = 0, end = 0; at < part.length; at = end) {
-        end = Math.min(part.length, at + frameMax - FRAME_OVERHEAD_BYTES);
-        outbox.reserve(end - at + FRAME_OVERHEAD_BYTES);
-        writeBodyFrame(outbox.buffer, outbox.at, number, part, at, end);
-        outbox.wroteContent(end - at + FRAME_OVERHEAD_BYTES);
-      }
-    }
+    this.write(number, this.last.frame, item.content);
     this.pending.set(++this.lastTag, item);
   }
 
-  close(): Promise<void> | undefined {
-    return this.channel?.close();
+  /** Does not wait, because a blocked broker does not answer. */
+  close(): void {
+    this.channel?.abandon();
   }
 
   onConfirm(tag: number, isMultiple: boolean, isAck: boolean): void {
@@ -93,7 +120,15 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   }
 
   onMessage({ exchange, routingKey }: BasicDeliver | BasicReturn): void {
-    this.user.onUnroutable(exchange, routingKey);
+    const text = `exchange '${exchange}' has no route for the key '${routingKey}'`;
+    if (this.options.isRouteRequired !== true) this.user.onDropped(text);
+    else if (this.options.prepare === undefined) this.connection.run.fail(text);
+    else {
+      // The broker does not say which message it returns, so none of the later confirms can be trusted.
+      this.close();
+      this.phase = 'unprepared';
+      this.onLost(new BrokerError(text));
+    }
   }
 
   onLost(error: BrokerError): void {
@@ -101,6 +136,48 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
     this.pending.clear();
     this.channel = null;
     for (const item of items) this.user.onOutcome(item, error.message);
+  }
+
+  private async prepare(): Promise<void> {
+    const { run } = this.connection;
+    this.phase = 'preparing';
+    try {
+      await this.options.prepare?.();
+    } catch (fault) {
+      return run.retryLater(fault, this.failureCount++, () => this.prepare());
+    }
+    if (this.failureCount > 0) run.setOutage(null);
+    this.failureCount = 0;
+    this.phase = 'prepared';
+    this.user.schedule();
+  }
+
+  /** A broker reports its alarm only to a publisher. So this publishes a message, in a transaction that it rolls back. */
+  private async probe(): Promise<void> {
+    this.phase = 'probing';
+    const channel = this.connection.openChannel();
+    channel.tell({ name: 'tx.select' });
+    this.write(channel.number, publishFrame(channel.number, PROBE), PROBE.content);
+    await channel.call({ name: 'tx.rollback' }).catch(() => {}); // a refusal also shows that the broker reads
+    channel.abandon();
+    this.phase = 'ready';
+    this.user.schedule();
+  }
+
+  private write(number: number, method: Buffer, { properties, parts, bodyBytes }: Content): void {
+    const { outbox, frameMax } = this.connection;
+    outbox.appendContent(method, 0, method.length);
+    outbox.reserve(HEADER_FRAME_BYTES + properties.length);
+    writeHeaderFrame(outbox.buffer, outbox.at, number, bodyBytes, properties, 0, properties.length);
+    outbox.wroteContent(HEADER_FRAME_BYTES + properties.length);
+    for (const part of parts) {
+      for (let at = 0, end = 0; at < part.length; at = end) {
+        end = Math.min(part.length, at + frameMax - FRAME_OVERHEAD_BYTES);
+        outbox.reserve(end - at + FRAME_OVERHEAD_BYTES);
+        writeBodyFrame(outbox.buffer, outbox.at, number, part, at, end);
+        outbox.wroteContent(end - at + FRAME_OVERHEAD_BYTES);
+      }
+    }
   }
 
   private open(): LinkChannel {
@@ -113,7 +190,10 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   }
 }
 
-/** The message keeps its exchange and routing key, which need not lead to the queue. */
+/**
+ * The message keeps its exchange and routing key, which need not lead to the queue. Each outlet has its own writer, so that
+ * a queue that is blocked or has no leader delays no other one.
+ */
 export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   private readonly run: TaskRun;
   private readonly queue: string;
@@ -126,11 +206,19 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     this.run = run;
     this.queue = queue;
     this.user = user;
-    this.writer = run.linkWriter();
+    this.writer = new TaskWriter(run, true);
   }
 
-  get isBlocked(): boolean {
-    return this.run.context.broker.alarms.reason !== null || this.writer.isBlocked;
+  get mayBeFull(): boolean {
+    const settings = this.destination?.queue.settings;
+    return (
+      settings !== undefined && settings.overflow !== 'drop-head' && (settings.maxLength ?? settings.maxBytes) !== null
+    );
+  }
+
+  poll(): 'open' | 'blocked' {
+    const { alarms, peerAlarms } = this.run.context.broker;
+    return (alarms.reason ?? peerAlarms.reasonFor(this.destination)) === null ? 'open' : 'blocked';
   }
 
   send(item: Item): void {
@@ -144,7 +232,13 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     }
   }
 
-  close(): undefined {}
+  close(): void {
+    this.writer.close();
+  }
+
+  private get destination(): QueueDestination | null {
+    return this.run.context.broker.topology.vhosts.get(this.run.vhost)?.queues.get(this.queue) ?? null;
+  }
 
   private messageOf({ exchange, routingKey, content: { properties, parts } }: Item): Message {
     if (this.address.routingKey !== routingKey || this.address.exchange !== exchange) {
@@ -153,10 +247,14 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     return admitted(this.validator, this.address, properties, parts.length === 1 ? parts[0]! : Buffer.concat(parts));
   }
 
-  private readonly isOpen = (): boolean => !this.isBlocked && this.writer.isFlowOpen && this.run.mayAct();
+  private readonly isOpen = (): boolean => this.writer.isFlowOpen && this.run.mayAct();
 
   private readonly route = () => {
-    const destination = this.run.context.broker.topology.vhosts.get(this.run.vhost)?.queues.get(this.queue);
-    return destination === undefined ? null : [destination];
+    const { destination } = this;
+    return destination === null ? null : [destination];
   };
+}
+
+function publishFrame(channel: number, { exchange, routingKey }: Outgoing): Buffer {
+  return methodFrame(channel, { name: 'basic.publish', exchange, routingKey, mandatory: true, immediate: false });
 }

@@ -6,14 +6,12 @@ import type * as api from '../../plugin-api/index.ts';
 import { thrownText } from '../plugin-run.ts';
 import type { TaskContext } from './context.ts';
 import { ExchangeRun } from './exchange-run.ts';
-import { type RunOwner, TaskRun } from './task-run.ts';
+import { PAUSE_MS_MAX, PAUSE_MS_MIN, type RunOwner, TaskRun } from './task-run.ts';
 
 /** The wait after a takeover, as a share of the node time-out. A lease lasts half of it; the rest is for clock drift. */
 const TAKEOVER_SHARE = 0.6;
 /** A run without the lease ends after this time. An election interrupts the lease for less. */
 const WAITING_MS_MAX = 10_000;
-const PAUSE_MS_MIN = 250;
-const PAUSE_MS_MAX = 30_000;
 /** After a run of this length, the pauses begin again with the shortest one. */
 const HEALTHY_MS = 10_000;
 const LOG_INTERVAL_MS = 10_000;
@@ -63,6 +61,10 @@ export class OwnedTask implements RunOwner {
     const isCutOff = !this.mayAct() && this.nowMs - this.leaseSeenAtMs > this.context.nodeTimeoutMs;
     if (this.nowMs < this.safeAtMs || isCutOff) return 'waiting';
     return this.run?.hasOutage === true ? 'failed' : this.phase;
+  }
+
+  get retryMs(): number | undefined {
+    return this.plan?.retryMs;
   }
 
   get isCleaning(): boolean {

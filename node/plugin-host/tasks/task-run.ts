@@ -1,6 +1,7 @@
 /** One run of a task on its owner. It contains the faults of the plugin, and permits effects only while it may act. */
 import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { resourceText } from '../../broker/refusal.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { contentOf } from '../listener/values.ts';
@@ -8,14 +9,24 @@ import type { TaskContext } from './context.ts';
 import { askDemand } from './demand.ts';
 import { Line } from './line.ts';
 import { TaskConsumer } from './task-consumer.ts';
-import { TaskWriter } from './task-writer.ts';
 
 const FIGURE_NAME = /^[a-z][a-z0-9_]{0,63}$/;
 const FIGURES_MAX = 32;
 /** Limit of the unsettled messages from a queue of clients. */
 const CONSUMED_BYTES_MAX = 32 * 1024 * 1024;
+export const PAUSE_MS_MIN = 250;
+export const PAUSE_MS_MAX = 30_000;
+
+/** What the gauges of a run show of each of its flows. */
+export interface FlowFigures {
+  readonly unconfirmedCount: number;
+  readonly oldestUnconfirmedMs: number;
+  readonly isBlocked: boolean;
+}
 
 export interface RunOwner {
+  /** See `TaskPlan.retryMs`. */
+  readonly retryMs?: number | undefined;
   readonly counters: Map<string, number>;
   /** True if no other node can be running the task. */
   mayAct(): boolean;
@@ -35,7 +46,7 @@ export class TaskRun implements api.Task {
   readonly signal: AbortSignal = this.ending.signal;
   private readonly stops = new Set<() => void>();
   private readonly line = new Line(this);
-  private writer: TaskWriter | null = null;
+  readonly flows = new Set<FlowFigures>();
   isOver = false;
   hasOutage = false;
   detail: api.TaskDetail = {};
@@ -50,7 +61,7 @@ export class TaskRun implements api.Task {
   }
 
   get isBlocked(): boolean {
-    return this.blockedLines.size > 0;
+    return this.blockedLines.size > 0 || [...this.flows].some((flow) => flow.isBlocked);
   }
 
   readonly mayAct = (): boolean => !this.isOver && this.owner.mayAct();
@@ -76,9 +87,11 @@ export class TaskRun implements api.Task {
     return promise.finally(() => (this.isOver ? new Promise(() => {}) : null));
   }
 
-  onEnd(stop: () => void): void {
+  /** Returns a function that withdraws `stop`. */
+  onEnd(stop: () => void): () => void {
     if (this.isOver) stop();
     else this.stops.add(stop);
+    return () => this.stops.delete(stop);
   }
 
   end(): void {
@@ -104,6 +117,14 @@ export class TaskRun implements api.Task {
     if (text === null || this.isOver) return;
     this.count('failures');
     this.warn(text);
+  }
+
+  /** Reports an outage, and calls `retry` after the pause that a failed run would get. */
+  retryLater(fault: unknown, earlierCount: number, retry: () => Promise<void>): void {
+    const pauseMs = this.owner.retryMs ?? Math.min(PAUSE_MS_MIN * 2 ** earlierCount, PAUSE_MS_MAX);
+    if (pauseMs === Number.POSITIVE_INFINITY) return void this.fail(fault);
+    this.setOutage(errorText(fault));
+    this.after(pauseMs, retry);
   }
 
   count(name: string, by = 1): void {
@@ -144,12 +165,6 @@ export class TaskRun implements api.Task {
 
   async openBroker(options: api.BrokerOptions): Promise<api.Broker> {
     return this.whileRunning((await this.context.links()).open(this, options));
-  }
-
-  /** Returns the writer that all flows of this run share. */
-  linkWriter(): TaskWriter {
-    this.writer ??= new TaskWriter(this);
-    return this.writer;
   }
 
   async watchBindings(exchange: string, listener: api.BindingsListener): Promise<void> {

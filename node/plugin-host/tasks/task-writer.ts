@@ -15,6 +15,9 @@ const CALL_BYTES_MAX = 256 * 1024 * 1024;
 export class TaskWriter implements PublisherSink {
   /** True while a message waits because of the alarm of another node. */
   isBlocked = false;
+  readonly waitsForLeaders: boolean;
+  readonly waitsWithTransient = true;
+  private readonly forget: () => void;
   private hasRoom = true;
   private readonly run: TaskRun;
   private readonly writer: QueueWriter;
@@ -24,11 +27,17 @@ export class TaskWriter implements PublisherSink {
   private callCount = 0;
   private callBytes = 0;
 
-  constructor(run: TaskRun) {
+  constructor(run: TaskRun, waitsForLeaders = false) {
+    this.waitsForLeaders = waitsForLeaders;
     this.run = run;
     this.line = new Line(run);
     this.writer = new QueueWriter(run.context.broker.exchangeQueues.context, this);
-    run.onEnd(() => this.writer.close());
+    this.forget = run.onEnd(() => this.writer.close());
+  }
+
+  close(): void {
+    this.forget();
+    this.writer.close();
   }
 
   /** False while a queue applies back-pressure or is blocked. */

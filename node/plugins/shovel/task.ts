@@ -27,13 +27,7 @@ export class ShovelTask {
     const { source, destination, deleteAfter, ackMode, prefetch, consumerArguments } = this.config;
     // The destination comes first, so that its faults cause no redeliveries.
     const to = await this.open(task, destination);
-    const target = (await prepare(to, destination))?.queue ?? (destination.exchange === '' && destination.key);
-    // Without this check, each run would get the messages and return them, until the source's delivery limit drops them.
-    if (target && destination.queue === undefined) {
-      await to.call('queue.declare', { queue: target, passive: true }).catch((error: api.BrokerError) => {
-        if (error.code !== 403 && error.code !== 405) throw error; // the user may still be able to publish to it
-      });
-    }
+    const hasQueue = await prepareDestination(to, destination);
     const from = await this.open(task, source);
     const { queue, messageCount } = (await prepare(from, source)) ?? (await this.bind(task, from));
     task.describe({ src_uri: from.uri, dest_uri: to.uri });
@@ -48,7 +42,8 @@ export class ShovelTask {
       // A stream stores the offset under the tag, which two shovels must not share.
       ...(consumerArguments['x-stream-automatic-offset-tracking'] === true && { consumerTag: `shovel-${task.name}` }),
       limit: this.remaining ?? Number.POSITIVE_INFINITY,
-      isRouteRequired: Boolean(target),
+      isRouteRequired: hasQueue,
+      prepare: () => prepareDestination(to, destination),
       change: this.changeOf(task, from, to),
       onForwarded: (count) => {
         if (this.remaining !== null) this.remaining -= count;
@@ -123,6 +118,17 @@ export class ShovelTask {
       return { ...changes, headers };
     };
   }
+}
+
+/** Returns true if the messages go to one queue, which then exists. */
+async function prepareDestination(to: api.Broker, side: Side): Promise<boolean> {
+  const target = (await prepare(to, side))?.queue ?? (side.exchange === '' && side.key);
+  if (target && side.queue === undefined) {
+    await to.call('queue.declare', { queue: target, passive: true }).catch((error: api.BrokerError) => {
+      if (error.code !== 403 && error.code !== 405) throw error; // the user may still be able to publish to it
+    });
+  }
+  return Boolean(target);
 }
 
 /** Runs the declarations of a side. Returns its queue, or null if it names none. */

@@ -14,7 +14,7 @@ import { AMQP_WORDS } from './samples.ts';
 
 const timers = { after: () => ({ cancel() {} }) };
 const buffers = new BufferPool(timers);
-const broker = { turn: { markDirty() {} }, clock: { monotonicMs: () => 0 } };
+const broker = { turn: { markDirty() {} }, clock: { monotonicMs: () => 0 }, alarms: { reason: null } };
 // A link uses only these parts of its node and of its socket.
 const context = { timers, broker, maxMessageBytes: 1000 } as unknown as TaskContext;
 const socket = { listen() {}, write() {}, pause() {}, resume() {}, end() {}, destroy() {} } as unknown as ClientSocket;
@@ -44,9 +44,9 @@ async function check(input: Buffer): Promise<number> {
   connection.onLost = run.fail;
   run.guard(async () => {
     await connection.open(parseUri('amqp://'), '/', '');
-    const to = new LinkedBroker(connection, '/');
+    const to = new LinkedBroker(connection, '/', () => assert.fail('no timer fires'));
     const change = ({ headers }: { headers: object }) => ({ headers: { count: Object.keys(headers).length } });
-    await to.forward({ queue: 'q', to, ackMode: 'on-confirm', prefetch: 0, limit: 3, change });
+    await to.forward({ queue: 'q', to, ackMode: 'on-confirm', prefetch: 1, limit: 3, change });
   });
   // The link must be able to ask before the next answer comes.
   for (let at = 0, end = 0; at < input.length && !run.isOver; at = end) {

@@ -67,7 +67,6 @@ const SOURCES: readonly Case[] = [
   afterConsume('an answer without a call', (n) => [method(n, 'basic.qos-ok')], /unexpected basic.qos-ok/),
   afterConsume('a header without a method', (n) => [header(n, 1)], /unexpected content header/),
   afterConsume('a method in a message', (n) => [deliver(n), deliver(n)], /in the middle of a message/),
-  afterConsume('an oversized message', (n) => [deliver(n), header(n, 2 ** 40)], /expected at most \d+ \(max_message/),
   afterConsume('a surplus of body', (n) => [deliver(n), header(n, 1), frame(3, n, Buffer.alloc(2))], /body frame/),
   afterConsume('a cancel', (n) => [delivery(n, 1), method(n, 'basic.cancel')], /the queue was deleted/),
 ];

@@ -127,16 +127,17 @@ test('shovels', { concurrency: 4 }, async (t) => {
     predeclared: () => ({ 'dest-predeclared': true }),
     'named by a routing key': (queue) => ({ 'dest-queue': undefined, 'dest-exchange': '', 'dest-exchange-key': queue }),
   })) {
-    it(`messages wait in the source, without further deliveries, for a deleted queue that is ${title}`, async () => {
+    it(`messages wait, without further deliveries, for a deleted queue that is ${title}`, async () => {
       const { channel, from, to, set, fill, holds, until } = await pair();
       await set(keysOf(to));
       await until({ state: 'running' });
       await channel.call('queue.delete', { queue: to });
       await fill('kept');
       await until({ state: 'terminated', reason: /no queue/, forwarded: 0 });
-      await holds(from, 1);
+      await until({ pending: 1 });
       await channel.declareQueue({ queue: to });
-      await holds(to, 1);
+      await until({ state: 'running', forwarded: 1 });
+      await Promise.all([holds(from, 0), holds(to, 1)]);
     });
   }
 

@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePort } from '../../support/broker/ports.ts';
 import { TestAuthority } from '../../support/certificates.ts';
-import { eventually } from '../../support/wait-for.ts';
-import { type Keys, LOCAL, numbers, startShovels } from './support.ts';
+import { type Keys, LOCAL, startShovels } from './support.ts';
 
 test('operating shovels', async (t) => {
   const authority = TestAuthority.create();
   const server = authority.issue('server', { subject: '/CN=server', alternativeNames: 'IP:127.0.0.1,DNS:broker.test' });
   const client = authority.issue('client', { subject: '/CN=guest', password: 'key-secret' });
-  const { api, pair, uri, statusOf, until, control, node, logged, alarms } = await startShovels(t, {
+  const { api, pair, uri, statusOf, until, control, node, logged } = await startShovels(t, {
     'listeners.ssl.default': '127.0.0.1:0',
     'ssl_options.cacertfile': authority.certFile,
     'ssl_options.certfile': server.certFile,
@@ -135,19 +134,5 @@ test('operating shovels', async (t) => {
     await until('s', { state: 'terminated', reason: /ACCESS_REFUSED/ });
     await api.ok('DELETE', '/api/vhosts/own');
     assert.equal(await statusOf('s'), undefined);
-  });
-
-  await t.test('during an alarm of the destination, a shovel holds at most 16 MiB and continues later', async () => {
-    const { name, from, to, set, fill, holds, until } = await pair();
-    await fill(...numbers(40).map((text) => text.padEnd(1024 * 1024)));
-    await holds(from, 40);
-    alarms.set('memory', true);
-    await set({ 'src-uri': uri, 'dest-uri': uri });
-    await until({ state: 'running', blocked_status: 'blocked', last_error: /has blocked publishers/ });
-    await eventually(true, async () => (await statusOf(name)).pending >= 16);
-    assert.ok((await statusOf(name)).pending < 20);
-    alarms.set('memory', false);
-    await until({ blocked_status: 'running', forwarded: 40, failures: 0 });
-    await holds(to, 40);
   });
 });

@@ -13,9 +13,13 @@ export type Shovels = Awaited<ReturnType<typeof startShovels>>;
 
 export const LOCAL = { 'src-uri': 'amqp://', 'dest-uri': 'amqp://' };
 
-export async function startShovels(context: TestContext, config: StartNodeOptions['config'] = {}) {
+export async function startShovels(
+  context: TestContext,
+  config: StartNodeOptions['config'] = {},
+  plugins: string[] = [],
+) {
   const hosted = await startHosted(context, {
-    plugins: ['rabbitmq_shovel'],
+    plugins: ['rabbitmq_shovel', ...plugins],
     config: { 'management.tcp.port': 0, 'management.tcp.ip': '127.0.0.1', ...config },
   });
   const { amqp: port, management } = hosted.node.ports;

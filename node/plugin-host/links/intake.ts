@@ -1,0 +1,157 @@
+/**
+ * The consumer of a flow at its source. The prefetch is the only back-pressure: a paused socket would lose its connection,
+ * and every returned message counts towards the delivery limit of its queue.
+ *
+ * A prefetch is fixed for the life of a consumer, so `resize` replaces the consumer. A spare one with a prefetch of 1 fills
+ * the gap, because a queue without consumers may delete itself. A stream needs none: it continues at the next offset.
+ */
+import type { BasicDeliver, BasicReturn } from '../../../proto/amqp091/methods.generated.ts';
+import type * as api from '../../plugin-api/index.ts';
+import { ForwardedMessage, typedTable } from './changes.ts';
+import type { BrokerError, ChannelUser, Content, LinkChannel } from './channel.ts';
+import type { LinkConnection } from './connection.ts';
+
+const OFFSET = 'x-stream-offset';
+
+export interface IntakeUser {
+  onDelivery(tag: number, message: ForwardedMessage, content: Content): void;
+  /** Called when the source has taken back its deliveries. Returns true to continue later, with `resize`. */
+  onReturned(reason: string): boolean;
+  /** Called when `resize` or `cancel` is complete. */
+  schedule(): void;
+}
+
+export class Intake implements ChannelUser {
+  /** 0 while there is no consumer. */
+  prefetch = 0;
+  /** False if the source stores the offset under the consumer's tag. A new consumer would repeat messages. */
+  readonly isResizable: boolean;
+  /** True if no further delivery will arrive. */
+  isCancelled = false;
+  private readonly source: LinkConnection;
+  private readonly options: api.Forwarding;
+  private readonly user: IntakeUser;
+  private channel: LinkChannel;
+  private consumerTag: string;
+  /** The number of deliveries that are still wanted. The source takes back further ones when the channel closes. */
+  private left: number;
+  private resizing: Promise<void> | null = null;
+  private isCancelling = false;
+  private last: ForwardedMessage | null = null;
+  private lastConsumerTag = '';
+  private isStream: boolean | null = null;
+  private streamConsumerCount = 0;
+
+  constructor(source: LinkConnection, options: api.Forwarding, user: IntakeUser) {
+    this.source = source;
+    this.options = options;
+    this.user = user;
+    this.channel = source.openChannel(this);
+    this.consumerTag = options.consumerTag || `task-${source.run.kind}`;
+    this.isResizable = options.arguments?.['x-stream-automatic-offset-tracking'] !== true;
+    this.left = options.limit ?? Number.POSITIVE_INFINITY;
+    if (this.left === 0) this.cancel();
+  }
+
+  get isBusy(): boolean {
+    // A node that is short of memory refuses a second consumer.
+    const isRefusing = this.source.isLocal && this.source.run.context.broker.alarms.isMemoryCritical;
+    return this.resizing !== null || this.isCancelling || (isRefusing && this.prefetch > 0);
+  }
+
+  /** Starts to consume, or changes the prefetch. Not allowed while `isBusy`. */
+  resize(prefetch: number): void {
+    const isFirst = this.last === null || !this.isResizable;
+    this.prefetch = prefetch;
+    this.resizing = this.change(isFirst ? this.consume(this.consumerTag, prefetch) : this.replace(prefetch)).then(
+      () => {
+        this.resizing = null;
+        this.user.schedule();
+      },
+    );
+  }
+
+  acknowledge(deliveryTag: number, multiple: boolean): void {
+    this.channel.send({ name: 'basic.ack', deliveryTag, multiple });
+  }
+
+  cancel(): void {
+    if (this.isCancelling) return;
+    this.isCancelling = true;
+    this.source.run.guard(async () => {
+      if (this.resizing !== null) await this.resizing;
+      await this.change(this.unsubscribe(this.consumerTag));
+      this.isCancelled = true;
+      this.user.schedule();
+    });
+  }
+
+  close(): Promise<void> {
+    return this.channel.close();
+  }
+
+  onMessage(method: BasicDeliver | BasicReturn, content: Content): void {
+    if (this.left === 0 || method.name !== 'basic.deliver') return;
+    if (--this.left === 0) this.cancel();
+    this.lastConsumerTag = method.consumerTag;
+    this.last = new ForwardedMessage(method, content.properties);
+    this.user.onDelivery(method.deliveryTag, this.last, content);
+  }
+
+  /** The usual reason is `consumer_timeout`. If the queue was deleted, the next consumer fails. */
+  onLost(error: BrokerError): void {
+    if (this.source.error !== null || !this.user.onReturned(error.message)) return void this.source.run.fail(error);
+    this.channel.abandon();
+    this.channel = this.source.openChannel(this);
+    this.prefetch = 0;
+  }
+
+  /** Fails the run if a change of the consumer fails, unless its channel has been replaced. */
+  private change(steps: Promise<unknown>): Promise<unknown> {
+    const { channel } = this;
+    return steps.catch((fault: unknown) => channel === this.channel && this.source.run.fail(fault));
+  }
+
+  private async replace(prefetch: number): Promise<unknown> {
+    const { channel } = this;
+    // A message that was copied from a stream to a queue also has an offset.
+    this.isStream ??= this.last?.headers[OFFSET] !== undefined && (await this.askIsStream());
+    if (this.isStream) {
+      await this.unsubscribe(this.consumerTag, channel);
+      // With the same tag, RabbitMQ would add the acknowledgements of the former consumer to the prefetch.
+      this.consumerTag = `${this.source.run.kind}-${++this.streamConsumerCount}`;
+      return this.consume(this.consumerTag, prefetch, channel, Number(this.last!.headers[OFFSET]) + 1);
+    }
+    const spareTag = this.consumerTag === 'spare' ? 'spare-2' : 'spare';
+    await Promise.all([this.consume(spareTag, 1, channel), this.unsubscribe(this.consumerTag, channel)]);
+    // If the spare consumer has no message yet, it may still get one.
+    const rest = Math.min(prefetch, this.left - Number(this.lastConsumerTag !== spareTag));
+    return Promise.all([this.consume(this.consumerTag, rest, channel), this.unsubscribe(spareTag, channel)]);
+  }
+
+  /** Only a stream accepts a consumer with an offset. */
+  private async askIsStream(): Promise<boolean> {
+    if (this.options.arguments?.[OFFSET] !== undefined) return true;
+    const channel = this.source.openChannel();
+    try {
+      await this.consume(this.consumerTag, 1, channel, 'next');
+    } catch (refusal) {
+      if ((refusal as BrokerError).code === 406) return false;
+      throw refusal;
+    }
+    await channel.close();
+    return true;
+  }
+
+  private async consume(consumerTag: string, prefetch: number, channel = this.channel, offset?: number | 'next') {
+    const prefetchCount = Math.max(1, Math.min(prefetch, this.left));
+    channel.tell({ name: 'basic.qos', prefetchSize: 0, prefetchCount, global: false });
+    const flags = { noLocal: false, noAck: false, exclusive: false, noWait: false };
+    const table = typedTable({ ...this.options.arguments, ...(offset !== undefined && { [OFFSET]: offset }) });
+    await channel.call({ name: 'basic.consume', queue: this.options.queue, consumerTag, ...flags, arguments: table });
+  }
+
+  private unsubscribe(consumerTag: string, channel = this.channel): Promise<unknown> {
+    return channel.call({ name: 'basic.cancel', consumerTag, noWait: false });
+  }
+}
