@@ -101,6 +101,10 @@ export async function createRequestHandler(options: HttpServerOptions): Promise<
       },
     });
   }
+  if (options.pathPrefix !== '') {
+    const headers = { location: `${options.pathPrefix}/` };
+    app.get('/', async (_request, reply) => server.send({ status: 301, headers, body: NO_BODY }, reply));
+  }
   await app.ready();
   return (request, response, client) => {
     server.clients.set(request, client);

@@ -45,6 +45,8 @@ test('the files of the web UI', async (context) => {
 test('the web UI follows management.path_prefix and management.csp.policy', async (context) => {
   const config = { 'management.path_prefix': '/mq', 'management.csp.policy': "default-src 'self'" };
   const { api } = await startApiNode(context, { config });
+  const root = await fetch(`http://127.0.0.1:${api.port}/`, { redirect: 'manual' });
+  assert.deepEqual([root.status, root.headers.get('location')], [301, '/mq/']);
   for (const path of ['/mq', '/mq/', '/mq/index.html']) {
     assert.equal((await api.request('GET', path)).headers.get('content-security-policy'), "default-src 'self'");
     for (const { pathname } of await assetsOf(`http://127.0.0.1:${api.port}${path}`)) await api.ok('GET', pathname);

@@ -110,8 +110,8 @@ export class ProviderKeys {
 /** Skips keys of unknown types and keys for encryption. Also skips secrets, because everyone can download them. */
 function signingKeyOf(jwk: unknown): readonly PublishedKey[] {
   if (!isObject(jwk) || jwk['use'] === 'enc') return [];
-  const operations = jwk['key_ops'];
-  if (Array.isArray(operations) && !operations.includes('verify') && !operations.includes('sign')) return [];
+  const operations = Array.isArray(jwk['key_ops']) ? jwk['key_ops'] : [];
+  if (operations.length > 0 && !operations.includes('verify') && !operations.includes('sign')) return [];
   const key = attempt(() => parseJwk(jwk));
   return key?.type === 'public' ? [{ id: jwk['kid'], key }] : [];
 }

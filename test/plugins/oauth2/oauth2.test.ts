@@ -313,6 +313,8 @@ test('key sets are read as providers publish them', async (t) => {
     [[{ ...signer.jwk, kid: 'rsa' }, jwk], /^accepted/],
     [[null, { kty: 'new' }, { kty: 'RSA', kid: 'rsa' }, jwk], /^accepted/],
     [[{ ...jwk, n: padded, alg: 'SHA256withRSA', key_ops: ['sign', 'verify'] }], /^accepted/],
+    [[{ ...jwk, key_ops: [] }], /^accepted/],
+    [[{ ...jwk, key_ops: ['encrypt'] }], /unknown key id/],
     [[{ ...jwk, use: 'enc' }], /unknown key id/],
   ];
   const discovery = { discovery_endpoint_path: 'other', 'discovery_endpoint_params.appid': '1' };
