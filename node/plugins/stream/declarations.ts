@@ -8,7 +8,7 @@ import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import { Code, StreamError } from '../../../proto/stream/frames.ts';
 import { type PermissionKind, whenDecided } from '../../access/access.ts';
-import { checkPermission } from '../../broker/declare/permissions.ts';
+import { checkPermission, permissionRefusal } from '../../broker/declare/permissions.ts';
 import { Refusal, type ResourceKind, resourceText } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
@@ -123,6 +123,31 @@ export class Declarations {
       .filter(({ routingKey }) => key === null || routingKey === key)
       .sort((a, b) => orderOf(a) - orderOf(b));
     return [...new Set(bindings.map(({ destination }) => destination))];
+  }
+
+  /**
+   * Like `partitions`, for a user who has one of the permissions for the exchange, or for every stream of the result.
+   * Other users do not learn whether the super stream exists.
+   */
+  async visiblePartitions(name: string, key: string | null, permissions: readonly PermissionKind[]): Promise<string[]> {
+    const refusal = await this.refusalOf(permissions, 'exchange', name);
+    if (refusal === null) return this.partitions(name, key);
+    const partitions = await this.partitions(name, key).catch((error: unknown) => {
+      throw error instanceof StreamError ? refusal : error;
+    });
+    if (partitions.length === 0) throw refusal;
+    for (const partition of partitions) if (await this.refusalOf(permissions, 'queue', partition)) throw refusal;
+    return partitions;
+  }
+
+  /** Returns null if the user has at least one of the permissions. */
+  async refusalOf(permissions: readonly PermissionKind[], kind: ResourceKind, name: string): Promise<Refusal | null> {
+    let refusal: Refusal | null = null;
+    for (const permission of permissions) {
+      refusal = await whenDecided(() => permissionRefusal(this.session.identity, permission, kind, name));
+      if (refusal === null) break;
+    }
+    return refusal;
   }
 
   private async remove(exchange: string, partitions: readonly string[]): Promise<void> {

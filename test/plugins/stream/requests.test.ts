@@ -113,6 +113,37 @@ test('each request needs its permission, and a publisher loses it at once', asyn
   assert.deepEqual(await client.errors(), [[2, Code.accessRefused]]);
 });
 
+test('the topology is shown only to users who may use the stream, and others do not learn what exists', async () => {
+  const owner = await connect();
+  await owner.ok(Key.createSuperStream, 'bills', ['bills-0', 'bills-1'], ['0', '1'], {});
+  await addUser('curious', {});
+  const client = await connect({ user: 'curious' });
+  const metadataCode = async (name: string): Promise<number> => {
+    const reply = await client.ask(Key.metadata, [name]);
+    reply.array(() => [reply.u16(), reply.string(), reply.u32()]);
+    return reply.array(() => [reply.string(), reply.u16()] as const)[0]![1];
+  };
+  const { ok, accessRefused: refused, streamDoesNotExist: missing } = Code;
+  for (const [permissions, name, ...expected] of [
+    [{}, 'bills', refused, refused, refused],
+    [{}, 'absent', refused, refused, refused],
+    [{ read: '.*' }, 'absent', missing, missing, refused],
+    [{ read: '.*' }, 'bills', ok, ok, refused],
+    [{ write: '^bills$' }, 'bills', refused, ok, ok],
+    [{ write: '^bills-' }, 'bills', ok, ok, ok],
+    [{ write: '^bills-0' }, 'bills', ok, refused, ok],
+    [{ configure: '.*' }, 'bills', ok, ok, refused],
+  ] as const) {
+    await addUser('curious', permissions);
+    const seen = [
+      await metadataCode(`${name}-0`),
+      await client.code(Key.partitions, name),
+      await client.code(Key.route, '0', name),
+    ];
+    assert.deepEqual(seen, expected, JSON.stringify([permissions, name]));
+  }
+});
+
 test('a refused login or a refused new login gets its code, and ends the connection', async () => {
   await addUser('single', {});
   await api.ok('PUT', '/api/user-limits/single/max-connections', { value: 0 });

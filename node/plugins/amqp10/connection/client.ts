@@ -141,7 +141,10 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     const reason = await renewLogin(this.identity, token.toString(), () =>
       [...this.links.values()].flatMap((link) => (link instanceof ConsumingLink ? link.queueName : [])),
     );
-    if (reason === null) return;
+    if (reason === null) {
+      for (const link of [...this.links.values()]) if (link instanceof PublishingLink) await link.checkPermission();
+      return;
+    }
     const { connection } = this;
     connection.warn(`new token refused: ${reason}`);
     connection.input.pause('token', 'its new token was refused');

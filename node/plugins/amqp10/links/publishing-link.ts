@@ -22,7 +22,7 @@ import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
 import type { HoldReason } from '../../../network/input/reading-gate.ts';
 import { expectedError } from '../conditions.ts';
 import { routeOfAddress } from '../nodes/addresses.ts';
-import type { openTarget } from '../nodes/termini.ts';
+import { checkRoute, type openTarget } from '../nodes/termini.ts';
 import type { Amqp10Session } from '../session/session.ts';
 import { IncomingLink, SETTLED } from './incoming-link.ts';
 import type { Attach } from './link.ts';
@@ -84,6 +84,17 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
   onBlocked(block: PeerBlock | null): void {
     this.peerBlock = block;
     if (!this.isEnded) this.onPauseChanged();
+  }
+
+  /** Checks the target again. As in RabbitMQ, a refusal ends the session, after the response to the new token. */
+  async checkPermission(): Promise<void> {
+    const { exchange, routingKey } = this.target;
+    if (exchange === null) return;
+    await checkRoute(this.client.broker, exchange, routingKey).catch((error: unknown) => {
+      if (!(error instanceof Refusal)) throw error;
+      if (error.kind !== 'access-refused') return; // the next message reports it
+      this.client.context.node.timers.after(0, () => this.isEnded || this.session.fail(error));
+    });
   }
 
   private onPauseChanged(): void {

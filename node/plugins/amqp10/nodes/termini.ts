@@ -146,7 +146,7 @@ function checkRead({ identity }: Session, name: string): Promise<void> {
 }
 
 /** Without a routing key, topic permissions can only be checked for each message. */
-async function checkRoute(session: Session, exchange: string, routingKey: string | null): Promise<void> {
+export async function checkRoute(session: Session, exchange: string, routingKey: string | null): Promise<void> {
   const publisher = session.createPublisher({ onPublishDone: ignore, onPublisherFlow: ignore }, 0);
   const route = await whenDecided(() => {
     if (routingKey !== null) return publisher.route(exchange, routingKey);

@@ -1,6 +1,7 @@
 /**
  * The requests that a client can send after Open, each with its permission and response. The permissions are RabbitMQ's:
- * `configure` to create and delete, `write` to publish, `read` for the content of a stream, none for the topology.
+ * `configure` to create and delete, `write` to publish, `read` for the content of a stream. Unlike RabbitMQ 4.2, the
+ * topology is shown only to a user who has a use for it.
  */
 import { unknownFrame } from '../../../../proto/stream/frame-parser.ts';
 import {
@@ -20,6 +21,7 @@ import { readStart, subscribe } from './subscription.ts';
 
 /** The reference of a broker that Metadata does not list. */
 const NO_BROKER = 0xffff;
+const ANY_PERMISSION = ['read', 'write', 'configure'] as const;
 
 interface Request {
   /** Reads the fields after the correlation id, and executes the request. @throws StreamError, Refusal */
@@ -89,14 +91,14 @@ const REQUESTS: Readonly<Record<number, Request>> = {
   [Key.route]: {
     async run({ declarations }, frame) {
       const [routingKey, name] = [frame.string(), frame.string()];
-      const partitions = await declarations.partitions(name, routingKey);
+      const partitions = await declarations.visiblePartitions(name, routingKey, ['write']);
       return (response) => response.strings(partitions);
     },
     refused: emptyArray,
   },
   [Key.partitions]: {
     async run({ declarations }, frame) {
-      const partitions = await declarations.partitions(frame.string());
+      const partitions = await declarations.visiblePartitions(frame.string(), null, ANY_PERMISSION);
       return (response) => response.strings(partitions);
     },
     refused: emptyArray,
@@ -156,6 +158,8 @@ export function checkReference(reference: string, bytesMin: number): void {
 async function answerMetadata(client: Client, correlationId: number, names: readonly string[]): Promise<void> {
   const { connection, declarations } = client;
   const { metadata } = client.context.parts;
+  const refused = new Set<string>();
+  for (const name of names) if (await declarations.refusalOf(ANY_PERMISSION, 'queue', name)) refused.add(name);
   if (names.some((name) => declarations.known(name) === null)) await metadata.catchUp();
   const replicas = new Array<number>(Math.max(metadata.view.size('nodes') - 1, 0)).fill(0);
   const response = new FrameWriter(Key.metadata | RESPONSE);
@@ -166,9 +170,9 @@ async function answerMetadata(client: Client, correlationId: number, names: read
     response.u32(port);
   });
   response.array(names, (name) => {
-    const exists = declarations.known(name) !== null;
+    const exists = !refused.has(name) && declarations.known(name) !== null;
     response.string(name);
-    response.u16(exists ? Code.ok : Code.streamDoesNotExist);
+    response.u16(exists ? Code.ok : refused.has(name) ? Code.accessRefused : Code.streamDoesNotExist);
     response.u16(exists ? 0 : NO_BROKER);
     response.array(exists ? replicas : [], (broker) => response.u16(broker));
   });

@@ -160,16 +160,16 @@ test('messages keep their order while another server decides on each routing key
   assert.deepEqual([await peer.letters(3), await peer.linkState()], ['aba', [9, 0, 0, true]]);
 });
 
-test('a connection ends when its token expires, unless it was renewed by one that covers its consumers', async (t) => {
+test('a connection ends when its token expires, unless it was renewed by one that covers its consumers; publishers are checked too', async (t) => {
   const [scope, exp] = ['mq.write:*/* mq.read:*/*', Math.floor(Date.now() / 1000) + 3600];
   const consumer = async () => {
     const connection = dial({ password: await signer.sign({ scope, exp }) });
     await once(connection.open_receiver(`/queues/${await queueOf()}`), 'receiver_open');
     return connection;
   };
-  const renew = async (connection: Connection, claims: Record<string, string>) => {
+  const renew = async (connection: Connection, claims: Record<string, string>, name = 'm') => {
     const body = Buffer.from(await signer.sign(claims));
-    const pair = { name: 'm', source: '/management', target: '/management', properties: { paired: true } };
+    const pair = { name, source: '/management', target: '/management', properties: { paired: true } };
     const receiver = connection.open_receiver({ ...pair });
     await once(receiver, 'receiver_open'); // rhea finds an attaching link by its name
     const sender = connection.open_sender({ ...pair });
@@ -181,6 +181,17 @@ test('a connection ends when its token expires, unless it was renewed by one tha
   await renew(renewed, { scope });
   const [refusal] = await Promise.all([errorOf(narrowed), renew(narrowed, { scope: 'mq.write:*/*' })]);
   assert.match(refusal, /unauthorized-access: the new token was refused/);
+  const [loyal, sender] = [renewed.create_session(), renewed.create_session()].map((session, index) => {
+    session.begin();
+    return session.open_sender(`/exchanges/amq.${index === 0 ? 'direct' : 'fanout'}`);
+  });
+  await Promise.all([once(loyal!, 'sendable'), once(sender!, 'sendable')]);
+  const ended = once(sender!.session, 'session_error');
+  await renew(renewed, { scope: 'mq.write:*/amq.d* mq.read:*/*' }, 'second');
+  await ended;
+  assert.match(JSON.stringify(sender!.session.error), /unauthorized-access.*amq.fanout/);
+  loyal!.send({ body: 'unroutable' });
+  await once(loyal!, 'released');
   t.mock.method(Date, 'now', () => exp * 1000);
   assert.match(await errorOf(expiring), /unauthorized-access: .* has expired/);
   await roundTrip(renewed, await queueOf());
