@@ -174,9 +174,11 @@ export interface ParameterDefinition {
   readonly value: unknown;
   /**
    * The user whose permissions its effects have; empty for all permissions. Absent if it was stored without the feature
-   * `broker_links`.
+   * `broker_links`, or if that user's login was revoked. The parameter is then paused.
    */
   readonly user?: string;
+  /** The entry of `auth_backends` that accepted `user`. Absent if it was stored without the feature `parameter_authors`. */
+  readonly backend?: string;
 }
 
 /** A login to the web UI. */

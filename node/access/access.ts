@@ -10,6 +10,8 @@ export type AuthResult =
       readonly user: string;
       readonly tags: readonly string[];
       readonly rights: Rights;
+      /** Names the entry of `auth_backends` that has accepted the login. The chain sets it, not a backend. */
+      readonly backend?: string;
     }
   | RefusedLogin;
 

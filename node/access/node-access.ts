@@ -12,7 +12,7 @@ import { isLoopbackAddress } from './loopback.ts';
 import { isLoginOf, normalisedName } from './user-names.ts';
 
 export class NodeAccess implements Access {
-  private readonly entries: readonly Entry[];
+  readonly entries: readonly Entry[];
   private readonly loopbackUsers: readonly string[];
   private readonly clock: Clock;
 

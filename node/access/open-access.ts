@@ -9,6 +9,7 @@ import type { Basics } from '../config/basics.ts';
 import { ConfigError } from '../config/config.ts';
 import type { Access, AuthResult } from './access.ts';
 import { AnswerCache } from './answer-cache.ts';
+import { type Author, logInAuthor } from './authors.ts';
 import type { Backend } from './backends/backend.ts';
 import type { BackendRegistry } from './backends/registry.ts';
 import type { InternalPermissions } from './internal-permissions.ts';
@@ -37,6 +38,8 @@ export interface OpenAccess {
   readonly backends: ReadonlyMap<string, Backend>;
   /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
   forProtocol(protocol: string): Access;
+  /** Returns the current rights of the user who has set a parameter. */
+  logInAuthor(author: Author): Promise<AuthResult>;
   /** Drops all cached answers of other servers, and calls the listeners of `onRevoked`. */
   revoke(user: string): void;
   onRevoked(listener: (user: string) => void): void;
@@ -87,6 +90,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
     attempts,
     backends: backends.created,
     forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
+    logInAuthor: (author) => logInAuthor(access.entries, context, author),
     revoke: (user) => {
       answers.clear();
       for (const listener of revokedListeners) listener(user);

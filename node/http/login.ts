@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
-import type { Access, Rights } from '../access/access.ts';
+import type { Access, AuthResult, Rights } from '../access/access.ts';
 import { AskedRights } from '../access/asked-rights.ts';
 import { type Credentials, parseAuthorization } from '../access/authorization.ts';
 import { UserRights } from '../access/internal-permissions.ts';
@@ -68,7 +68,7 @@ export class Login {
     const { rights } = result;
     const rightsKey =
       rights instanceof UserRights ? '' : hash('sha256', JSON.stringify([address, name, password]), 'base64');
-    const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
+    const user = new LoggedIn(result, rightsKey);
     if (!needsTag) return user;
     // Only log here. `checkTag` refuses the request.
     if (!user.has('management')) this.onRefused(refusedLoginText(user.name, 'the user has no management tag'), address);
@@ -106,13 +106,15 @@ export function checkTag(user: ApiUser, tag: UserTag): void {
 class LoggedIn implements ApiUser {
   readonly name: string;
   readonly tags: readonly string[];
+  readonly backend: string | undefined;
   readonly rights: Rights;
   readonly rightsKey: string;
   /** The vhosts that another server allowed. Null if `rights` answers at once. */
   vhosts: ReadonlySet<string> | null = null;
 
-  constructor(name: string, tags: readonly string[], rights: Rights, rightsKey: string) {
-    this.name = name;
+  constructor({ user, tags, backend, rights }: Extract<AuthResult, { type: 'accepted' }>, rightsKey: string) {
+    this.name = user;
+    this.backend = backend;
     this.tags = tags;
     this.rights = rights;
     this.rightsKey = rightsKey;

@@ -17,6 +17,8 @@ export type { UserTag };
 export interface ApiUser {
   readonly name: string;
   readonly tags: readonly string[];
+  /** `AuthResult.backend`. */
+  readonly backend?: string | undefined;
   /** For sessions that act as this user. */
   readonly rights: Rights;
   /** Distinguishes logins of one name whose rights may differ, such as two tokens. Empty for internal permissions. */

@@ -10,13 +10,15 @@ export interface ParameterComponent {
   readonly fields: Readonly<Record<string, ParameterField>>;
   /** True if the value is a list of such objects. */
   readonly isList?: boolean;
+  /** True if its tasks connect to this cluster whatever its URIs are. The author must then be able to log in later. */
+  readonly isLocal?: boolean;
   /** Checks an object whose fields are valid. A returned text refuses it. */
   check?(value: Readonly<Record<string, Json | undefined>>): string | null;
 }
 
 export interface ParameterField {
-  /** `uris` is an AMQP URI or a list of them. A `name` has at most 255 bytes. */
-  readonly type: 'name' | 'integer' | 'boolean' | 'object' | 'json' | 'uris';
+  /** `uris` is an AMQP URI or a list of them. A `name` has at most 255 bytes. An empty `object` may be `[]`. */
+  readonly type: 'name' | 'integer' | 'number' | 'boolean' | 'object' | 'json' | 'uris';
   readonly isRequired?: boolean;
   readonly min?: number;
   readonly max?: number;
@@ -32,9 +34,11 @@ export interface ParameterName {
 export interface Parameter extends ParameterName {
   /** An import does not check it: see `Definitions.problemOf`. */
   readonly value: Json;
-  /** The author of the parameter. Null for an administrator, warrenctl and an import. */
+  /** The author of the parameter. Null for an administrator, warrenctl and an import. Empty, without permissions, if it is paused. */
   readonly user: string | null;
-  /** True if it was stored by a release in which it had no effect, and has not been set since. */
+  /** The backend that has accepted `user`, if it was recorded. */
+  readonly backend?: string | undefined;
+  /** True until it is set again, if its author's login was revoked, or a release stored it in which it had no effect. */
   readonly isPaused: boolean;
 }
 

@@ -15,6 +15,8 @@ export interface BrokerOptions {
   readonly name: string;
   /** `Parameter.user`. A connection to this cluster has that user's permissions, and null has all. */
   readonly user: string | null;
+  /** `Parameter.backend`. Without it, a name that several backends could have is refused. */
+  readonly backend?: string | undefined;
   /** If true, the loss of the connection rejects its calls, and does not fail the run. */
   readonly isExpendable?: boolean;
 }

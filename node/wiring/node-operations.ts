@@ -107,6 +107,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   questions?.serveAbout('findings', (question) => explain.answer(question));
   questions?.serveAbout('statistics', (question) => statistics.answer(question));
   questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));
+  parts.access.onRevoked((user) => messages.loaded?.revoke(user));
   const operations: BrokerOperations = {
     node: { config, name, status },
     cluster,
@@ -115,7 +116,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     logins,
     users: new UserOperations(metadata, rules),
     vhosts: new VhostOperations(metadata, config.values.vhostsMax, vhostDefaults),
-    parameters: new ParameterOperations(metadata, exchangeTypes.policyKeys),
+    parameters: new ParameterOperations(metadata, exchangeTypes.policyKeys, parts.access),
     features: new FeatureOperations(metadata.view, name),
     records: metadata.view,
     policies: new PolicyOperations(metadata, exchangeTypes.policyKeys),
@@ -146,6 +147,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       vhostDefaults,
       config.values.vhostsMax,
       () => objects.survey(),
+      (parameter) => operations.parameters.problemOf(parameter),
     ),
     explain,
     statistics,

@@ -15,6 +15,7 @@ test('the permissions of the other backend end when the token expires', async ()
   const clock = { nowMs: 999, monotonicMs: () => 0, wallMs: () => clock.nowMs };
   const yes = (): boolean => true;
   const entry = {
+    origin: { name: 'a+b', authn: 'a', authz: 'b' },
     name: 'oauth2, internal',
     authentication: backendWith({ ...noRights, expiresAtMs: 1000 }),
     authorisation: backendWith({ ...noRights, mayEnterVhost: yes, isAllowed: yes, isTopicAllowed: yes }),

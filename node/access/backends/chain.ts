@@ -10,6 +10,8 @@ import type { Backend, BackendContext, Login } from './backend.ts';
 
 export interface Entry {
   readonly name: string;
+  /** The backends that decide, also behind the cache. `name` is stored with parameters, so its form must not change. */
+  readonly origin: Readonly<Record<'authn' | 'authz' | 'name', string>>;
   readonly authentication: Backend;
   /** The backend that authorises. Null if the authenticating backend also authorises. */
   readonly authorisation: Backend | null;
@@ -25,11 +27,18 @@ export async function createBackends(
     const isSame = authz === authn;
     entries.push({
       name: isSame ? authn : `${authn}, ${authz}`,
+      origin: originOf({ authn, authz }, context.config.values.authCachedBackend),
       authentication,
       authorisation: isSame ? null : await context.backends.open(authz, context),
     });
   }
   return entries;
+}
+
+function originOf(entry: Omit<AuthBackend, 'place'>, cached: AuthBackend | null): Entry['origin'] {
+  const own = (role: 'authn' | 'authz'): string => (entry[role] === 'cache' && cached ? cached : entry)[role];
+  const [authn, authz] = [own('authn'), own('authz')];
+  return { authn, authz, name: authn === authz ? authn : `${authn}+${authz}` };
 }
 
 /** Returns the result of the first entry that accepts, or a refusal with the reasons of all. */
@@ -39,7 +48,7 @@ export async function askInOrder(entries: readonly Entry[], login: Login, clock:
   let isUnanswered = false;
   for (const entry of entries) {
     const result = await askEntry(entry, login, clock);
-    if (result.type === 'accepted') return result;
+    if (result.type === 'accepted') return { ...result, backend: entry.origin.name };
     isExpired ||= result.isExpired === true;
     isUnanswered ||= result.isUnanswered === true;
     reasons.push(entries.length === 1 ? result.reason : `${entry.name}: ${result.reason}`);

@@ -13,11 +13,13 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { BrokerConnectionRegistry } from '../../broker/connection-registry.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
+import { dropWills, pauseParameters } from './deferred-actions.ts';
 
 export interface Revocation {
   readonly closedConnections: number;
   /** False if there is no internal user of this name. */
   readonly isPasswordRemoved: boolean;
+  readonly pausedParameters: number;
   /** Names of the nodes that did not answer. Connections on them stay open. */
   readonly silentNodes: readonly string[];
 }
@@ -71,17 +73,20 @@ export class LoginOperations {
     this.parts.access.attempts.isTrackingSources = isEnabled;
   }
 
-  /** Removes the password of an internal user, drops cached logins, and ends the user's connections and sessions. */
+  /** Removes the password of an internal user, drops cached logins, and ends everything that acts as the user. */
   async revoke(user: string): Promise<Revocation> {
     const { metadata } = this.parts;
     const reply = await propose(metadata, { type: 'change-user', name: user, changes: { passwordHash: '' } });
     const ids = sessionIdsOf(metadata.view, user);
     if (ids.length > 0) await propose(metadata, { type: 'end-sessions', ids });
+    const pausedParameters = await pauseParameters(metadata, user);
+    await dropWills(metadata, user);
     const nodes = [...metadata.view.rows('nodes')];
     const answers = await Promise.all(nodes.map(({ nodeId }) => this.ask(nodeId, { action: 'revoke', user })));
     return {
       closedConnections: answers.reduce((sum, answer) => sum + Number(answer?.['closed'] ?? 0), 0),
       isPasswordRemoved: reply.type !== 'not-found',
+      pausedParameters,
       silentNodes: nodes.filter((_, index) => answers[index] === null).map(({ name }) => name),
     };
   }

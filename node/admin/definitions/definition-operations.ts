@@ -5,6 +5,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
+import type { ParameterDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -40,6 +41,8 @@ export interface ImportOptions {
 export interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
+  /** One line for each parameter that is imported but cannot work. Absent if there is none. */
+  readonly warnings?: readonly string[];
   /** Present if the policies of the file change existing queues or exchanges. */
   readonly policies?: Preview;
 }
@@ -70,10 +73,12 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly placement: NewQueuePlacement | null;
   private readonly hashPassword: (password: string) => PasswordHash;
   private readonly survey: (() => ClusterSurvey) | null;
+  private readonly problemOf: (parameter: ParameterDefinition) => string | null;
 
   /**
    * @param placement chooses the replicas of new queues; null on a single node
    * @param survey reads the lengths of queues for a preview; null while the node starts
+   * @param problemOf checks a parameter for a preview
    */
   constructor(
     metadata: MetadataClient,
@@ -84,7 +89,9 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     defaults: VhostDefaults,
     vhostsMax = Infinity,
     survey: (() => ClusterSurvey) | null = null,
+    problemOf: MetadataDefinitionOperations['problemOf'] = () => null,
   ) {
+    this.problemOf = problemOf;
     this.survey = survey;
     this.defaults = defaults;
     this.vhostsMax = vhostsMax;
@@ -110,11 +117,13 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     const { items, skipped } = (await runInSlices(this.plan(input, options))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;
     const { changes, after } = await runInSlices(previewChanges(before, items));
+    const warnings = await runInSlices(this.warningsOf(items));
+    const preview = { changes, skipped, ...(warnings.length > 0 && { warnings }) };
     const changed = changes.filter(({ kind }) => kind === 'policy' || kind === 'operator_policy');
     const vhosts = new Set(
       changed.map((policy) => policy.vhost ?? '').filter((name) => before.get('vhosts', name) !== null),
     );
-    if (vhosts.size === 0 || this.survey === null) return { changes, skipped };
+    if (vhosts.size === 0 || this.survey === null) return preview;
     const { previewImportedPolicies } = await import('../previews/policy-preview.ts');
     const policies = await previewImportedPolicies(vhosts, {
       before,
@@ -122,7 +131,19 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
       survey: this.survey(),
       slices: new Slices(),
     });
-    return policies.object_count === 0 ? { changes, skipped } : { changes, skipped, policies };
+    return policies.object_count === 0 ? preview : { ...preview, policies };
+  }
+
+  private *warningsOf(items: readonly DefinitionItem[]): Steps<readonly string[]> {
+    const warnings: string[] = [];
+    for (const { command } of items) {
+      if (command.type !== 'put-parameter' || command.parameter.vhost === '') continue;
+      const { component, vhost, name } = command.parameter;
+      const problem = this.problemOf(command.parameter)?.replaceAll('\n', '; ');
+      if (problem) warnings.push(`${component} '${name}' in vhost '${vhost}' will not work: ${problem}`);
+      yield;
+    }
+    return warnings;
   }
 
   /** Plans an import. Returns null if the import is skipped as unchanged. */

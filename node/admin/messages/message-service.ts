@@ -8,10 +8,11 @@ import { randomUUID } from 'node:crypto';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { noRights, whenDecided } from '../../access/access.ts';
+import { isLoginOf } from '../../access/user-names.ts';
 import { within } from '../../base/within.ts';
 import type { Broker } from '../../broker/broker.ts';
 import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
-import type { Session } from '../../broker/session.ts';
+import type { Identity, Session } from '../../broker/session.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import type { ActingUser } from '../objects/user-declarations.ts';
@@ -71,6 +72,8 @@ export class MessageService {
   private readonly ownTransfers: Transfers;
   private readonly publishBudget = new MemoryBudget(IN_FLIGHT_BYTES_MAX);
   private readonly getBudget = new MemoryBudget(IN_FLIGHT_BYTES_MAX);
+  /** The logins that have started the running transfers of this node. */
+  private readonly logins = new Map<Transfer, Identity>();
   private peekCount = 0;
   private isStopped = false;
 
@@ -151,8 +154,15 @@ export class MessageService {
       return new Transfer(origin, request, source, target, broker.alarms);
     });
     if (request.action === 'move') checkNoRival(transfer.status, await this.clusterTransfers(null));
-    await within(TRANSFER_WAIT_MS, this.ownTransfers.start(transfer));
+    const ended = this.ownTransfers.start(transfer).then(() => this.logins.delete(transfer));
+    this.logins.set(transfer, session.identity);
+    await within(TRANSFER_WAIT_MS, ended);
     return { ...transfer.status };
+  }
+
+  /** Cancels the transfers of a user on this node. */
+  revoke(user: string): void {
+    for (const [transfer, login] of this.logins) if (isLoginOf(user, login)) transfer.cancel();
   }
 
   /** Lists running and recent transfers on all nodes: the user's own, or all for administrators. */

@@ -10,6 +10,7 @@ import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import type { OpenAccess } from '../../access/open-access.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
 import { parseOperatorJson } from '../operator-json.ts';
@@ -47,13 +48,19 @@ export function isOperatorComponent(component: string): boolean {
 /** A user without the tag `administrator`. */
 export interface ParameterUser {
   readonly name: string;
+  readonly backend?: string | undefined;
   mayEnter(vhost: string): boolean;
+}
+
+export interface CheckedUser extends ParameterUser {
+  /** Why a task could not connect to this cluster as this user, or null. */
+  readonly loginProblem: string | null;
 }
 
 /** Returns one line for each mistake, or null. */
 export type ParameterCheck = (
-  parameter: Omit<ParameterDefinition, 'user'>,
-  user: ParameterUser | null,
+  parameter: Omit<ParameterDefinition, 'user' | 'backend'>,
+  user: CheckedUser | null,
 ) => string | null;
 
 /** Lists never contain secrets. */
@@ -63,8 +70,10 @@ export class ParameterOperations {
   private readonly metadata: MetadataClient;
   private readonly policies: PolicyOperations;
   private readonly vhosts: VhostOperations;
+  private readonly access: Pick<OpenAccess, 'logInAuthor'>;
 
-  constructor(metadata: MetadataClient, pluginKeys: PolicyKeys) {
+  constructor(metadata: MetadataClient, pluginKeys: PolicyKeys, access: ParameterOperations['access']) {
+    this.access = access;
     this.metadata = metadata;
     this.policies = new PolicyOperations(metadata, pluginKeys);
     this.vhosts = new VhostOperations(metadata);
@@ -94,22 +103,38 @@ export class ParameterOperations {
   private async setOfPlugin(key: ParameterKey, json: string, user: ParameterUser | null): Promise<void> {
     const { view } = this.metadata;
     const check = this.components.get(key.component);
-    if (check === undefined) {
-      const plugin = /^(shovel|federation)/.exec(key.component)?.[1];
-      const advice = plugin === undefined ? '' : `; enable the plugin rabbitmq_${plugin}`;
-      throw validationFailed(`component ${key.component} not found${advice}`);
-    }
+    if (check === undefined) throw validationFailed(missingText(key.component));
     this.checkVhost(key.vhost);
     if (key.name === '') throw validationFailed('parameter name cannot be empty');
+    // The empty name stands for all permissions.
+    if (user?.name === '') throw validationFailed('the login has no user name; let an administrator set the parameter');
     if (!hasFeature(view, 'broker_links')) {
       throw validationFailed("it needs the feature 'broker_links', which not every node of the cluster supports yet");
     }
-    const parameter = withStoredCredentials(view, { ...key, value: parsedValue(json), user: user?.name ?? '' });
+    const backend = hasFeature(view, 'parameter_authors') ? user?.backend : undefined;
+    const author = { user: user?.name ?? '', ...(backend !== undefined && { backend }) };
+    const checked = user && (await this.checked(user, backend));
+    const parameter = withStoredCredentials(view, { ...key, value: parsedValue(json), ...author });
     const problem = hasHiddenCredentials(parameter)
       ? 'a changed URI has *** instead of its credentials; enter them again'
-      : check(parameter, user);
+      : check(parameter, checked);
     if (problem !== null) throw validationFailed(problem);
     await propose(this.metadata, { type: 'put-parameter', parameter });
+  }
+
+  /** Tries the login that a task would use. */
+  private async checked(user: ParameterUser, backend: string | undefined): Promise<CheckedUser> {
+    const login = await this.access.logInAuthor({ user: user.name, backend });
+    const note =
+      backend === user.backend ? '' : " (the feature 'parameter_authors' is off until all nodes are upgraded)";
+    const loginProblem = login.type === 'refused' ? login.reason + note : null;
+    return { name: user.name, mayEnter: (vhost) => user.mayEnter(vhost), loginProblem };
+  }
+
+  /** Returns why an imported parameter of a virtual host would have no effect, or null. */
+  problemOf(parameter: ParameterDefinition): string | null {
+    const check = this.components.get(parameter.component);
+    return check === undefined ? missingText(parameter.component) : check(parameter, null);
   }
 
   /** @throws AdminRefusal no-vhost, no-parameter */
@@ -156,6 +181,11 @@ export class ParameterOperations {
   private checkVhost(vhost: string): void {
     if (this.metadata.view.get('vhosts', vhost) === null) throw noVhost(vhost);
   }
+}
+
+function missingText(component: string): string {
+  const plugin = /^(shovel|federation)/.exec(component)?.[1];
+  return `component ${component} not found${plugin === undefined ? '' : `; enable the plugin rabbitmq_${plugin}`}`;
 }
 
 /** @throws AdminRefusal invalid */

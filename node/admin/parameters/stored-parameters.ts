@@ -22,7 +22,7 @@ export const VHOST_LIMITS = 'vhost-limits';
 /** Name of the only parameter of the component `vhost-limits`. */
 export const LIMITS = 'limits';
 
-export type ParameterKey = Omit<ParameterDefinition, 'value' | 'user'>;
+export type ParameterKey = Omit<ParameterDefinition, 'value' | 'user' | 'backend'>;
 export type GlobalParameter = { readonly name: string; readonly value: PlainValue };
 export type Parameter = GlobalParameter & ParameterKey;
 

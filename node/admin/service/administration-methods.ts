@@ -77,12 +77,15 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
   PreviewDefinitions: {
     kind: 'import',
     handle: async ({ definitions }, json, firstPart) => {
-      const { changes, skipped, policies } = await definitions.preview(json, importOptionsOf(firstPart));
+      const { changes, skipped, warnings = [], policies } = await definitions.preview(json, importOptionsOf(firstPart));
       return {
         changes: changes.slice(0, PREVIEW_LINES_MAX).map(lineOf),
         notes: skipped.slice(0, PREVIEW_LINES_MAX),
         changeCount: changes.length,
-        effects: policies === undefined ? [] : summaryLines(policies),
+        effects: [
+          ...(policies === undefined ? [] : summaryLines(policies)),
+          ...warnings.slice(0, PREVIEW_LINES_MAX).map((text) => `Warning: ${text}`),
+        ],
       };
     },
   },

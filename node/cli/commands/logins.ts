@@ -33,6 +33,8 @@ export const loginCommands: readonly CliCommand[] = [
           : 'There is no internal user of this name. If another backend knows the user, disable the login there.\n',
       );
       print(`Closed connections: ${numberOf(reply, 'closedConnections')}\n`);
+      const paused = numberOf(reply, 'pausedParameters');
+      if (paused > 0) print(`Paused parameters of the user: ${paused}. Check them before you set them again.\n`);
       for (const node of textsOf(reply, 'silentNodes')) {
         print(`Node ${node} did not answer. If it is running, its connections are still open.\n`);
       }

@@ -12,7 +12,7 @@ import { type Entry, Layer, type Problem, type Source } from '../setting.ts';
 import { backendListEntries, cacheApplication } from './classic-auth.ts';
 import { rabbitListenerRules, trustStoreRules } from './classic-listeners.ts';
 import { applyRules, type ClassicApplication, values } from './classic-rules.ts';
-import { optionalRabbitRules, statisticsRules } from './classic-settings.ts';
+import { optionalRabbitRules, statisticsRules, tree } from './classic-settings.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from './erlang-terms.ts';
 
@@ -81,6 +81,7 @@ export function translateApplication(
 
 function coreApplications(): Readonly<Record<string, ClassicApplication>> {
   return {
+    amqp_client: { optionalRules: { ssl_options: tree('amqp_client.ssl_options') } },
     rabbit: { rules: rabbitListenerRules(), optionalRules: optionalRabbitRules() },
     rabbitmq_auth_backend_cache: cacheApplication,
     rabbitmq_management_agent: {

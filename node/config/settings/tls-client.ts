@@ -56,6 +56,11 @@ function choice(yes: string, no: string, change: (isYes: boolean) => Partial<Tls
   return (text) => (oneOf(yes, no).parse(text) === null ? null : change(text === yes));
 }
 
+const serverName: Change = (text) => ({
+  isHostVerified: text !== 'disable',
+  serverName: text === 'none' || text === 'disable' ? null : text,
+});
+
 /** The parser of each option, by the rest of its key. `*` stands for the name of a list item. */
 const changes: Readonly<Record<string, Change>> = {
   verify: choice('verify_peer', 'verify_none', (isVerified) => ({ isVerified })),
@@ -65,10 +70,8 @@ const changes: Readonly<Record<string, Change>> = {
   certfile: filled((certFile) => ({ certFile })),
   keyfile: filled((keyFile) => ({ keyFile })),
   password: (text) => ({ keyPassword: new Secret(text) }),
-  sni: (text) => ({
-    isHostVerified: text !== 'disable',
-    serverName: text === 'none' || text === 'disable' ? null : text,
-  }),
+  sni: serverName,
+  server_name_indication: serverName,
   depth: (text) => (integer(0, 255).parse(text) === null ? null : { depth: Number(text) }),
   'versions.*': (text, { versions }) => ({ versions: [...versions, text] }),
   'cacerts.*': () => ({ hasInlineAuthorities: true }),

@@ -1,12 +1,14 @@
 /** Opens the connections of tasks to brokers, and tells tasks of changed bindings. It is loaded for the first such task. */
 import { type Change, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
-import type { Rights } from '../../access/access.ts';
+import type { AuthResult, Rights } from '../../access/access.ts';
+import { TASK_ADDRESS } from '../../access/authors.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import { amqp091 } from '../../amqp091/protocol.ts';
 import { fieldsOf } from '../../broker/exchange/plugin-route.ts';
 import type { Protocol } from '../../network/accept/protocol.ts';
 import { type ClientSocket, endsOf, TcpClientSocket } from '../../network/client-socket.ts';
+import type { AcceptedLogin } from '../../network/login.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
 import { LinkedBroker } from './broker.ts';
@@ -15,7 +17,6 @@ import { LocalSocket } from './local-socket.ts';
 import { secured } from './tls.ts';
 import { type ParsedUri, parseUri } from './uri.ts';
 
-const LOOPBACK = '127.0.0.1';
 const ALL_RIGHTS: Rights = {
   mayEnterVhost: () => true,
   isAllowed: () => true,
@@ -24,23 +25,23 @@ const ALL_RIGHTS: Rights = {
   renew: async () => null,
 };
 const OWN_LOGIN = { type: 'accepted', user: 'rmq-internal', tags: ['impersonator'], rights: ALL_RIGHTS } as const;
+const NO_LOGIN = { type: 'refused', reason: 'the task has ended' } as const;
 
 export class Links {
   private readonly node: NodeParts;
-  /** Serves only sockets of this class, so it needs no password. The password says whether the user is restricted. */
+  /** Serves only sockets of this class. Their password is a key of `logins`. */
   private readonly localProtocol: Protocol;
-  private localCount = 0;
+  /** The logins of the local connections that are being opened. */
+  private readonly logins = new Map<string, AuthResult>();
+  private openedCount = 0;
   /** By the key of the exchange. */
   private readonly watchers = new Map<string, Set<() => void>>();
 
   constructor(node: NodeParts) {
     this.node = node;
     const { context } = node.frontEnds;
-    const { authenticateProven } = context.access;
-    const authenticate = async (user: string, password: string) =>
-      password === ''
-        ? authenticateProven(user, LOOPBACK)
-        : { ...OWN_LOGIN, rights: { ...ALL_RIGHTS, taskKind: password } };
+    const authenticateProven = async () => NO_LOGIN;
+    const authenticate = async (_user: string, number: string) => this.logins.get(number) ?? NO_LOGIN;
     const settings = { ...context.settings, mechanisms: ['PLAIN'] };
     this.localProtocol = amqp091({
       ...context,
@@ -69,15 +70,18 @@ export class Links {
   private async openOne(run: TaskRun, uri: ParsedUri, options: api.BrokerOptions): Promise<LinkedBroker> {
     const { host, port, query } = uri;
     const vhost = uri.vhost ?? options.defaultVhost;
+    const number = ++this.openedCount;
     let socket: ClientSocket;
     if (host === null) {
+      const login = await run.whileRunning(this.logIn(run, options));
       await run.whenOwner();
-      socket = this.localSocket();
-      const password = options.user === null ? run.kind : '';
-      uri = { ...uri, user: options.user ?? OWN_LOGIN.user, password, query: new URLSearchParams() };
+      this.logins.set(String(number), login);
+      socket = this.localSocket(number);
+      uri = { ...uri, user: login.user, password: String(number), query: new URLSearchParams() };
     } else {
       const plain = await run.connect({ host, port, isFromClient: false });
-      const stream = uri.isTls ? await run.whileRunning(secured(plain, host, query)) : plain;
+      const { linkTls } = this.node.config.values;
+      const stream = uri.isTls ? await run.whileRunning(secured(plain, host, query, linkTls)) : plain;
       socket = new TcpClientSocket(stream, endsOf(stream), () => {});
       stream.write(PROTOCOL_HEADER);
     }
@@ -87,15 +91,26 @@ export class Links {
     } catch (fault) {
       connection.close();
       throw fault;
+    } finally {
+      this.logins.delete(String(number));
     }
     if (connection.error !== null) throw connection.error; // it has ended directly after the login
     if (options.isExpendable !== true) connection.onLost = run.fail;
     return new LinkedBroker(connection, vhost, () => this.open(run, options));
   }
 
-  private localSocket(): ClientSocket {
+  private async logIn(run: TaskRun, { user, backend }: api.BrokerOptions): Promise<AcceptedLogin> {
+    if (user === null) return { ...OWN_LOGIN, rights: { ...ALL_RIGHTS, taskKind: run.kind } };
+    const login = await this.node.access.logInAuthor({ user, backend });
+    if (login.type === 'accepted') return login;
+    throw new Error(
+      `ACCESS_REFUSED - ${login.reason}. Set the parameter again as an administrator or an internal user`,
+    );
+  }
+
+  private localSocket(peerPort: number): ClientSocket {
     const { name, frontEnds } = this.node;
-    const ends = { peerHost: 'task', peerPort: ++this.localCount, host: name, port: 0, accessHost: LOOPBACK };
+    const ends = { peerHost: 'task', peerPort, host: name, port: 0, accessHost: TASK_ADDRESS };
     const [client, server] = LocalSocket.pair(ends);
     this.localProtocol.serve(server, PROTOCOL_HEADER, Buffer.alloc(0), frontEnds.context.settings.handshakeTimeoutMs);
     return client;

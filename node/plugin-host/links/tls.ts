@@ -1,29 +1,38 @@
 /** Starts TLS on an outgoing connection, with the options of RabbitMQ's URIs. The peer is verified unless they forbid it. */
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect } from 'node:tls';
+import { checkSupported, secureOptions } from '../../access/backends/secure-options.ts';
+import { defaultTlsClientOptions, type TlsClientOptions, withTlsOption } from '../../config/settings/tls-client.ts';
 
 const HANDSHAKE_MS_MAX = 10_000;
+const QUERY_KEYS = ['cacertfile', 'certfile', 'keyfile', 'password', 'verify', 'server_name_indication'];
 
-export async function tlsOptionsOf(host: string, query: URLSearchParams): Promise<ConnectionOptions> {
-  const fileOf = (key: string) => (query.has(key) ? readFile(query.get(key)!) : undefined);
-  const [ca, cert, key] = await Promise.all(['cacertfile', 'certfile', 'keyfile'].map(fileOf));
-  const name = query.get('server_name_indication') ?? host;
-  return {
-    host,
-    servername: name === 'disable' || isIP(name) !== 0 ? '' : name,
-    rejectUnauthorized: query.get('verify')?.toLowerCase() !== 'verify_none',
-    ca,
-    cert,
-    key: key ?? cert,
-    passphrase: query.get('password') ?? undefined,
-  };
+/** @param defaults the values of the keys that the query lacks */
+export async function tlsOptionsOf(
+  host: string,
+  query: URLSearchParams,
+  defaults = defaultTlsClientOptions,
+): Promise<ConnectionOptions> {
+  let tls = defaults;
+  for (const key of QUERY_KEYS) {
+    const text = query.get(key);
+    if (text !== null) tls = withTlsOption(tls, key, key === 'verify' ? text.toLowerCase() : text) ?? tls;
+  }
+  checkSupported(tls);
+  const name = tls.serverName ?? host;
+  const options = await secureOptions({ ...tls, keyFile: tls.keyFile ?? tls.certFile });
+  return { ...options, host, servername: tls.isHostVerified && isIP(name) === 0 ? name : '' };
 }
 
-export async function secured(socket: Socket, host: string, query: URLSearchParams): Promise<Socket> {
+export async function secured(
+  socket: Socket,
+  host: string,
+  query: URLSearchParams,
+  defaults: TlsClientOptions,
+): Promise<Socket> {
   try {
-    const secure = connect({ ...(await tlsOptionsOf(host, query)), socket }).on('error', () => {}); // 'close' follows
+    const secure = connect({ ...(await tlsOptionsOf(host, query, defaults)), socket }).on('error', () => {}); // 'close' follows
     secure.setTimeout(HANDSHAKE_MS_MAX, () => secure.destroy(new Error('no answer to the TLS handshake')));
     await once(secure, 'secureConnect');
     return secure.setTimeout(0);

@@ -21,6 +21,7 @@ export interface ParsedUri extends BrokerUri {
  * @throws Error, whose text has nothing of the URI, because that may contain a password
  */
 export function parseUri(text: string, mayNameFiles = true): ParsedUri {
+  text = text.replace(/^amqps?:/i, (scheme) => scheme.toLowerCase());
   const [whole, tls, user = 'guest', password = 'guest', host = '', port, path, search = ''] = FORM.exec(text) ?? [];
   const scheme = /^(?!amqps?:)([a-z][a-z\d+]{0,15}):\/\//.exec(text)?.[1];
   if (scheme !== undefined) throw new Error(`the scheme '${scheme}' is not supported, expected amqp or amqps`);

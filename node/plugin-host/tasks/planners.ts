@@ -107,10 +107,17 @@ export class Planners {
       parameters: (component) =>
         [...view.rows('parameters')]
           .filter((row) => row.component === component)
-          .map((row) => ({ ...row, value: row.value as api.Json, user: row.user || null, isPaused: !('user' in row) })),
+          .map(({ user, ...row }) => ({
+            ...row,
+            value: row.value as api.Json,
+            user: user === '' ? null : (user ?? ''),
+            isPaused: user === undefined,
+          })),
       withPolicy: (keys) => this.withPolicy(node, keys),
       problemOf: (parameter) => {
-        const user = parameter.user === null ? null : { name: parameter.user, mayEnter: () => true }; // checked at the login
+        // The login checks the user.
+        const user =
+          parameter.user === null ? null : { name: parameter.user, mayEnter: () => true, loginProblem: null };
         return this.components.get(parameter.component)?.(parameter, user) ?? null;
       },
       uri: (text) => {

@@ -97,7 +97,7 @@ function queueOf({ remoteName, clusterName, object: { vhost, name } }: Link, fro
 
 async function declareQueue(task: api.Task, from: api.Broker, { upstream }: Link, queue: string): Promise<void> {
   const { expires, 'message-ttl': ttl, 'queue-type': type = 'classic' } = upstream;
-  const table = { ...PURPOSE, 'x-queue-type': type, 'x-expires': expires, 'x-message-ttl': ttl };
+  const table = { ...PURPOSE, 'x-queue-type': type, 'x-expires': expires || undefined, 'x-message-ttl': ttl };
   await from.call('queue.declare', { queue, durable: true, arguments: table }).catch(async (error: api.BrokerError) => {
     if (error.code !== 406) throw error;
     await from.call('queue.declare', { queue, passive: true }).catch(() => Promise.reject(error));

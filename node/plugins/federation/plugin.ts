@@ -44,7 +44,7 @@ function planOf(definitions: Definitions, link: Link | BrokenLink): TaskPlan {
     config: { ...config, place },
     detail: { ...detail, uri: shown },
     // Clients send 0 for an absent value. Unlike for shovels, it does not mean "never".
-    retryMs: seconds ? seconds * 1000 : undefined,
+    retryMs: seconds ? Math.ceil(seconds * 1000) : undefined,
     run: async (task) =>
       type === 'queue'
         ? (await import('./queue-link.ts')).runQueueLink(task, link)

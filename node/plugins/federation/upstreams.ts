@@ -3,14 +3,16 @@ import type * as api from '../../plugin-api/index.ts';
 
 const NAME = { type: 'name' } as const;
 const FLAG = { type: 'boolean' } as const;
+/** The limit of AMQP. RabbitMQ accepts larger values. */
+const PREFETCH_MAX = 65_535;
 const SHARED: Readonly<Record<string, api.ParameterField>> = {
   exchange: NAME,
   queue: NAME,
   'consumer-tag': NAME,
-  'prefetch-count': { type: 'integer', min: 0, max: 65_535 },
-  'reconnect-delay': { type: 'integer', min: 0, max: 86_400 },
+  'prefetch-count': { type: 'integer', min: 0 },
+  'reconnect-delay': { type: 'number', min: 0 },
   'max-hops': { type: 'integer', min: 0, max: 32_767 },
-  expires: { type: 'integer', min: 1 },
+  expires: { type: 'integer', min: 0 },
   'message-ttl': { type: 'integer', min: 0 },
   'trust-user-id': FLAG,
   'ack-mode': { type: 'name', oneOf: ['on-confirm', 'on-publish', 'no-ack'] },
@@ -25,10 +27,11 @@ const UPSTREAM = 'federation-upstream';
 const SET = 'federation-upstream-set';
 const PATTERN = 'federation-upstream-pattern';
 const POLICY_KEYS = [UPSTREAM, SET, PATTERN];
-const PAUSED = 'paused: an earlier release stored the upstream without effect; set that parameter again to start it';
+const PAUSED =
+  "paused: the login of the upstream's author was revoked, or an earlier release stored it without effect; set that parameter again to start it";
 
 export const components: readonly api.ParameterComponent[] = [
-  { name: UPSTREAM, fields: { uri: { type: 'uris', isRequired: true }, ...SHARED } },
+  { name: UPSTREAM, isLocal: true, fields: { uri: { type: 'uris', isRequired: true }, ...SHARED } },
   { name: SET, isList: true, fields: { upstream: { type: 'name', isRequired: true }, ...SHARED } },
 ];
 export const policyKeys: api.PolicyFields = {
@@ -61,6 +64,7 @@ export interface Link {
   readonly remoteName: string;
   readonly upstream: Upstream;
   readonly user: string | null;
+  readonly backend: string | undefined;
   readonly clusterName: string;
 }
 
@@ -91,7 +95,8 @@ export function linksOf(definitions: api.Definitions): readonly (Link | BrokenLi
           return { ...names, problem: `there is no upstream '${upstreamName}'`, isUpstreamMissing: true };
         }
         const problem = problems.get(parameter) ?? null;
-        return problem === null ? { ...names, upstream, user: parameter.user, clusterName } : { ...names, problem };
+        const { user, backend } = parameter;
+        return problem === null ? { ...names, upstream, user, backend, clusterName } : { ...names, problem };
       });
     } catch (refusal) {
       const problem = `policy '${object.policyName}': ${(refusal as Error).message}`;
@@ -128,10 +133,11 @@ export function openDownstream(task: api.Task, link: Link): Promise<api.Broker> 
   return task.openBroker({ ...optionsOf(task, link), uris: ['amqp://'] });
 }
 
-function optionsOf({ vhost }: api.Task, { upstreamName, object, user }: Link) {
+function optionsOf({ vhost }: api.Task, { upstreamName, object, user, backend }: Link) {
   return {
     defaultVhost: vhost,
     user,
+    backend,
     name: `Federation link (upstream: ${upstreamName}, policy: ${object.policyName})`,
   };
 }
@@ -140,7 +146,7 @@ function optionsOf({ vhost }: api.Task, { upstreamName, object, user }: Link) {
 export function forwardingOf({ upstream }: Link) {
   return {
     ackMode: upstream['ack-mode'] ?? 'on-confirm',
-    prefetch: upstream['prefetch-count'] ?? 1000,
+    prefetch: Math.min(upstream['prefetch-count'] ?? 1000, PREFETCH_MAX),
     consumerTag: upstream['consumer-tag'],
     properties: upstream['trust-user-id'] === true ? undefined : { userId: null },
   };

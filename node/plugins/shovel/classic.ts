@@ -28,7 +28,7 @@ export function classic(key: string, value: Json, ignore: (part: string) => void
       'dest-add-forward-headers': add_forward_headers,
       'dest-add-timestamp-header': add_timestamp_header,
       'ack-mode': withHyphens(ack_mode),
-      'reconnect-delay': typeof reconnect_delay === 'number' ? Math.ceil(reconnect_delay) : reconnect_delay,
+      'reconnect-delay': reconnect_delay,
     };
     return [name, shovel];
   });

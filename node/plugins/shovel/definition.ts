@@ -7,7 +7,9 @@ const NAME = { type: 'name' } as const;
 const FLAG = { type: 'boolean' } as const;
 const OBJECT = { type: 'object' } as const;
 const ANY = { type: 'json' } as const;
-const PREFETCH = { type: 'integer', min: 0, max: 65_535 } as const;
+const PREFETCH = { type: 'integer', min: 0 } as const;
+/** The limit of AMQP. RabbitMQ accepts larger values. */
+const PREFETCH_MAX = 65_535;
 const SIDE: Readonly<Record<string, ParameterField>> = {
   uri: { type: 'uris', isRequired: true },
   protocol: NAME,
@@ -56,7 +58,7 @@ export const component: ParameterComponent = {
     'src-consumer-args': OBJECT,
     ...Object.fromEntries(AMQP10_KEYS.map((key) => [key, ANY])),
     'ack-mode': { type: 'name', oneOf: ['on-confirm', 'on-publish', 'no-ack'] },
-    'reconnect-delay': { type: 'integer', min: 0, max: 86_400 },
+    'reconnect-delay': { type: 'number', min: 0 },
   },
   check(value) {
     const has = (key: string): boolean => value[key] !== undefined;
@@ -129,7 +131,7 @@ export function shovelOf(value: Value, isPredeclared: boolean) {
   const sideOf = (side: string): Side => ({
     uris: [value[`${side}-uri`]].flat() as string[],
     queue: value[`${side}-queue`] as string | undefined,
-    queueArguments: (value[`${side}-queue-args`] ?? {}) as Fields,
+    queueArguments: { ...(value[`${side}-queue-args`] as Fields) },
     exchange: value[`${side}-exchange`] as string | undefined,
     key: value[`${side}-exchange-key`] as string | undefined,
     isPredeclared: (value[`${side}-predeclared`] ?? isPredeclared) === true,
@@ -140,8 +142,8 @@ export function shovelOf(value: Value, isPredeclared: boolean) {
     source: sideOf('src'),
     destination: sideOf('dest'),
     ackMode: (value['ack-mode'] ?? 'on-confirm') as AckMode,
-    prefetch: Number(renamed(value, 'src-prefetch-count') ?? 1000),
-    consumerArguments: (value['src-consumer-args'] ?? {}) as Fields,
+    prefetch: Math.min(Number(renamed(value, 'src-prefetch-count') ?? 1000), PREFETCH_MAX),
+    consumerArguments: { ...(value['src-consumer-args'] as Fields) },
     deleteAfter: (renamed(value, 'src-delete-after') ?? 'never') as 'never' | 'queue-length' | number,
     properties:
       properties.length === 0

@@ -16,7 +16,8 @@ import { namesOf, type ShovelConfig, ShovelTask } from './task.ts';
 const KIND = 'shovel';
 /** The virtual host under which static shovels are listed. */
 const STATIC = '';
-const PAUSED = 'paused: an earlier release stored it without effect; set the parameter again to start it';
+const PAUSED =
+  "paused: its author's login was revoked, or an earlier release stored it without effect; set the parameter again to start it";
 
 const settings = {
   shovels: {
@@ -54,8 +55,8 @@ function plannerOf(host: ShovelHost, statics: readonly Parameter[]): TaskPlanner
   const known = new WeakMap<object, { readonly key: string; readonly plan: TaskPlan }>();
   return (definitions) =>
     [...statics, ...definitions.parameters(KIND)].map((parameter) => {
-      const { vhost, name, user, isPaused, value } = parameter;
-      const key = JSON.stringify([vhost, name, user, isPaused, definitions.clusterName]);
+      const { vhost, name, user, backend, isPaused, value } = parameter;
+      const key = JSON.stringify([vhost, name, user, backend, isPaused, definitions.clusterName]);
       const earlier = known.get(Object(value));
       if (earlier?.key === key) return earlier.plan;
       const plan = planOf(host, definitions, parameter);
@@ -65,7 +66,7 @@ function plannerOf(host: ShovelHost, statics: readonly Parameter[]): TaskPlanner
 }
 
 function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter): TaskPlan {
-  const { vhost, name, user } = parameter;
+  const { vhost, name, user, backend } = parameter;
   const type = vhost === STATIC ? 'static' : 'dynamic';
   const problem = parameter.isPaused ? PAUSED : definitions.problemOf(parameter);
   if (problem !== null) {
@@ -73,7 +74,7 @@ function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter
   }
   const own = shovelOf(parameter.value as Value, host.settings.predeclared);
   const sourceUris = own.source.uris.map((uri) => definitions.uri(uri).shown);
-  const config: ShovelConfig = { ...own, type, user, clusterName: definitions.clusterName, sourceUris };
+  const config: ShovelConfig = { ...own, type, user, backend, clusterName: definitions.clusterName, sourceUris };
   const task = new ShovelTask(config, async () => {
     if (type === 'dynamic') await host.deleteParameter({ component: KIND, vhost, name });
   });
@@ -89,7 +90,7 @@ function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter
     name,
     config,
     detail: Object.assign({ type }, ...sides),
-    retryMs: seconds === undefined ? undefined : seconds * 1000 || Number.POSITIVE_INFINITY,
+    retryMs: seconds === undefined ? undefined : Math.ceil(seconds * 1000) || Number.POSITIVE_INFINITY,
     run: (run) => task.run(run),
     cleanUp: async (run, next) =>
       typeof next === 'string' ? undefined : task.cleanUp(run, next as ShovelConfig | null),

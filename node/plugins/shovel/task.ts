@@ -7,6 +7,7 @@ const NAME_BYTES_MAX = 255;
 export interface ShovelConfig extends Shovel {
   readonly type: 'dynamic' | 'static';
   readonly user: string | null;
+  readonly backend: string | undefined;
   readonly clusterName: string;
   /** Without credentials and queries. */
   readonly sourceUris: readonly string[];
@@ -68,7 +69,8 @@ export class ShovelTask {
   }
 
   private open(task: api.Task, { uris }: Side): Promise<api.Broker> {
-    return task.openBroker({ uris, defaultVhost: '/', name: `Shovel ${task.name}`, user: this.config.user });
+    const { user, backend } = this.config;
+    return task.openBroker({ uris, defaultVhost: '/', name: `Shovel ${task.name}`, user, backend });
   }
 
   private ownQueue({ name, vhost }: api.Task): string {

@@ -42,6 +42,14 @@ test('a policy selects upstreams by name, set or pattern', async (context) => {
   await eventually([], () => origin.leftovers());
 });
 
+test('an upstream runs with the loose values that RabbitMQ accepts', async (context) => {
+  const site = await Site.open(context, broker, 'loose');
+  await site.follow({ uri }, { 'reconnect-delay': 2.5, 'prefetch-count': 100_000, expires: 0 });
+  await site.untilLinks([[NEWS, 'running']], 'exchange', 'status');
+  await site.clearPolicy();
+  await eventually([], () => origin.leftovers());
+});
+
 test('links follow new objects, but not default, internal and exclusive ones, nor those of other links', async (context) => {
   const site = await Site.open(context, broker, 'objects');
   await site.follow({ uri }, {}, '^(news|$|new-|federation)');
@@ -66,7 +74,7 @@ test('invalid parameters and policies are refused with the reason', async () => 
     [UPSTREAM, { uri: 'http://u:secret@' }, /uri is not a valid URI: .*expected amqp/],
     [UPSTREAM, { uri, hops: 1 }, /Unrecognised terms \[hops\]/],
     [UPSTREAM, { uri, 'max-hops': 'two' }, /max-hops: expected/],
-    [UPSTREAM, { uri, expires: 0 }, /expires: expected/],
+    [UPSTREAM, { uri, expires: -1 }, /expires: expected/],
     [UPSTREAM, { uri, 'ack-mode': 'never' }, /ack-mode should be one of/],
     [SET, { upstream: 'a' }, /expected a list/],
     [SET, [{}], /Key "upstream" not found/],

@@ -21,7 +21,7 @@ import {
   willOf,
 } from './support/sessions.ts';
 
-const { port, api } = await startMqttNode({ after });
+const { admin, port, api } = await startMqttNode({ after });
 
 for (const protocolVersion of [3, 4, 5] as const) {
   test(`protocol level ${protocolVersion}: a persistent session keeps messages until a clean start`, async () => {
@@ -156,6 +156,28 @@ test('a will is published unless the client disconnects normally or returns with
   for (const [id, end] of Object.entries(endings)) {
     await end(id);
     assert.deepEqual(await receiveTexts(watcher, 1), [id]);
+  }
+});
+
+test('the wills of a revoked or deleted user are not published, not even delayed ones', async () => {
+  const watcher = await subscriberOf(port, 'withdrawn');
+  const withdrawals = [() => admin.logins.revoke('leaving'), () => api.ok('DELETE', '/api/users/leaving')];
+  for (const [index, withdraw] of withdrawals.entries()) {
+    await api.ok('PUT', '/api/users/leaving', { password: 'p', tags: '' });
+    await api.ok('PUT', '/api/permissions/%2F/leaving', { configure: '.*', write: '.*', read: '.*' });
+    const login = { username: 'leaving', password: Buffer.from('p') };
+    const connect = (id: string, delay: number, user = {}) =>
+      connect5(port, { ...persistent(id), ...user, will: willOf('withdrawn', id, delay) });
+    const ids = ['open', 'delayed', 'bystander'].map((id) => `${id}-${index}`);
+    const open = await connect(ids[0]!, 0, login);
+    (await connect(ids[1]!, 600, login)).destroy();
+    (await connect(ids[2]!, 600)).destroy();
+    await eventually(1, async () => (await api.ok('GET', '/api/connections/username/leaving')).length);
+    await withdraw();
+    await open.closed();
+    // A clean start publishes a waiting will.
+    for (const clientId of ids) await connect5(port, { clientId });
+    assert.deepEqual(await receiveTexts(watcher, 1), [ids[2]]);
   }
 });
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePort } from '../../support/broker/ports.ts';
 import { TestAuthority } from '../../support/certificates.ts';
+import { parseClassicConfig } from '../../support/config.ts';
 import { type Keys, LOCAL, startShovels } from './support.ts';
 
 test('operating shovels', async (t) => {
@@ -92,13 +93,26 @@ test('operating shovels', async (t) => {
     assert.deepEqual([invalid.status, /^Validation failed\n\nMust specify/.test(invalid.json.reason)], [400, true]);
   });
 
-  await t.test('an imported shovel with another protocol is listed, and can be deleted', async () => {
-    const value = { ...LOCAL, 'src-protocol': 'amqp10', 'src-address': 'a' };
-    await api.ok('POST', '/api/definitions', { parameters: [{ component: 'shovel', vhost: '/', name: 'old', value }] });
-    await until('old', { state: 'terminated', reason: /'amqp10'/ });
-    await api.ok('DELETE', '/api/shovels/vhost/%2F/old');
-    assert.equal(await statusOf('old'), undefined);
-  });
+  await t.test(
+    'an imported shovel with another protocol is named by the dry run, is listed, and can be deleted',
+    async () => {
+      const value = { ...LOCAL, 'src-protocol': 'amqp10', 'src-address': 'a' };
+      const old = { component: 'shovel', vhost: '/', name: 'old', value };
+      const valid = { ...old, name: 'valid', value: { ...LOCAL, 'src-queue': 'q' } };
+      const parameters = [old, valid, { ...old, component: 'federation-upstream' }];
+      const warnings = [
+        "shovel 'old' in vhost '/' will not work: src-protocol: shovels do not support 'amqp10', expected amqp091 or local",
+        "federation-upstream 'old' in vhost '/' will not work: component federation-upstream not found; enable the plugin rabbitmq_federation",
+      ];
+      assert.deepEqual((await api.ok('POST', '/api/definitions?dry_run=true', { parameters })).warnings, warnings);
+      const { out } = await control('import_definitions --dry-run -', { stdin: JSON.stringify({ parameters }) });
+      assert.ok(out.includes(`Warning: ${warnings[0]}\n`), out);
+      await api.ok('POST', '/api/definitions', { parameters: [old] });
+      await until('old', { state: 'terminated', reason: /'amqp10'/ });
+      await api.ok('DELETE', '/api/shovels/vhost/%2F/old');
+      assert.equal(await statusOf('old'), undefined);
+    },
+  );
 
   await t.test('a shovel of a policymaker has only the permissions of that user', async () => {
     await api.ok('PUT', '/api/vhosts/own');
@@ -135,4 +149,36 @@ test('operating shovels', async (t) => {
     await api.ok('DELETE', '/api/vhosts/own');
     assert.equal(await statusOf('s'), undefined);
   });
+});
+
+test('a shovel runs with the TLS defaults and the loose values that RabbitMQ accepts', async (t) => {
+  const authority = TestAuthority.create();
+  const server = authority.issue('server', { subject: '/CN=server', alternativeNames: 'DNS:broker.test' });
+  const client = authority.issue('client', { subject: '/CN=guest', password: 'key-secret' });
+  const classic = `[{amqp_client, [{ssl_options, [{cacertfile, "${authority.certFile}"}, {verify, verify_peer},
+    {certfile, "${client.certFile}"}, {keyfile, "${client.keyFile}"}, {password, "key-secret"},
+    {versions, ['tlsv1.3', 'tlsv1.2']}, {server_name_indication, "broker.test"}]}]}].`;
+  const { entries, warnings } = parseClassicConfig(classic, 'advanced.config');
+  assert.deepEqual(warnings, []);
+  const { node, pair } = await startShovels(t, {
+    ...Object.fromEntries(entries.map(({ key, text }) => [key, text])),
+    'listeners.ssl.default': '127.0.0.1:0',
+    'ssl_options.cacertfile': authority.certFile,
+    'ssl_options.certfile': server.certFile,
+    'ssl_options.keyfile': server.keyFile,
+    'ssl_options.verify': 'verify_peer',
+    'ssl_options.fail_if_no_peer_cert': true,
+  });
+  const loose = { 'src-consumer-args': [], 'dest-queue-args': [], 'reconnect-delay': 2.5, 'prefetch-count': 100_000 };
+  for (const [query, reason] of [
+    ['', null],
+    ['?server_name_indication=disable', null],
+    ['?server_name_indication=other.test', /does not match/],
+    [`?server_name_indication=disable&cacertfile=${TestAuthority.create().certFile}`, /certificate/],
+  ] as const) {
+    const { set, fill, until } = await pair();
+    await fill('a');
+    await set({ ...loose, 'src-uri': `amqps://127.0.0.1:${node.ports.amqps}${query}` });
+    await until(reason === null ? { forwarded: 1, failures: 0 } : { state: 'terminated', reason });
+  }
 });

@@ -143,6 +143,16 @@ test('a slow move keeps its rate, is hidden from other users, excludes a second 
   assert.deepEqual([...(await drainTexts(channel, 'to')), ...(await drainTexts(channel, 'from'))], numbers(2000));
 });
 
+test('revoking a login cancels the transfers of that user only', async (context) => {
+  const { api, admin, alarms } = await start(context, 1);
+  const users = [await addUser(api, 'al', '.*', '.*'), await addUser(api, 'bo', '.*', '.*')];
+  alarms.set('disk', true);
+  const [revoked, other] = await Promise.all(users.map((user) => user.ok('POST', `${PATH}/copy`, { target })));
+  await admin.logins.revoke('al');
+  alarms.set('disk', false);
+  assert.deepEqual([(await endOf(api, revoked)).state, (await endOf(api, other)).state], ['cancelled', 'finished']);
+});
+
 test('transfers wait during an alarm and can be cancelled; their number is limited', async (context) => {
   const { api, channel, alarms } = await start(context, 1);
   alarms.set('disk', true);

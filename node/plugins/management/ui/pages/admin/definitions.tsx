@@ -25,6 +25,7 @@ interface DefinitionChange {
 interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
+  readonly warnings?: readonly string[];
   readonly policies?: Preview;
 }
 
@@ -156,13 +157,16 @@ function useDryRun(target: string, file: File | null): DryRun | null {
   return result?.target === target && result.file === file ? result : null;
 }
 
-function ImportChanges({ changes, skipped }: ImportPreview) {
+function ImportChanges({ changes, skipped, warnings: faulty = [] }: ImportPreview) {
   const updated = changes.filter(({ action }) => action === 'update');
   const created = changes.filter(({ action }) => action === 'create');
   const shown = [...updated, ...created].slice(0, CHANGES_SHOWN_MAX);
   const warnings = skipped.slice(0, SKIPPED_SHOWN_MAX).map((text) => `Skips ${text}`);
   if (skipped.length > warnings.length)
     warnings.push(`Skips ${plural(skipped.length - warnings.length, 'more item')}.`);
+  warnings.push(...faulty.slice(0, SKIPPED_SHOWN_MAX));
+  if (faulty.length > SKIPPED_SHOWN_MAX)
+    warnings.push(`${plural(faulty.length - SKIPPED_SHOWN_MAX, 'more parameter')} will not work.`);
   return (
     <div class="preview">
       <div role="status">
