@@ -40,9 +40,9 @@ export interface OpenAccess {
   forProtocol(protocol: string): Access;
   /** Returns the current rights of the user who has set a parameter. */
   logInAuthor(author: Author): Promise<AuthResult>;
-  /** Drops all cached answers of other servers, and calls the listeners of `onRevoked`. */
-  revoke(user: string): void;
-  onRevoked(listener: (user: string) => void): void;
+  /** Drops all cached answers of other servers, and waits for the listeners of `onRevoked`. */
+  revoke(user: string): Promise<void>;
+  onRevoked(listener: (user: string) => Promise<void> | void): void;
   stop(): void;
 }
 
@@ -85,15 +85,15 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   const timer = setInterval(() => broker.connections.closeExpired(clock.wallMs()), EXPIRY_CHECK_MS).unref();
   const attempts = new LoginAttempts(config.values.trackAuthAttemptSource);
   const limit = new LoginLimit(clock, randomBytes(16).toString('base64'), delay);
-  const revokedListeners: ((user: string) => void)[] = [];
+  const revokedListeners: Parameters<OpenAccess['onRevoked']>[0][] = [];
   return {
     attempts,
     backends: backends.created,
     forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
     logInAuthor: (author) => logInAuthor(access.entries, context, author),
-    revoke: (user) => {
+    revoke: async (user) => {
       answers.clear();
-      for (const listener of revokedListeners) listener(user);
+      await Promise.all(revokedListeners.map((listener) => listener(user)));
     },
     onRevoked: (listener) => void revokedListeners.push(listener),
     stop: () => {

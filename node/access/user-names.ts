@@ -11,6 +11,12 @@ export function isLoginOf(name: string, { user, rights }: { readonly user: strin
   return user === name || (rights instanceof AskedRights && normalisedName(user) === normalisedName(name));
 }
 
+/** Returns whether a stored name belongs to the user with this name. @param backend absent if it was not recorded */
+export function isStoredNameOf(view: MetadataView, name: string, stored: string, backend = 'internal'): boolean {
+  const isExact = backend === 'internal' && view.get('users', stored) !== null;
+  return stored === name || (!isExact && normalisedName(stored) === normalisedName(name));
+}
+
 /** Returns the sessions of the web UI that were opened with any spelling of the name. */
 export function sessionIdsOf(view: MetadataView, name: string): readonly string[] {
   const wanted = normalisedName(name);

@@ -45,7 +45,7 @@ test('revoking a login closes the connections of every spelling, except for user
   const logins = new LoginOperations({
     nodeId: 'a',
     metadata: { catchUp: () => null } as MetadataClient,
-    access: { revoke: (_user) => {} } as OpenAccess,
+    access: { revoke: async (_user) => {} } as OpenAccess,
     connections,
     questions: null,
   });

@@ -8,12 +8,11 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { RefusedLogin } from '../../access/access.ts';
 import type { AttemptReport } from '../../access/login-attempts.ts';
 import type { OpenAccess } from '../../access/open-access.ts';
-import { isLoginOf, sessionIdsOf } from '../../access/user-names.ts';
+import { isLoginOf, isStoredNameOf, sessionIdsOf } from '../../access/user-names.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { BrokerConnectionRegistry } from '../../broker/connection-registry.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
-import { dropWills, pauseParameters } from './deferred-actions.ts';
 
 export interface Revocation {
   readonly closedConnections: number;
@@ -79,8 +78,7 @@ export class LoginOperations {
     const reply = await propose(metadata, { type: 'change-user', name: user, changes: { passwordHash: '' } });
     const ids = sessionIdsOf(metadata.view, user);
     if (ids.length > 0) await propose(metadata, { type: 'end-sessions', ids });
-    const pausedParameters = await pauseParameters(metadata, user);
-    await dropWills(metadata, user);
+    const pausedParameters = await this.pauseParameters(user);
     const nodes = [...metadata.view.rows('nodes')];
     const answers = await Promise.all(nodes.map(({ nodeId }) => this.ask(nodeId, { action: 'revoke', user })));
     return {
@@ -89,6 +87,16 @@ export class LoginOperations {
       pausedParameters,
       silentNodes: nodes.filter((_, index) => answers[index] === null).map(({ name }) => name),
     };
+  }
+
+  /** Removes the author of the user's parameters, which pauses them until they are set again. @returns their number */
+  private async pauseParameters(name: string): Promise<number> {
+    const { metadata } = this.parts;
+    const own = [...metadata.view.rows('parameters')].flatMap(({ user, backend, ...parameter }) =>
+      user && isStoredNameOf(metadata.view, name, user, backend) ? parameter : [],
+    );
+    await Promise.all(own.map((parameter) => propose(metadata, { type: 'put-parameter', parameter })));
+    return own.length;
   }
 
   /** Answers a question of this or another node. Returns null for an action of a later release. */
@@ -105,7 +113,7 @@ export class LoginOperations {
     // Wait until this node has applied the removal of the password, because clients reconnect immediately. If that
     // fails, close the connections anyway.
     await metadata.catchUp()?.catch(() => {});
-    access.revoke(user);
+    await access.revoke(user);
     const own = [...connections.all()].filter(({ identity }) => isLoginOf(user, identity));
     for (const connection of own) connection.close(`the login of user '${user}' was revoked`);
     return own.length;

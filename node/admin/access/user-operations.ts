@@ -14,7 +14,6 @@ import {
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
 import { givenUserLimits, parseUserLimits } from '../vhosts/limits.ts';
-import { dropWills } from './deferred-actions.ts';
 
 /** How this node hashes passwords and compiles patterns. */
 export interface AccessRules {
@@ -79,7 +78,6 @@ export class UserOperations {
   async delete(name: string): Promise<void> {
     const reply = await propose(this.metadata, { type: 'delete-user', name });
     if (reply.type === 'not-found') throw noUser(name);
-    await dropWills(this.metadata, name);
   }
 
   async changePassword(name: string, password: string): Promise<void> {

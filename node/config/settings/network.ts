@@ -16,7 +16,6 @@ import {
   port,
   type ValueType,
 } from '../values.ts';
-import { tlsClientSetting } from './tls-client.ts';
 
 /** Parses a frame size. As in RabbitMQ, `KB` and `MB` are powers of 1024 here. */
 function frameSize(bytesMax: number): ValueType<number> {
@@ -184,8 +183,4 @@ export const networkSettings = {
     defaultText: 'off',
     doc: 'Adds the header `x-routed-by` with the name of the node to each message that a client publishes. `true` replaces a value of the client, `false` keeps it.',
   }),
-  linkTls: tlsClientSetting(
-    'amqp_client.ssl_options',
-    'the brokers of shovels and federation, unless a URI has the key',
-  ),
 };

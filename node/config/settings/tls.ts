@@ -4,6 +4,7 @@
  *
  * The keys are explained in docs/operating/tls.md.
  */
+
 import type { Secret } from '../secret.ts';
 import { type Entry, family, type Problem, problemOf, type Setting, scalar } from '../setting.ts';
 import {
@@ -17,6 +18,7 @@ import {
   secret,
   type ValueType,
 } from '../values.ts';
+import { tlsClientSetting } from './tls-client.ts';
 import { CRL_SOURCE_KEY, type CrlSource, crlSourcesOf } from './tls-revocation.ts';
 
 /** From the oldest to the newest. */
@@ -269,4 +271,8 @@ export const tlsSettings = {
     unit: 'seconds',
     doc: 'Time between two scans of `trust_store.directory`. With 0, it is read only at the start.',
   }),
+  linkTls: tlsClientSetting(
+    'amqp_client.ssl_options',
+    'the brokers of shovels and federation, unless a URI has the key',
+  ),
 };

@@ -38,6 +38,7 @@ export function startMqtt(parts: NodeParts, node: FrontEndContext, retained: Ret
     durableQueueType: settings.durableQueueType,
     log: node.log,
   });
+  parts.access.onRevoked((user) => sessions.dropWills(user));
   const context: MqttContext = {
     node,
     settings,

@@ -175,6 +175,7 @@ test('the wills of a revoked or deleted user are not published, not even delayed
     await eventually(1, async () => (await api.ok('GET', '/api/connections/username/leaving')).length);
     await withdraw();
     await open.closed();
+    await api.ok('PUT', '/api/users/barrier', { password: 'p', tags: '' }); // follows the removals in the log
     // A clean start publishes a waiting will.
     for (const clientId of ids) await connect5(port, { clientId });
     assert.deepEqual(await receiveTexts(watcher, 1), [ids[2]]);

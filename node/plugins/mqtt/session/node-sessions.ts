@@ -11,6 +11,7 @@ import { type SessionsContext, waitAtMost } from './context.ts';
 import { Locks } from './locks.ts';
 import { OfflineSessions } from './offline-sessions.ts';
 import { Takeover } from './takeover.ts';
+import { dropWills } from './will.ts';
 
 /** Longest wait for sessions to close at a stop. Another node, or the next start, handles the remaining ones. */
 const STOP_WAIT_MS = 2000;
@@ -43,6 +44,10 @@ export class NodeSessions implements MqttSessions, MetadataListener {
     return ConnectedSession.open(this.services, request, client);
   }
 
+  dropWills(user: string): Promise<void> {
+    return dropWills(this.services, user);
+  }
+
   onChanges(changes: readonly Change[]): void {
     const { takeover, offline, nodeId } = this.services;
     for (const { table, key, before, after } of changes) {
@@ -54,6 +59,8 @@ export class NodeSessions implements MqttSessions, MetadataListener {
       } else if (table === 'nodes') {
         if (key === nodeId && before?.isUp === false) takeover.announceAll();
         void offline.scheduleAll();
+      } else if (table === 'users' && after === null) {
+        queueMicrotask(() => void this.dropWills(key));
       } else if (table === 'bindings' && before !== null && after === null) {
         this.onUnbound(before);
       }

@@ -2,20 +2,23 @@
  * Stores and publishes wills (MQTT 5, section 3.1.2.5). Any node may have to publish a will, without the login of its
  * client. Permissions are therefore checked while the client is connected, and not when the will is published.
  */
-import type { MqttSessionRecord, StoredWill } from '../../../../cluster/metadata/definitions.ts';
+import { type MqttSessionRecord, rowKey, type StoredWill } from '../../../../cluster/metadata/definitions.ts';
 import { MqttError } from '../../../../proto/mqtt/errors.ts';
 import type { Qos, Will } from '../../../../proto/mqtt/packets.ts';
 import { decodeWillProperties, encodeMqttProperties } from '../../../../proto/mqtt/properties.ts';
 import { noRights, type Rights, whenDecided } from '../../../access/access.ts';
+import { isStoredNameOf } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type Identity, PublishResult } from '../../../broker/session.ts';
 import { expiryTimeMs } from '../mapping/expiry-time.ts';
 import { messageOf } from '../mapping/to-message.ts';
 import { stamped } from '../publishing/stamped.ts';
-import { type SessionsContext, waitAtMost } from './context.ts';
+import { ATTEMPTS_MAX, propose, type SessionsContext, waitAtMost } from './context.ts';
 
 /** Longest wait for the confirm of a will. An unavailable subscriber must not keep the client from reconnecting. */
 const CONFIRM_WAIT_MS = 5000;
+/** Wills that are removed at the same time. A fleet of devices often shares one user. */
+const DROPS_MAX = 256;
 const VHOST_ONLY: Rights = { ...noRights, mayEnterVhost: () => true };
 
 export function storedWillOf({ topic, qos, isRetain, properties, payload }: Will, user: string): StoredWill {
@@ -45,6 +48,25 @@ export async function isWillAllowed(
       rights.isAllowed(vhost, 'write', 'exchange', exchange) &&
       rights.isTopicAllowed(vhost, exchange, 'write', key, clientId),
   );
+}
+
+/** Removes the wills of a user, also those that wait for their delay. Every node does so, because any may be down. */
+export async function dropWills(context: SessionsContext, user: string): Promise<void> {
+  const { view } = context.metadata;
+  const drop = async ({ vhost, clientId }: MqttSessionRecord): Promise<void> => {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const session = view.get('mqttSessions', rowKey(vhost, clientId));
+      if (!session?.will || !isStoredNameOf(view, user, session.will.user)) return;
+      await propose(context, { type: 'put-mqtt-session', session: { ...session, will: null } });
+    }
+  };
+  const records = [...view.rows('mqttSessions')];
+  try {
+    while (records.length > 0) await Promise.all(records.splice(-DROPS_MAX).map(drop));
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    context.log.warning(`not all wills of user '${user}' could be removed: ${error.message}`);
+  }
 }
 
 /** Publishes the will of a session, if it has one, and waits for the confirm. A refusal is logged. */
