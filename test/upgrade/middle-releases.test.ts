@@ -112,8 +112,8 @@ test('AMQP 1.0 clients are refused with the reason until every node is upgraded,
 
   for (const node of [first, second]) {
     await upgrade(node);
-    const refused = await Peer.open(node.place.amqp);
-    assert.match(await refused.error('close'), /^amqp:not-implemented: .*amqp_1_0: upgrade all/);
+    await assert.rejects(Peer.open(node.place.amqp), /waiting for open: closed/);
+    assert.match(node.log, /refused: .*amqp_1_0: upgrade all/);
     await publish(await channelTo(node), 'work', ['b']);
     assert.equal(await node.control('-s', 'list_amqp10_links'), '');
   }

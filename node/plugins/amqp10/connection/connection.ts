@@ -29,6 +29,8 @@ import { Handshake } from './handshake.ts';
 const LOGGED_ERRORS_MAX = 10;
 /** Room in a frame for everything around the description of an error. */
 const ERROR_FRAMING_BYTES = 128;
+/** Silence before a refused connection is closed, as in RabbitMQ. It slows clients that have a limited number of attempts. */
+const REFUSAL_DELAY_MS = 3000;
 
 /** A connection, session or link. */
 interface Endpoint {
@@ -43,6 +45,7 @@ export class Amqp10Connection extends StreamConnection implements FrameSink {
   private handshake: Handshake | null = new Handshake(this);
   private client: Amqp10Client | null = null;
   private heartbeatTimer: TimerHandle | null = null;
+  private refusalTimer: TimerHandle | null = null;
   private errorCount = 0;
   private waitCount = 0;
 
@@ -50,6 +53,11 @@ export class Amqp10Connection extends StreamConnection implements FrameSink {
     super(context.node, socket);
     this.context = context;
     this.input = new StreamInput(context.node, new FrameParser(this, loginFrameBytesMax(context.node.settings)), this);
+  }
+
+  /** True if the client has logged in, but will get no `open`. */
+  get isRefused(): boolean {
+    return this.refusalTimer !== null;
   }
 
   onHeader(header: Buffer): void {
@@ -107,12 +115,24 @@ export class Amqp10Connection extends StreamConnection implements FrameSink {
 
   fail(cause: unknown): void {
     const error = expectedError(cause);
-    if (this.isEnded) return;
+    if (this.isEnded || this.isRefused) return;
+    if (this.handshake?.awaitsOpen === true) {
+      this.refuse(error.message);
+      return;
+    }
     this.warn(`closed: ${error.message}`);
     void this.client?.release(); // sends the pending dispositions
-    if (this.handshake !== null) this.handshake.refuse(this.errorValue(error));
+    if (this.handshake !== null) this.handshake.refuseLogin();
     else this.sendFrame(0, composite('close', { error: this.errorValue(error) }));
     this.end();
+  }
+
+  /** The connection remains a pending handshake, so a new one can take its place. */
+  private refuse(reason: string): void {
+    this.warn(`refused: ${reason}`);
+    this.input.discard();
+    this.refusalTimer = this.context.node.timers.after(REFUSAL_DELAY_MS, () => this.end());
+    if (this.input.endCause !== null) this.end();
   }
 
   warn(text: string): void {
@@ -127,7 +147,7 @@ export class Amqp10Connection extends StreamConnection implements FrameSink {
     }
     this.client?.updateFlow();
     this.client?.surplus.relieve();
-    if (!this.input.isParsing) return;
+    if (!this.input.isParsing && !this.isRefused) return;
     if (this.client !== null) this.warn('connection lost without a close frame');
     this.end(true);
   }
@@ -148,6 +168,7 @@ export class Amqp10Connection extends StreamConnection implements FrameSink {
 
   protected release(): void {
     this.heartbeatTimer?.cancel();
+    this.refusalTimer?.cancel();
     void this.client?.release();
   }
 

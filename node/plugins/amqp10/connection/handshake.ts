@@ -3,9 +3,10 @@
  *
  *   SASL header -> sasl-init [-> sasl-response] -> AMQP header -> open
  *
- * A client learns nothing about a refused login. After the login, a refusal is `open` followed by `close` with the reason.
+ * A client learns no reason for a refusal. The specification answers with `open` and `close`, but RabbitMQ's clients take
+ * `open` for success, and then stop reconnecting.
  *
- * Source: AMQP 1.0, 2.4.1 and 5.3.
+ * Source: AMQP 1.0, 2.4.1 and 5.3; RabbitMQ 4.2.5 for refusals.
  */
 import { hasFeature } from '../../../../cluster/metadata/features.ts';
 import { type Composite, composite, fieldsOf } from '../../../../proto/amqp10/composites.ts';
@@ -72,13 +73,14 @@ export class Handshake {
     this.sendSasl(composite('sasl-challenge', { challenge: empty }));
   }
 
-  /** Tells the client that it is refused, as far as the current layer can. */
-  refuse(error: Value): void {
+  /** True from the AMQP header on. */
+  get awaitsOpen(): boolean {
+    return this.layer === 'amqp';
+  }
+
+  /** Sends the outcome, if the client is waiting for that of its login. */
+  refuseLogin(): void {
     if (this.layer === 'sasl') this.sendSasl(composite('sasl-outcome', { code: SaslCode.refused }));
-    if (this.layer !== 'amqp') return;
-    // With this property, clients of Qpid wait for the reason instead of reporting an open connection.
-    this.sendOpen({ 'amqp:connection-establishment-failed': typed('boolean', true) });
-    this.connection.sendFrame(0, composite('close', { error }));
   }
 
   private mechanisms(): readonly string[] {
@@ -135,15 +137,15 @@ export class Handshake {
     const identity = identityOf(node, connection.socket, login, { vhost, protocol: 'amqp10' });
     // The limits are checked and the client is registered in one step, so that concurrent logins cannot exceed them.
     await whenDecided(() => {
-      if (connection.isEnded) return;
+      if (connection.isEnded || connection.isRefused) return;
       const client = new Amqp10Client(connection, node.broker.openSession(identity), open, this.mechanism!);
-      this.sendOpen({});
+      this.sendOpen();
       connection.run(client, open);
       node.log.info(`${identity.connectionName}: user '${identity.user}' connected to vhost '${vhost}' with AMQP 1.0`);
     });
   }
 
-  private sendOpen(more: Readonly<Record<string, Value>>): void {
+  private sendOpen(): void {
     const { node, parts, settings, frameBytesMax } = this.connection.context;
     const open = composite('open', {
       containerId: parts.name,
@@ -160,7 +162,6 @@ export class Handshake {
         platform: typed('string', node.product.platform),
         broker_name: typed('string', node.product.name),
         broker_version: typed('string', node.product.version),
-        ...more,
       }),
     });
     this.connection.sendFrame(0, open);

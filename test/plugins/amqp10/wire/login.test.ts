@@ -58,20 +58,8 @@ test("open has what RabbitMQ's clients check, and an operator's close reaches th
   assert.match(error, /^amqp:connection:forced/);
 });
 
-test('a refused connection learns the reason', async () => {
-  await api.ok('PUT', '/api/users/outsider', { password: 'guest', tags: '' });
-  await api.ok('PUT', '/api/vhosts/full');
-  await api.ok('PUT', '/api/vhost-limits/full/max-connections', { value: 0 });
-  for (const [options, expected] of [
-    [{ password: 'wrong' }, /unauthorized-access: Failed to authenticate: 1/],
-    [{ username: 'outsider' }, /unauthorized-access: .*'outsider'/],
-    [{ hostname: 'vhost:missing' }, /not-found: .*missing/],
-    [{ hostname: 'vhost:full' }, /resource-limit-exceeded/],
-    [{ max_frame_size: 511 }, /frame-size-too-small: .*512/],
-  ] as const) {
-    assert.match(await errorOf(dial(options)), expected);
-  }
-  assert.match(await (await Peer.open(port, { idleTimeOut: 99 })).error('close'), /not-allowed: idle-time-out/);
+test('a wrong password gets the SASL outcome', async () => {
+  assert.match(await errorOf(dial({ password: 'wrong' })), /unauthorized-access: Failed to authenticate: 1/);
 });
 
 test('a client without SASL gets the SASL header, and one with a large frame before the login is refused', async () => {
