@@ -54,6 +54,7 @@ const FEATURES = {
   stream_imports: { level: 10, description: 'A copy of a stream keeps the offsets of its messages' },
   stream_queue: { level: 8, description: 'Queues of the type stream' },
   stream_single_active_consumer: { level: 8, description: 'Groups of stream consumers with one active member' },
+  stream_text_headers: { level: 10, description: 'Streams store nested headers as text, which every client can read' },
   web_sessions: { level: 3, description: 'A login to the web UI is valid on every node' },
 } as const satisfies Readonly<Record<string, Feature>>;
 

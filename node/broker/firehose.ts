@@ -8,6 +8,7 @@
  * Source: RabbitMQ firehose documentation, rabbit_trace.
  */
 
+import { withJoinedData } from '../../proto/amqp10/plain-body.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties, encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
@@ -115,8 +116,9 @@ export class Firehose implements PublisherSink {
   private trace(vhost: Vhost, traced: TracedMessage, extra: FieldTable): void {
     // Deliveries of trace copies, and deliveries that a copy causes, are not traced. That would be an endless loop.
     if (this.isTracing || traced.message.address.exchange === TRACE_EXCHANGE) return;
-    for (const tap of vhost.taps) tap.onMessage(traced);
-    if (vhost.definition.isTracing) this.send(vhost, traced.key, traced.message, extra);
+    const message = withJoinedData(traced.message);
+    for (const tap of vhost.taps) tap.onMessage({ ...traced, message });
+    if (vhost.definition.isTracing) this.send(vhost, traced.key, message, extra);
   }
 
   private send(vhost: Vhost, routingKey: string, message: Message, extra: FieldTable): void {

@@ -53,8 +53,14 @@ export function annotationsOf(message: Message, { headers, type }: Properties): 
   return entries;
 }
 
+/**
+ * The type of the annotation `NESTED_HEADERS`. A string is base64, and needs the feature `stream_text_headers`. RabbitMQ's
+ * JavaScript stream client cannot read a binary annotation.
+ */
+export type NestedType = 'binary' | 'string';
+
 /** For a stream: adds the tables and arrays that no section can keep, in the encoding of AMQP 0-9-1. */
-export function addNestedHeaders(entries: Entries, message: Message, { headers }: Properties): void {
+export function addNestedHeaders(entries: Entries, message: Message, { headers }: Properties, type: NestedType): void {
   const application = storedEntries(message, 'application-properties');
   const nested = (headers ?? EMPTY_TABLE).filter(
     ([name, { t }]) =>
@@ -63,9 +69,16 @@ export function addNestedHeaders(entries: Entries, message: Message, { headers }
       name !== 'CC' &&
       !application.has(name),
   );
-  if (nested.length > 0) entries.set(NESTED_HEADERS, encodeValues(typed('binary', encodeTable(nested))));
-  // As a header, it comes from a client of AMQP 1.0 that has published a message of a stream again.
-  else if (findField(headers ?? EMPTY_TABLE, NESTED_HEADERS) === null) entries.delete(NESTED_HEADERS);
+  if (nested.length > 0) {
+    const table = encodeTable(nested);
+    entries.set(
+      NESTED_HEADERS,
+      encodeValues(type === 'binary' ? typed(type, table) : typed(type, table.toString('base64'))),
+    );
+  } else if (findField(headers ?? EMPTY_TABLE, NESTED_HEADERS) === null) {
+    // As a header, it comes from a client of AMQP 1.0 that has published a message of a stream again.
+    entries.delete(NESTED_HEADERS);
+  }
 }
 
 /** Writes the sections properties and application-properties, unless they would be empty. */

@@ -13,7 +13,7 @@ import { ByteWriter } from '../base/byte-writer.ts';
 import { copyBytes } from '../base/copy-bytes.ts';
 import type { Address } from '../entry/address.ts';
 import { ENCODED_CONTENT_TYPE, ENCODED_TYPE, type Message, NO_PARTS, SectionFlag } from '../entry/message.ts';
-import { addNestedHeaders, annotationsOf, writeProperties } from './from-properties.ts';
+import { addNestedHeaders, annotationsOf, type NestedType, writeProperties } from './from-properties.ts';
 import { MessageLayout } from './message-layout.ts';
 import { SimpleProperties } from './simple-properties.ts';
 import { beginAnnotations, endCompound, StoredSections, writeAnnotations } from './stored-sections.ts';
@@ -45,8 +45,9 @@ const DELIVERY_COUNT_KEY = keyOf('x-delivery-count', 0x81);
 
 /** Reused for each message. */
 export class OutgoingMessage {
+  /** Null leaves out the headers that no section can keep. Only streams keep them. */
+  nestedType: NestedType | null = null;
   private readonly replyExchange: string;
-  private readonly isForStream: boolean;
   private readonly stored = new StoredSections();
   private readonly layout = new MessageLayout();
   private readonly head = new ByteWriter();
@@ -69,8 +70,7 @@ export class OutgoingMessage {
   private partIndex = 0;
 
   /** @param replyExchange the exchange of the routing key in the header x-reply-to-topic */
-  constructor(replyExchange = 'amq.topic', { isForStream = false } = {}) {
-    this.isForStream = isForStream;
+  constructor(replyExchange = 'amq.topic') {
     this.replyExchange = replyExchange;
   }
 
@@ -206,7 +206,7 @@ export class OutgoingMessage {
 
   private addAnnotations(message: Message, properties: Properties, count: number): void {
     const entries = annotationsOf(message, properties);
-    if (this.isForStream) addNestedHeaders(entries, message, properties);
+    if (this.nestedType !== null) addNestedHeaders(entries, message, properties, this.nestedType);
     writeAnnotations(this.head, entries);
     this.endAnnotations(count + entries.size);
   }
@@ -226,7 +226,7 @@ function propertiesOf({ bytes, propertiesStart, propertiesEnd }: Message): Prope
 }
 
 /** Returns the property by which a publisher claims that the body consists of encoded sections. */
-function markerOf({ type, contentType }: Properties): keyof Properties | null {
+export function markerOf({ type, contentType }: Properties): keyof Properties | null {
   if (type === ENCODED_TYPE) return 'type';
   return contentType === ENCODED_CONTENT_TYPE ? 'contentType' : null;
 }

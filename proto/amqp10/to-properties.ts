@@ -218,13 +218,16 @@ export class PropertyConverter {
     }
   }
 
-  /** Adds the fields of the table in the binary at the reader. Any other value becomes an ordinary header. */
+  /** Adds the fields of the table in the binary or base64 string at the reader. Any other value becomes an ordinary header. */
   private writeTable(nameStart: number): void {
     const { reader } = this;
     const { bytes, at } = reader;
-    const start = (bytes[at]! | 0x10) === 0xb0 ? reader.content(reader.code()) : at;
-    if (isTable(bytes, start, reader.at) && findHeader(bytes, start, OFFSET_NAME) < 0) {
-      this.out.raw(bytes, start + 4, reader.at);
+    const wide = bytes[at]! | 0x10;
+    const start = wide === 0xb0 || wide === 0xb1 ? reader.content(reader.code()) : at;
+    const content = bytes.subarray(start, reader.at);
+    const table = wide === 0xb1 ? Buffer.from(content.toString('latin1'), 'base64') : content;
+    if (isTable(table) && findHeader(table, 0, OFFSET_NAME) < 0) {
+      this.out.raw(table, 4, table.length);
       return;
     }
     reader.at = at;
@@ -340,10 +343,10 @@ export function isText(code: number): boolean {
   return (code | 0x12) === 0xb3;
 }
 
-function isTable(bytes: Buffer, start: number, end: number): boolean {
-  if (end - start < 4 || readU32BE(bytes, start) !== end - start - 4) return false;
+function isTable(bytes: Buffer): boolean {
+  if (bytes.length < 4 || readU32BE(bytes, 0) !== bytes.length - 4) return false;
   try {
-    new HeaderWalk().walk(bytes, start, end);
+    new HeaderWalk().walk(bytes, 0, bytes.length);
     return true;
   } catch (error) {
     // A refusal: a publisher can set any annotation.

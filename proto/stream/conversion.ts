@@ -10,6 +10,7 @@
 
 import { DELIVERY_ANNOTATIONS } from '../amqp10/annotate.ts';
 import { Amqp10Error, decodeError } from '../amqp10/errors.ts';
+import type { NestedType } from '../amqp10/from-properties.ts';
 import { SHORT_STRING_BYTES_MAX } from '../amqp10/header-values.ts';
 import { MessageLayout } from '../amqp10/message-layout.ts';
 import { OutgoingMessage } from '../amqp10/outgoing-message.ts';
@@ -33,8 +34,8 @@ import { LastHead } from './last-head.ts';
 
 /** The header that says why a stored message is delivered without conversion. */
 export const PROBLEM_HEADER = 'x-stream-decode-error';
-/** Headers of AMQP 0-9-1 can be larger than the sections that a client of AMQP 1.0 may send. */
-export const STORED_SECTIONS_BYTES_MAX = 2 * PROPERTIES_BYTES_MAX;
+/** Headers of AMQP 0-9-1 can be larger than the sections that a client of AMQP 1.0 may send, and x-death is stored twice. */
+export const STORED_SECTIONS_BYTES_MAX = 3 * PROPERTIES_BYTES_MAX;
 
 /** A message with larger sections has only its properties. The margin is for the offset and the size of the body. */
 const KEPT_SECTIONS_BYTES_MAX = SECTIONS_BYTES_MAX + 64;
@@ -47,7 +48,7 @@ const NO_BYTES = Buffer.alloc(0);
 
 /** Reused for each message, also of different streams. */
 export class StreamCodec {
-  private readonly outgoing = new OutgoingMessage(undefined, { isForStream: true });
+  private readonly outgoing = new OutgoingMessage();
   private readonly layout = new MessageLayout(STORED_SECTIONS_BYTES_MAX);
   private readonly converter = new PropertyConverter(this.layout);
   private readonly addresses = new AddressCache();
@@ -58,7 +59,8 @@ export class StreamCodec {
   private stream = '';
 
   /** Appends the message in the encoding of AMQP 1.0, with the annotations x-exchange and x-routing-key. */
-  write(writer: ByteWriter, message: Message): void {
+  write(writer: ByteWriter, message: Message, nestedType: NestedType): void {
+    this.outgoing.nestedType = nestedType;
     this.outgoing.prepare(message, false, 0, 0);
     this.outgoing.writeAll(writer);
   }

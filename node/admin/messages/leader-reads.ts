@@ -4,6 +4,7 @@
  *
  * Every question can be repeated safely. The answer null means that the caller should look up the leader and retry.
  */
+import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
@@ -34,6 +35,8 @@ export interface ScanQuestion {
   readonly skipCount: number;
   readonly countMax: number;
   readonly bodyBytesMax: number;
+  /** True to get the data sections of AMQP 1.0 as one body. A transfer needs the message as it is stored. */
+  readonly isJoined?: boolean;
 }
 
 export interface ScanAnswer {
@@ -46,7 +49,7 @@ export interface ScanAnswer {
 
 export type LeaderQuestion =
   | ({ readonly type: 'scan' } & ScanQuestion)
-  | { readonly type: 'chunk'; readonly id: string; readonly start: number }
+  | { readonly type: 'chunk'; readonly id: string; readonly start: number; readonly isJoined?: boolean }
   | { readonly type: 'remove'; readonly ids: readonly string[] };
 
 export interface LeaderAnswers {
@@ -68,12 +71,15 @@ export class LeaderReads {
     const queue = ledQueueOf(this.topology.queuesById.get(queueId)?.queue ?? null);
     if (queue === null || queue.isOpening) return null;
     if (question.type === 'scan') return scan(queue, question);
-    if (question.type === 'chunk') return this.chunk(queue, question.id, question.start);
+    if (question.type === 'chunk') return this.chunk(queue, question);
     return question.type === 'remove' ? remove(queue, question.ids) : null;
   }
 
-  private async chunk(queue: LocalQueue, id: string, start: number): Promise<LeaderAnswers['chunk'] | null> {
-    const key = `${queue.id} ${id}`;
+  private async chunk(
+    queue: LocalQueue,
+    { id, start, isJoined }: Extract<LeaderQuestion, { type: 'chunk' }>,
+  ): Promise<LeaderAnswers['chunk'] | null> {
+    const key = `${queue.id} ${id} ${isJoined}`;
     let message = this.cached.get(key)?.message;
     if (message === undefined) {
       const from = placeOf(id);
@@ -81,6 +87,7 @@ export class LeaderReads {
       if (slice === null) return null;
       message = slice.messages.find(({ item }) => idOf(item) === id)?.message;
       if (message === undefined) return { base64: null };
+      if (isJoined === true) message = withJoinedData(message);
     }
     clearTimeout(this.cached.get(key)?.timer);
     this.cached.delete(key);
@@ -114,7 +121,7 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     examinedCount++;
     if (ids?.has(idOf(browsed.item)) === false || !(await matchesFilter(browsed.message, selection))) continue;
     if (skippedCount < skipCount) skippedCount++;
-    else messages.push(peeked(browsed, question.bodyBytesMax));
+    else messages.push(peeked(browsed, question));
   }
   return { messages, examinedCount, skippedCount, until, next: firstFrom(places, next) };
 }
@@ -154,13 +161,16 @@ function browse(
   return within(ANSWER_MS, new Promise<Slice | null>((done) => queue.browse({ ...range, shouldRemove, done })));
 }
 
-function peeked({ item, message, isRedelivered }: BrowsedMessage, bodyBytesMax: number): PeekedMessage {
+function peeked(
+  { item, message, isRedelivered }: BrowsedMessage,
+  { bodyBytesMax, isJoined }: ScanQuestion,
+): PeekedMessage {
   return {
     id: idOf(item),
     isRedelivered,
     deliveryCount: item.deliveryCount,
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,
-    ...peekedContent(message, bodyBytesMax),
+    ...peekedContent(isJoined === true ? withJoinedData(message) : message, bodyBytesMax),
   };
 }

@@ -24,7 +24,8 @@ export async function peek(source: SourceQueue, request: Omit<PeekRequest, 'queu
   let bytes = 0;
   do {
     const countMax = count - messages.length;
-    const answer = await source.ask({ type: 'scan', from, until: null, selection, skipCount, countMax, bodyBytesMax });
+    const question = { from, until: null, selection, skipCount, countMax, bodyBytesMax, isJoined: true };
+    const answer = await source.ask({ type: 'scan', ...question });
     messages.push(...answer.messages);
     if (answer.next === null) return { messages, next: null };
     from = answer.next;
@@ -53,7 +54,7 @@ export async function bodyOf(source: SourceQueue, id: string): Promise<AsyncIter
 
 async function* completeBody(source: SourceQueue, message: PeekedMessage): AsyncGenerator<Buffer> {
   let bytes = 0;
-  for await (const chunk of source.chunksOf(message)) {
+  for await (const chunk of source.chunksOf(message, { isJoined: true })) {
     bytes += chunk.length;
     yield chunk;
   }

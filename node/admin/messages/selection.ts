@@ -1,5 +1,7 @@
 /** The ids of ready messages, and the check whether a message belongs to a `Selection`. */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { plainValue } from '../../../proto/amqp091/plain-table.ts';
 import { headersOf } from '../../../proto/amqp091/properties.ts';
@@ -56,7 +58,7 @@ export async function matchesFilter(message: Message, selection: Selection): Pro
   if (exchange !== null && message.address.exchange !== exchange) return false;
   if (routingKey !== null && message.address.routingKey !== routingKey) return false;
   if (headers.length > 0 && !hasHeaders(message, headers)) return false;
-  return bodyText === null || contains(message, Buffer.from(bodyText));
+  return bodyText === null || contains(withJoinedData(message), Buffer.from(bodyText));
 }
 
 function hasHeaders(message: Message, wanted: Selection['headers']): boolean {

@@ -52,11 +52,11 @@ export class SourceQueue {
   }
 
   /** Returns the body in chunks. Ends early if the message leaves the queue meanwhile. */
-  async *chunksOf({ id, bodyBase64, bodyBytes }: PeekedMessage): AsyncGenerator<Buffer> {
+  async *chunksOf({ id, bodyBase64, bodyBytes }: PeekedMessage, { isJoined = false } = {}): AsyncGenerator<Buffer> {
     const first = Buffer.from(bodyBase64, 'base64');
     yield first;
     for (let start = first.length; start < bodyBytes; start += CHUNK_BYTES) {
-      const { base64 } = await this.ask({ type: 'chunk', id, start });
+      const { base64 } = await this.ask({ type: 'chunk', id, start, isJoined });
       if (base64 === null) return;
       yield Buffer.from(base64, 'base64');
     }

@@ -2,7 +2,9 @@
  * Methods of class basic, except whole publishes and plain acks, which the channel handles as bytes.
  * Source: behaviours 99 to 127.
  */
+
 import { randomBytes } from 'node:crypto';
+import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import {
   type BasicAck,
@@ -118,9 +120,9 @@ class GetQuestion implements LeaderQuestion {
       messageCount: got.ready,
     });
     if (queue.definition.type === 'quorum') {
-      writeCountedMessage(host.outbox, channel.number, host.frameMax, message, got.deliveryCount);
+      writeCountedMessage(host.outbox, channel.number, host.frameMax, withJoinedData(message), got.deliveryCount);
     } else {
-      writeMessage(host.outbox, channel.number, host.frameMax, message);
+      writeMessage(host.outbox, channel.number, host.frameMax, withJoinedData(message));
     }
   }
 }

@@ -8,6 +8,7 @@
  * type. At that limit, it pauses all consumers and buffers late deliveries in order (behaviours 120, 139).
  */
 
+import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -167,10 +168,11 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (session.isTraced) session.traceDelivery(number, consumer.queue.definition.name, message, isRedelivered);
     const template = consumer.templates.templateFor(message.address);
     const { outbox, frameMax } = host;
+    const content = withJoinedData(message);
     if (consumer.showsDeliveryCount) {
-      writeCountedDelivery(outbox, number, frameMax, template, tag, isRedelivered, message, deliveryCount);
+      writeCountedDelivery(outbox, number, frameMax, template, tag, isRedelivered, content, deliveryCount);
     } else {
-      writeDelivery(outbox, number, frameMax, template, tag, isRedelivered, message);
+      writeDelivery(outbox, number, frameMax, template, tag, isRedelivered, content);
     }
     if (this.limitedCount === this.limit && !consumer.isAutoAck) this.stopAtLimit(consumer);
   }

@@ -4,6 +4,7 @@
  * Reading the message or choosing at random marks the result as not cacheable. `isLocal` need not: a change of a
  * leader expires all routes. The fields are private at run time too, because plugins may be written in JavaScript.
  */
+import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { EMPTY_TABLE, type FieldTable, type FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { plainValue } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, headersOf, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
@@ -60,7 +61,7 @@ export class PluginRoute implements api.Route {
 
   get properties(): api.Properties {
     if (this.#properties !== null) return this.#properties;
-    const message = this.#readMessage();
+    const message = this.#readContent();
     this.#properties =
       message === null
         ? { ...NO_PROPERTIES }
@@ -70,7 +71,7 @@ export class PluginRoute implements api.Route {
 
   get body(): Buffer {
     if (this.#body !== null) return this.#body;
-    const message = this.#readMessage();
+    const message = this.#readContent();
     const parts = message === null ? [] : message.bodyParts();
     this.#body = Buffer.concat(parts);
     return this.#body;
@@ -117,6 +118,11 @@ export class PluginRoute implements api.Route {
     const matches = this.#current();
     matches.isPerMessage = true;
     return matches.message;
+  }
+
+  #readContent(): Message | null {
+    const message = this.#readMessage();
+    return message === null ? null : withPlainBody(message);
   }
 
   #current(): Matches {

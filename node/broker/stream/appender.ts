@@ -4,6 +4,7 @@
  * Publishers without a name share a batch. A batch is sent at the end of the turn. While several are unanswered it keeps
  * growing, so a busy stream gets large chunks. Publishers are paused when too many bytes are unanswered.
  */
+import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { BatchBuilder } from '../../../proto/stream/batch.ts';
@@ -25,6 +26,7 @@ export interface AppenderOwner extends Queue {
   readonly filterBytes: number;
   /** True while the disk of this node is behind. */
   readonly isDiskBusy: boolean;
+  readonly nestedType: NestedType;
 }
 
 interface Waiting {
@@ -34,6 +36,7 @@ interface Waiting {
 
 interface OpenBatch extends Waiting {
   readonly builder: BatchBuilder;
+  readonly nestedType: NestedType;
 }
 
 export class Appender implements PublishSink, Flushable {
@@ -73,7 +76,7 @@ export class Appender implements PublishSink, Flushable {
     const batch = this.batchFor('', 1);
     const { data } = batch.builder;
     const at = data.reserve(4);
-    codec.write(data, message);
+    codec.write(data, message, batch.nestedType);
     data.bytes.writeUInt32BE(data.at - at - 4, at);
     batch.builder.added(1, codec.filterValueOf(message));
     this.added(batch, data.at - at, sink, token);
@@ -117,6 +120,7 @@ export class Appender implements PublishSink, Flushable {
       const expectedBytes = this.open.size === 0 ? Math.min(this.lastBatchBytes, BATCH_BYTES) * 1.5 : 0;
       batch = {
         builder: new BatchBuilder(name, this.owner.filterBytes, Math.ceil(expectedBytes)),
+        nestedType: this.owner.nestedType,
         sinks: [],
         tokens: [],
       };

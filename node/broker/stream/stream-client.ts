@@ -2,7 +2,9 @@
  * A stream as the clients of this node use it. Every node has one for each stream, whether it has a replica or not.
  * The object stays the same when the leader changes, and when a stream of a single node becomes replicated.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { type QueueSettings, streamSettings } from '../queue/arguments.ts';
@@ -80,6 +82,10 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
 
   get consumerCount(): number {
     return this.upstream.consumerCount;
+  }
+
+  get nestedType(): NestedType {
+    return this.context.cluster.hasFeature('stream_text_headers') ? 'string' : 'binary';
   }
 
   get isDiskBusy(): boolean {

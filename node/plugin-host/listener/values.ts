@@ -1,4 +1,5 @@
 /** Checks and converts the values that a plugin exchanges with a channel or a task. They may come from a client, unchecked. */
+import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { EMPTY_TABLE, type FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
@@ -82,7 +83,8 @@ export function outcomeOf(name: string, rethrow?: (refusal: Refusal) => never): 
   throw refusal;
 }
 
-export function contentOf(message: Message): Omit<Delivery, 'isRedelivered' | 'settle'> {
+export function contentOf(stored: Message): Omit<Delivery, 'isRedelivered' | 'settle'> {
+  const message = withPlainBody(stored);
   const { address, bytes } = message;
   const { headers, ...properties } = decodeProperties(bytes, message.propertiesStart, message.propertiesEnd);
   const body = Buffer.concat(message.bodyParts());

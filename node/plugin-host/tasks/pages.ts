@@ -1,6 +1,7 @@
 /** Reads a page of a queue of an exchange on the queue's leader, which may be another node than the task's. */
+import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { labelOf } from '../../../proto/entry/envelope.ts';
+import { labelOf, unwrap, wrap } from '../../../proto/entry/envelope.ts';
 import { Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { Broker } from '../../broker/broker.ts';
 import { ledQueueOf } from '../../broker/internal-queues.ts';
@@ -53,7 +54,9 @@ export async function ledPage({ topology }: Broker, { queueId, from, removedIds 
     }),
   );
   if (slice === null) return null;
-  const rows = slice.messages.map(({ item, message }) => {
+  const rows = slice.messages.map(({ item, message: stored }) => {
+    // A row has no sections, and its body may be too short for decoding.
+    const message = stored.hasEncodedBody ? wrap(withPlainBody(unwrap(stored)), labelOf(stored), 0) : stored;
     const { address, extraRoutingKeys: keys, bodyBytes } = message;
     const { exchange, routingKey } = address;
     const at = message.propertiesEnd - message.propertiesStart;

@@ -1,4 +1,5 @@
 /** What a task sees of an envelope, and the message that it publishes from it. */
+import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { EMPTY_TABLE, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, headersOf, rewriteProperties } from '../../../proto/amqp091/properties.ts';
@@ -20,10 +21,11 @@ export class StoredMessage implements api.StoredDelivery, Label {
   readonly isFromTask: boolean;
   readonly path: readonly string[];
   readonly position: number;
-  readonly bodyBytes: number;
   readonly envelope: Message;
   /** Null for a message of `browse`, whose body may be incomplete. */
   readonly held: Held | null;
+  /** The size of the part of the body that the envelope lacks. */
+  private readonly missingBytes: number;
   private decodedHeaders: api.Fields | null = null;
   private decodedProperties: api.Properties | null = null;
 
@@ -38,7 +40,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
     } = labelOf(envelope));
     this.envelope = envelope;
     this.position = position;
-    this.bodyBytes = bodyBytes;
+    this.missingBytes = bodyBytes - envelope.bodyBytes;
     this.held = held;
   }
 
@@ -59,7 +61,11 @@ export class StoredMessage implements api.StoredDelivery, Label {
   }
 
   get body(): Buffer {
-    return this.envelope.body();
+    return this.content().body();
+  }
+
+  get bodyBytes(): number {
+    return this.content().bodyBytes + this.missingBytes;
   }
 
   get memoryBytes(): number {
@@ -73,7 +79,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
 
   get properties(): api.Properties {
     if (this.decodedProperties !== null) return this.decodedProperties;
-    const { bytes, propertiesStart, propertiesEnd } = unwrap(this.envelope);
+    const { bytes, propertiesStart, propertiesEnd } = this.content();
     const { headers: _, ...properties } = decodeProperties(bytes, propertiesStart, propertiesEnd);
     this.decodedProperties = properties;
     return properties;
@@ -81,6 +87,11 @@ export class StoredMessage implements api.StoredDelivery, Label {
 
   settle(): void {
     this.held?.settle('accept');
+  }
+
+  /** It is not kept, because `memoryBytes` would not count a copy of the body. */
+  private content(): Message {
+    return withPlainBody(unwrap(this.envelope));
   }
 
   /** Returns the message as it was stored. @throws Error for a message of `browse` */

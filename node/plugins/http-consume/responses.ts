@@ -4,6 +4,7 @@
  *
  * Source: the HTML standard, section 9.2 (server-sent events).
  */
+import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import type { PayloadEncoding } from '../../admin/messages/content.ts';
 import { deliveryFields, messageJson, messageJsonPieces, PIECE_BYTES } from '../../admin/messages/message-json.ts';
 import type { Slices } from '../../base/slices.ts';
@@ -71,8 +72,12 @@ async function* unsentMessages(
   const format = { encoding, bodyBytesMax: Infinity };
   let text = '';
   for (let { next } = consumer, before = framing.first; next !== null; next = consumer.next, before = framing.before) {
-    const { lease, message } = next;
-    const fields = { token: tokenText(consumer.id, lease.position, lease.number), ...deliveryFields(next) };
+    const { lease } = next;
+    const message = withPlainBody(next.message);
+    const fields = {
+      token: tokenText(consumer.id, lease.position, lease.number),
+      ...deliveryFields({ ...next, message }),
+    };
     text += before;
     if (message.bodyBytes <= PIECE_BYTES) {
       text += messageJson(fields, message, encoding);

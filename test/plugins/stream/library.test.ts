@@ -83,6 +83,22 @@ test('AMQP 0-9-1 and the stream protocol read the messages of each other', async
   await eventually(Array(2).fill(['0 from AMQP', '1 from a stream client']), () => [seen, overAmqp]);
 });
 
+test('the stream protocol reads a message with nested headers, and AMQP 0-9-1 gets them back', async (t) => {
+  const client = await libraryClient(t, port);
+  await client.createStream({ stream: 'nested' });
+  const { seen } = await consume(client, 'nested');
+  const { model, channel } = await amqpClient(node.ports.amqp, '/');
+  t.after(() => model.close());
+  const headers = { table: { key: 'value' }, array: ['a'.repeat(300)], plain: 'text' };
+  channel.sendToQueue('nested', Buffer.from('body'), { headers });
+  const overAmqp: unknown[] = [];
+  await channel.prefetch(10);
+  await channel.consume('nested', (it) => overAmqp.push(it?.properties.headers), {
+    arguments: { 'x-stream-offset': 'first' },
+  });
+  await eventually([['0 body'], [{ ...headers, 'x-stream-offset': 0 }]], () => [seen, overAmqp]);
+});
+
 test('a super stream routes by key, and its single active consumers get every message', async (t) => {
   const client = await libraryClient(t, port);
   await client.createSuperStream({ streamName: 'orders' }, ['us', 'eu']);

@@ -7,6 +7,7 @@
  * A message is dead-lettered if the client refuses it, if it exceeds the client's maximum packet size, or if it has
  * expired on the way.
  */
+import { withJoinedData } from '../../../../proto/amqp10/plain-body.ts';
 import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
@@ -114,9 +115,10 @@ export class Deliveries implements ExactlyOnceDeliveries {
   // Sending.
 
   /** Hot path. */
-  onDelivery(consumer: QueueConsumer, epoch: number, position: number, message: Message, isRedelivered: boolean): void {
+  onDelivery(consumer: QueueConsumer, epoch: number, position: number, stored: Message, isRedelivered: boolean): void {
     const { state } = this.client.connection;
     if (state === 'ended') return;
+    const message = withJoinedData(stored);
     const envelope = consumer.envelopes.of(message);
     if (envelope === null) {
       consumer.settle(epoch, position, SettleOutcome.accept);

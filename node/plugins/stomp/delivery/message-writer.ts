@@ -6,7 +6,9 @@
  *
  * Consecutive messages usually have the same address and properties, so the last encoding of each is kept.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { withJoinedData } from '../../../../proto/amqp10/plain-body.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import { equalsRange } from '../../../../proto/base/equals-range.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
@@ -41,7 +43,8 @@ export class MessageWriter {
    * @param id the number at the end of the message id
    * @param deliveryCount shown if it is not 0
    */
-  write(subscription: Subscription, id: number, message: Message, isRedelivered: boolean, deliveryCount: number): void {
+  write(subscription: Subscription, id: number, stored: Message, isRedelivered: boolean, deliveryCount: number): void {
+    const message = withJoinedData(stored);
     const { connection } = this;
     const { outbox, socket, context } = connection;
     const { bodyBytes, bodyTail } = message;

@@ -116,11 +116,12 @@ test('rhea and MQTT.js exchange messages', async (context) => {
   const back = await relay(up!);
   assert.deepEqual([back.qos, back.payload, back.properties], [1, hex('61'), properties]);
 
-  const several = join(data('a'), data('b'));
+  const sequence = hex('005376 45');
   for (const [body, payload, expected] of [
     [section('amqp-value', text('a')), hex('61'), { payloadFormatIndicator: true }],
     [section('amqp-value', typed('binary', LARGE_BODY)), LARGE_BODY, undefined],
-    [several, several, { contentType: 'message/vnd.rabbitmq.amqp' }],
+    [join(data('a'), data('b')), hex('6162'), undefined],
+    [sequence, sequence, { contentType: 'message/vnd.rabbitmq.amqp' }],
   ] as const) {
     const packet = await relay(join(DURABLE, body));
     assert.deepEqual([packet.payload, packet.properties], [payload, expected]);
@@ -139,4 +140,7 @@ test('rhea and a STOMP client exchange messages', NEEDS_STOMP, async (context) =
   await client.send('/exchanges/amq.topic/t', payload!);
   const { headers, body } = await stomp.next('MESSAGE');
   assert.deepEqual([{ ...headers }, String(body)], [{ ...headers, ...sent }, 'body']);
+  await client.send('/exchanges/amq.topic/t', join(data('a'), data('b')));
+  const joined = await stomp.next('MESSAGE');
+  assert.deepEqual([{ ...joined.headers }['type'], String(joined.body)], [undefined, 'ab']);
 });

@@ -103,8 +103,18 @@ test('a message that is published again has only its new offset', () => {
 
 test('a value of x-basic-headers that is no table, or that has an offset, is an ordinary header', () => {
   for (const bytes of [hex(''), hex('00000002 00 3f'), encodeTable([offsetOf(1)])]) {
-    const message = readBack(join(annotations({ 'x-basic-headers': typed('binary', bytes) }), data('')));
-    assert.deepEqual(headersOf(message), [['x-basic-headers', { t: 'S', v: String(bytes) }], offsetOf(7)]);
+    for (const value of [typed('binary', bytes), text(bytes.toString('base64'))]) {
+      const message = readBack(join(annotations({ 'x-basic-headers': value }), data('')));
+      assert.deepEqual(headersOf(message), [['x-basic-headers', { t: 'S', v: String(value?.value) }], offsetOf(7)]);
+    }
+  }
+});
+
+test('nested headers are read in the form of each feature level', () => {
+  for (const type of ['binary', 'string'] as const) {
+    const payload = stored(of091({ headers: NESTED }), type);
+    assert.equal(annotationsIn(payload)['x-basic-headers']?.type, type);
+    assert.deepEqual(headersOf(readBack(payload)), [...NESTED, offsetOf(7)]);
   }
 });
 

@@ -2,6 +2,7 @@
  * RabbitMQ's route that takes messages from a queue. The response is written in pieces, and the messages are settled
  * before its last byte. If the client disconnects earlier, they are requeued.
  */
+import { withJoinedData } from '../../../../../proto/amqp10/plain-body.ts';
 import { decodeProperties } from '../../../../../proto/amqp091/properties.ts';
 import { binaryHeadersJson } from '../../../../admin/messages/content.ts';
 import {
@@ -55,7 +56,8 @@ async function* responseOf(taken: TakenMessages, outcome: Outcome, format: Paylo
     let text = '[';
     for (const [index, one] of taken.messages.entries()) {
       if (index > 0) text += ',';
-      for await (const piece of messageJsonPieces(fieldsOf(one), one.message, format, turn)) {
+      const message = withJoinedData(one.message);
+      for await (const piece of messageJsonPieces(fieldsOf({ ...one, message }), message, format, turn)) {
         text += piece;
         if (text.length < PIECE_BYTES) continue;
         yield text;
