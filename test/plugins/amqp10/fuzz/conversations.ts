@@ -17,6 +17,8 @@ import {
 } from '../../../proto/amqp10/client-frames.ts';
 import { decode, randomRheaValue, rheaEncode } from '../../../proto/amqp10/oracle.ts';
 
+export const FRAME_SIZES = [512, 65_536];
+
 export const NUMBERS = [0, 1, 2, 5, 255, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1];
 const QUEUES = ['a', 'b', 'c'];
 const ADDRESSES = ['/queues/a', '/queues/%', '/amq/queue/b', '/exchanges/amq.topic/k', '/topic/k', '/queue', null];
@@ -66,7 +68,7 @@ export function conversation(random: Random, stepCount: number): Buffer[] {
     () => [frame()],
   ];
   return [
-    ...handshake({ vhost: 'fuzz', maxFrameSize: random.pick([512, 65_536]) }),
+    ...handshake({ vhost: 'fuzz', maxFrameSize: random.pick(FRAME_SIZES) }),
     begin(random.pick(NUMBERS)),
     ...links(),
     ...Array.from({ length: stepCount }, () => random.pick(steps)()).flat(),

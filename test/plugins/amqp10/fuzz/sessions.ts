@@ -21,12 +21,13 @@ import { frame, handshake, list, onChannel } from '../../../proto/amqp10/client-
 import { decode } from '../../../proto/amqp10/oracle.ts';
 import { RecordingParser } from '../../../proto/amqp10/recording-parser.ts';
 import { WAIT_MS_MAX } from '../../../support/wait-for.ts';
-import { conversation, NUMBERS, randomValue } from './conversations.ts';
+import { conversation, FRAME_SIZES, NUMBERS, randomValue } from './conversations.ts';
 import { amqp10Frames, isAmqp10Error } from './frames.ts';
 
 const FRAME_BYTES_MAX = 131_072;
 /** The SASL header and sasl-init. They are not part of an input. */
 const LOGIN = handshake().slice(0, 2);
+const OPENS = FRAME_SIZES.map((maxFrameSize) => handshake({ vhost: 'fuzz', maxFrameSize })[3]!.subarray(HEADER_BYTES));
 const CLOSE = frame(list('close')).subarray(HEADER_BYTES);
 /** The place of the handle among the fields of a performative. */
 const HANDLE_INDEXES: Readonly<Record<string, number>> = { attach: 1, flow: 4, transfer: 0, detach: 0 };
@@ -123,7 +124,9 @@ function analyse(input: Buffer) {
   const ends: number[] = [];
   recording.afterFrame = () => ends.push(input.length - recording.parser.bufferedBytes);
   const isValid = isTaken(() => recording.parser.push(input), isAmqp10Error);
-  return { ends, mustClose: !isValid || recording.frames.some(({ body }) => body.equals(CLOSE)) };
+  const isClosing = !isValid || recording.frames.some(({ body }) => body.equals(CLOSE));
+  // A refused `open` is closed only after seconds, which refusal.test.ts checks.
+  return { ends, mustClose: isClosing && OPENS.some((open) => recording.frames[0]?.body.equals(open)) };
 }
 
 /** Checks the order of the node's frames. Returns true if they end with a `close` without an error. */
