@@ -29,7 +29,7 @@ export async function secured(
   socket: Socket,
   host: string,
   query: URLSearchParams,
-  defaults: TlsClientOptions,
+  defaults?: TlsClientOptions,
 ): Promise<Socket> {
   try {
     const secure = connect({ ...(await tlsOptionsOf(host, query, defaults)), socket }).on('error', () => {}); // 'close' follows
