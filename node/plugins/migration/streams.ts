@@ -125,7 +125,7 @@ function append(stream: Stream, firstOffset: number, messages: readonly Message[
     const idAt = writer.at;
     writer.u64(firstOffset + index);
     const start = writer.reserve(4);
-    codec.write(writer, message);
+    codec.write(writer, message, 'string'); // a copy needs the same feature level
     writer.bytes.writeUInt32BE(writer.at - start - 4, start);
     return [idAt, start, writer.at];
   });
