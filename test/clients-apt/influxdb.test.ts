@@ -4,7 +4,7 @@ import { after, type TestContext, test } from 'node:test';
 import { SeededRandom } from '../../proto/base/seeded-random.ts';
 import { startConnector } from '../plugin-host/tasks/connector.ts';
 import { eventually } from '../support/wait-for.ts';
-import { Influxd } from './support/influxd.ts';
+import { Influxd, TAG_VALUES_MAX } from './support/influxd.ts';
 import { runExample } from './support/manual-example.ts';
 
 const influxd = new Influxd();
@@ -34,6 +34,17 @@ test('messages of one second are separate points, and a conflict of types costs 
     (await pointsOf('types WHERE time >= 86400s AND time < 86401s')).map(({ v }) => v),
     [1, 1, 1e21],
   );
+});
+
+test('a point above the limit of tag values waits until there is room, and others pass it', async (t) => {
+  const db = await startConnector(t, 'x-influxdb-storage', { port: influxd.port, dbname: 'metrics', timeout: 1000 });
+  await db.declare({ 'x-tags': 'tag' });
+  for (let tag = 0; tag < TAG_VALUES_MAX; tag++) db.send('full', JSON.stringify({ tag, v: 1 }));
+  await db.expectTask({ written: TAG_VALUES_MAX });
+  for (const tag of ['new', 0]) db.send('full', JSON.stringify({ tag, v: 2 }));
+  await db.expectTask({ written: TAG_VALUES_MAX + 1, waiting: 1, rejected: 0, lastError: /max-values-per-tag/ });
+  await influxd.query('DROP MEASUREMENT full');
+  await eventually([{ measurement: 'full', tag: 'new', v: 2 }], () => pointsOf('full'));
 });
 
 test('points wait while InfluxDB is down or lacks the database', async (t) => {

@@ -5,6 +5,8 @@ import { freePort } from '../../support/broker/ports.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { ServerProcess } from './server-process.ts';
 
+export const TAG_VALUES_MAX = 1000;
+
 interface Result {
   readonly error?: string;
   readonly series?: readonly { name: string; columns: string[]; values?: unknown[][] }[];
@@ -27,7 +29,7 @@ export class Influxd {
       'reporting-enabled = false', // the name in Debian's build
       `bind-address = "${host}:${await freePort()}"`,
       `[meta]\ndir = "${folder}/meta"`,
-      `[data]\ndir = "${folder}/data"\nwal-dir = "${folder}/wal"`,
+      `[data]\ndir = "${folder}/data"\nwal-dir = "${folder}/wal"\nmax-values-per-tag = ${TAG_VALUES_MAX}`,
       '[monitor]\nstore-enabled = false',
       `[http]\nbind-address = "${host}:${this.port}"\nlog-enabled = false`,
     ];

@@ -216,7 +216,7 @@ async function startProvider(t: TestContext) {
 
 test("the issuer's keys are discovered, follow a rotation, and outlast an outage", async (t) => {
   const provider = await startProvider(t);
-  const { accepted, outcome, clock, notes } = await open(
+  const { accepted, outcome, clock, notes, access } = await open(
     { issuer: `${provider.url}/realm/`, 'https.cacertfile': provider.caFile },
     withoutKeys,
   );
@@ -224,6 +224,9 @@ test("the issuer's keys are discovered, follow a rotation, and outlast an outage
   const next = new TestSigner('next');
   assert.match(await outcome(next.sign()), /unknown key id/);
   assert.equal(provider.downloads, 1);
+  const isUnanswered = async () =>
+    'isUnanswered' in (await access.authenticate('', await new TestSigner('unknown').sign(), '::1'));
+  assert.equal(await isUnanswered(), false);
 
   provider.keys.push(next.jwk);
   clock.nowMs += DOWNLOAD_PAUSE_MS;
@@ -237,6 +240,7 @@ test("the issuer's keys are discovered, follow a rotation, and outlast an outage
   clock.nowMs += KEYS_AGE_MS_MAX;
   await accepted(next.sign());
   assert.match(notes.join(), /could not be downloaded: .*status 503/);
+  assert.equal(await isUnanswered(), true);
 });
 
 test('keys are taken only from a verified server, and only for the audience of their provider', async (t) => {
