@@ -59,6 +59,8 @@ test('a link whose destination takes nothing', async (t) => {
       await set(keys);
       for (let round = 0; round < 3; round++) {
         await until({ state: 'running', blocked_status: 'blocked', pending: 0 });
+        const tasks: Keys[] = await here.api.ok('GET', '/api/tasks');
+        assert.equal(tasks.find((task) => task['name'] === name)?.['state'], 'blocked');
         assert.equal(await ready(), 20);
         await restart(name);
       }
