@@ -75,10 +75,14 @@ async function startPair(name, toName = name) {
     const response = await fetch(`http://127.0.0.1:${port}/api/${path}`, { method, headers, body });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+    return text;
   };
   const migrate = (input) => call('POST', 'operations/migration_step', JSON.stringify(input));
-  const set = (queue) => {
-    if (isMigration) return migrate({ step: 'start', url: `http://guest:guest@127.0.0.1:${fromPort}` });
+  const set = async (queue) => {
+    if (isMigration) {
+      await migrate({ step: 'start', url: `http://guest:guest@127.0.0.1:${fromPort}` });
+      return migrate({ step: 'finish', force: true }); // our own connection stays on the source
+    }
     const uris = { 'src-uri': 'amqp://', 'dest-uri': `amqp://127.0.0.1:${to.port}` };
     const value = { ...uris, 'src-queue': queue, 'dest-queue': queue, 'ack-mode': 'on-confirm' };
     return call('PUT', `parameters/shovel/%2F/${queue}`, JSON.stringify({ value }));

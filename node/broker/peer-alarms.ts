@@ -3,6 +3,8 @@
  * by the alarm of a replica in sync that lacks room for more messages. The alarms of this node are in alarm-board.ts;
  * they block all its publishers.
  *
+ * A migration blocks queues in the same way until their backlog has arrived, but only for clients.
+ *
  * A publisher keeps its messages for a blocked queue on this node (queue-writer.ts), and this class counts them.
  *
  * Source: docs/operating/alarms.md.
@@ -34,12 +36,18 @@ interface Reasons {
   readonly asFollower: string | null;
 }
 
+/** The names of queues by their vhost. */
+export type AwaitedBacklogs = ReadonlyMap<string, ReadonlySet<string> | 'all'>;
+
+const AWAITS_BACKLOG = 'waiting for the backlog of a migration';
+
 export class PeerAlarms {
-  /** True if another node has an alarm. A field, because every publish reads it. */
+  /** True if a queue may be blocked. A field, because every publish reads it. */
   isAny = false;
   /** The memory of the messages that wait for blocked queues. */
   heldBytes = 0;
   private readonly reasons = new Map<string, Reasons>();
+  private backlogs: AwaitedBacklogs = new Map();
   private readonly watchers = new ChurnSet<PeerAlarmWatcher>();
   private readonly onNote: (text: string) => void;
   private isLossReported = false;
@@ -64,9 +72,12 @@ export class PeerAlarms {
       const hasRoom = kind === 'ram' ? !alarms.memory : !alarms.disk;
       this.reasons.set(nodeId, { asLeader, asFollower: hasRoom ? null : asLeader });
     }
-    this.isAny = this.reasons.size > 0;
-    this.isLossReported = false;
-    this.tell();
+    this.onChange();
+  }
+
+  awaitBacklogs(backlogs: AwaitedBacklogs): void {
+    this.backlogs = backlogs;
+    this.onChange();
   }
 
   /** Call it when queues were deleted, or their leaders or in-sync sets have changed. */
@@ -75,10 +86,12 @@ export class PeerAlarms {
   }
 
   /** Returns why a queue is blocked, or null. Allocates nothing. */
-  reasonFor(destination: QueueDestination | null): string | null {
+  reasonFor(destination: QueueDestination | null, isClient = false): string | null {
     if (!this.isAny || destination === null || destination.isGone) return null;
     if (destination.findStore !== null) return this.reasonFor(destination.findStore());
-    const { leader, replication } = destination.queue.definition;
+    const { leader, replication, vhost, name } = destination.queue.definition;
+    const awaited = isClient ? this.backlogs.get(vhost) : undefined;
+    if (awaited === 'all' || awaited?.has(name) === true) return AWAITS_BACKLOG;
     let reason = this.reasons.get(leader)?.asLeader ?? null;
     for (let i = 0; reason === null && replication !== null && i < replication.inSync.length; i++) {
       reason = this.reasons.get(replication.inSync[i]!)?.asFollower ?? null;
@@ -99,6 +112,12 @@ export class PeerAlarms {
     if (this.isLossReported) return;
     this.isLossReported = true;
     this.onNote(`${reason}: unconfirmed messages of closed publishers are discarded, because too many are waiting`);
+  }
+
+  private onChange(): void {
+    this.isAny = this.reasons.size + this.backlogs.size > 0;
+    this.isLossReported = false;
+    this.tell();
   }
 
   private tell(): void {

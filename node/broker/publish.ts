@@ -90,7 +90,7 @@ export class BrokerPublisher implements Publisher {
     this.meters = context.meters.ofProtocol(identity.protocol);
     this.publisherId = publisherId;
     this.channelNumber = channelNumber;
-    this.writer = new QueueWriter(context, sink);
+    this.writer = new QueueWriter(context, sink, 'client');
   }
 
   route(exchangeName: string, routingKey: string, topic: string | null = null): Route | Refusal {
@@ -163,8 +163,8 @@ export class BrokerPublisher implements Publisher {
     if (!peerAlarms.isAny) return null;
     const isPerMessage = route.isPerMessage || message.extraRoutingKeys.length > 0;
     const queues = isPerMessage ? this.walk(route, message).queues : route.targets.map((it) => it.destination);
-    const blocked = queues.find((queue) => !queue.isBestEffort && peerAlarms.reasonFor(queue) !== null);
-    return peerAlarms.reasonFor(blocked ?? null);
+    const blocked = queues.find((queue) => !queue.isBestEffort && peerAlarms.reasonFor(queue, true) !== null);
+    return peerAlarms.reasonFor(blocked ?? null, true);
   }
 
   mayStore(route: Route, message: Message): boolean {

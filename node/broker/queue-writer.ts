@@ -7,7 +7,7 @@
  * publishes are pending, the publisher is paused.
  *
  * If a queue has no leader, publishes of clients are rejected, unless the sink has `waitsForLeaders`. A queue writer
- * with `isPatient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
+ * with the role `patient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
  * the queues of QoS 0 subscriptions (best-effort.ts).
  *
  * Messages for a queue that the alarm of another node blocks are held here, if the sink has `onBlocked`. The other
@@ -75,7 +75,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   deadlineAtMs = 0;
   private readonly context: QueueWriterContext;
   private readonly sink: PublisherSink;
-  private readonly isPatient: boolean;
+  private readonly role: 'client' | 'patient' | 'broker';
   private readonly tracker = new ConfirmTracker();
   private readonly targets = new LazyMap<number, PublishTarget>();
   private readonly movedTargets = new LazySet<PublishTarget>();
@@ -94,10 +94,10 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private isFlowOpen = true;
   private isClosed = false;
 
-  constructor(context: QueueWriterContext, sink: PublisherSink, isPatient = false) {
+  constructor(context: QueueWriterContext, sink: PublisherSink, role: QueueWriter['role'] = 'broker') {
     this.context = context;
     this.sink = sink;
-    this.isPatient = isPatient;
+    this.role = role;
     this.peerAlarms = sink.onBlocked === undefined ? null : context.peerAlarms;
   }
 
@@ -211,7 +211,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   }
 
   private isBestEffort({ destination }: PublishTarget): boolean {
-    return destination.isBestEffort && !this.isPatient && this.context.bestEffort !== null;
+    return destination.isBestEffort && this.role !== 'patient' && this.context.bestEffort !== null;
   }
 
   private answered(token: number, isRejected: boolean): void {
@@ -297,7 +297,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       bytes -= blocked.heldBytes;
     }
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX;
-    return this.isPatient && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+    return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
   }
 
   // Cold: another node has an alarm.
@@ -310,7 +310,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   /** Blocks the target if its queue is blocked. Only `checkAlarms` frees it, so that held messages come first. */
   private checkAlarm(target: PublishTarget): void {
     if (target.alarm !== null || this.isBestEffort(target)) return;
-    target.alarm = this.context.peerAlarms.reasonFor(target.destination);
+    target.alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
     if (target.alarm === null) return;
     this.blockedTargets.add(target);
     this.countHeld(target, HELD_OVERHEAD_BYTES);
@@ -320,7 +320,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private checkAlarms(): void {
     this.isCheckDue = false;
     for (const target of [...this.blockedTargets.values()]) {
-      const alarm = this.context.peerAlarms.reasonFor(target.destination);
+      const alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
       if (alarm === null) this.free(target);
       else target.alarm = alarm;
     }
@@ -393,7 +393,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     const isOver =
       count > PENDING_COUNT_MAX * share ||
       bytes > PENDING_BYTES_MAX * share ||
-      (fanOutBytes > FAN_OUT_BYTES_MAX * share && !this.isPatient);
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient');
     if (isOver === this.isOverLimit) return;
     this.isOverLimit = isOver;
     this.tellFlow();

@@ -15,6 +15,7 @@ export interface CliOptions {
   readonly dataDir: string;
   readonly isDataDirGiven: boolean;
   readonly vhost: string;
+  readonly isVhostGiven: boolean;
   readonly isQuiet: boolean;
   /** Suppresses banners and table headers. */
   readonly isSilent: boolean;
@@ -231,6 +232,7 @@ function optionsOf(given: Readonly<Record<string, unknown>>, ownOptions: readonl
     dataDir: textOrNull(given['dataDir']) ?? './data',
     isDataDirGiven: given['dataDir'] !== undefined,
     vhost: textOrNull(given['vhost']) ?? '/',
+    isVhostGiven: textOrNull(given['vhost']) !== null,
     isQuiet: given['quiet'] === true || isSilent,
     isSilent,
     timeoutSeconds: timeoutOf(given['timeout']),

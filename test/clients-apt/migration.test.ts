@@ -1,14 +1,14 @@
-/** `warrenctl migrate` moves a real RabbitMQ to three Warren nodes and back, while applications run. */
+/** `warrenctl migrate` moves a real RabbitMQ to three Warren nodes and back. The applications of users are in migration-applications. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { after, type TestContext, test } from 'node:test';
 import { type ConsumeMessage, connect } from 'amqplib';
-import { bodies, control, LocalCluster, type LocalNode, publish } from '../clustered/support/local-cluster.ts';
+import { bodies, control, LocalCluster, type LocalNode } from '../clustered/support/local-cluster.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { RabbitNode } from '../support/broker/rabbit.ts';
 import { eventually } from '../support/wait-for.ts';
 
-const QUEUES = ['mirrored', 'quorum'];
 const ALL = { configure: '.*', write: '.*', read: '.*' };
 const PASSWORD = 's3cr%40t';
 
@@ -17,6 +17,7 @@ const cluster = new LocalCluster({ after });
 const [rabbit, started] = await Promise.all([
   RabbitNode.start({ 'management.tcp.ip': '127.0.0.1', 'management.tcp.port': String(port) }, {}, [
     'rabbitmq_management',
+    'rabbitmq_federation',
   ]),
   cluster.start(),
 ]);
@@ -30,61 +31,66 @@ const status = () => warren().ok('GET', '/api/migration');
 const names = async (api: ApiClient, path: string): Promise<string[]> =>
   (await api.ok('GET', path)).map(({ name }: { name: string }) => name).sort();
 
-await old.ok('PUT', '/api/vhosts/shop');
 for (const [user, password, tags] of [
   ['mover', decodeURIComponent(PASSWORD), 'administrator'],
   ['app', 'app', ''],
   ['watcher', 'watcher', 'monitoring'],
+  ['outsider', 'outsider', 'administrator'],
 ]) {
   await old.ok('PUT', `/api/users/${user}`, { password, tags });
-  await old.ok('PUT', `/api/permissions/shop/${user}`, ALL);
 }
-await old.ok('PUT', '/api/users/outsider', { password: 'outsider', tags: 'administrator' });
-const mirroring = { pattern: '^mirrored$', definition: { 'ha-mode': 'all' } };
-// RabbitMQ 4 has no mirrored queues.
-const hasMirrors = (await old.ok('GET', '/api/overview')).rabbitmq_version < '4';
-if (hasMirrors) await old.ok('PUT', '/api/policies/shop/ha', mirroring);
+const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
+const PROPERTIES = { persistent: true, userId: 'app', headers: { small: { '!': 'short', value: 7 } } };
 
-/** An application with the login that it has on the old broker. */
-async function application(context: TestContext, name: string, node: LocalNode | null) {
-  const uri = `amqp://app:app@127.0.0.1:${node?.ports.amqp ?? rabbit.address.port}/shop`;
+/** Each test has a virtual host of its own, which is cut over separately. */
+async function addVhost(vhost: string): Promise<void> {
+  await old.ok('PUT', `/api/vhosts/${vhost}`);
+  for (const user of ['mover', 'app']) await old.ok('PUT', `/api/permissions/${vhost}/${user}`, ALL);
+}
+
+/** An application with the login that it has on the old broker. @param node null connects to the old broker */
+async function application(
+  context: TestContext,
+  vhost: string,
+  node: LocalNode | null,
+  name = 'test',
+  login = 'app:app',
+) {
+  const uri = `amqp://${login}@127.0.0.1:${node?.ports.amqp ?? rabbit.address.port}/${vhost}`;
   const model = (await connect(uri, { clientProperties: { connection_name: name } })).on('error', () => {});
   const close = () => model.close().catch(() => {}); // it may be closed already
   context.after(close);
-  const channel = await model.createConfirmChannel();
-  const publish = (text: string) =>
-    new Promise<boolean>((resolve) => {
-      const properties = { persistent: true, userId: 'app', headers: { small: { '!': 'short', value: 7 } } };
-      channel.publish('orders', 'order.new', Buffer.from(text), properties, (error) => resolve(error === null));
-    });
-  const consume = async (onMessage: (queue: string, message: ConsumeMessage) => void) => {
-    await channel.prefetch(200);
-    for (const queue of QUEUES) {
-      await channel.consume(queue, (message) => {
-        if (message === null) return;
-        onMessage(queue, message);
-        channel.ack(message);
-      });
-    }
+  const channel = (await model.createConfirmChannel()).on('error', () => {});
+  const send = (exchange: string, key: string, texts: readonly string[]) => {
+    for (const text of texts) channel.publish(exchange, key, Buffer.from(text), PROPERTIES);
+    return channel.waitForConfirms();
   };
-  return { channel, publish, consume, close };
+  const consume = async (queue: string) => {
+    const messages: ConsumeMessage[] = [];
+    await channel.prefetch(200);
+    await channel.consume(queue, (message) => message !== null && messages.push(message) && channel.ack(message));
+    return { messages, texts: () => messages.map(({ content }) => String(content)) };
+  };
+  return { model, channel, send, consume, close };
 }
 
+const phaseOf = async (vhost: string) => (await status()).vhosts.find(({ name }: { name: string }) => name === vhost);
+
 test('check names what moves, differs and stays, and changes nothing', async (context) => {
-  const { channel } = await application(context, 'setup', null);
+  await addVhost('shop');
+  const { channel } = await application(context, 'shop', null);
   await channel.assertExchange('orders', 'topic');
-  await channel.assertQueue('mirrored');
-  await channel.assertQueue('quorum', { arguments: { 'x-queue-type': 'quorum' } });
-  await channel.assertQueue('retry', { messageTtl: 60_000 });
-  await channel.assertQueue('screen', { autoDelete: true });
-  await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '7D' } });
-  for (const queue of QUEUES) await channel.bindQueue(queue, 'orders', 'order.*');
+  await channel.assertQueue('classic');
+  await channel.assertQueue('quorum', QUORUM);
+  await channel.assertQueue('retry', { messageTtl: 3000, deadLetterExchange: '', deadLetterRoutingKey: 'classic' });
+  await channel.assertQueue('screen', { exclusive: true });
+  for (const queue of ['classic', 'quorum']) await channel.bindQueue(queue, 'orders', 'order.*');
   const before = await Promise.all([old, warren()].map((api) => api.ok('GET', '/api/definitions')));
   const report = await migrate('check', url);
   context.diagnostic(report);
-  assert.match(report, /Will move:\n.*exchanges: 1, queues: 4, bindings: 2, messages: 0\n/);
+  assert.match(report, /Will move:\n.*exchanges: 1, queues: 3, bindings: 2, messages: 0\n/);
   assert.match(report, /Behaves differently:.*TTL again\.\n +'retry' in 'shop'\n +Remedy: .*Cannot move:/s);
-  assert.match(report, /Cannot move:.*auto-delete.*'screen' in 'shop'.*are not copied\.\n +'log' in 'shop'\n +Remedy/s);
+  assert.match(report, /Cannot move:.*as in a restart\.\n +'screen' in 'shop'\n +Remedy/s);
   assert.deepEqual(await Promise.all([old, warren()].map((api) => api.ok('GET', '/api/definitions'))), before);
 });
 
@@ -111,156 +117,197 @@ test('each obstacle gets one sentence without the password', async () => {
   assert.equal((await status()).phase, 'none');
 });
 
-test('abort moves waiting messages back, with their routing keys and in their order', async (context) => {
+test('start touches no message, and abort before the cutover waits only for the relayed clients', async (context) => {
   await migrate('start', url);
-  const publisher = await application(context, 'publisher', nodes[0]!);
-  const texts = bodies(300).map((text) => `early ${text}`);
-  assert.ok((await Promise.all(texts.map(publisher.publish))).every(Boolean));
-  await assert.rejects(migrate('abort'), /Still connected to Warren:\n.*user 'app' in 'shop'/);
-  await publisher.close();
+  const relayed = await application(context, 'shop', nodes[1]!, 'billing');
+  await relayed.send('orders', 'order.new', ['early']);
+  const direct = await application(context, 'shop', null, 'checkout');
+  const { applications, relayed: listed, vhosts } = await status();
+  assert.deepEqual([applications.length, listed[0].name, listed[0].problem], [1, 'billing', null]);
+  assert.deepEqual(vhosts.at(-1), { name: 'shop', phase: 'relaying', pause_seconds: 1, held: 0, error: null });
+  await assert.rejects(
+    migrate('finish'),
+    /has not begun\.\n\nStill connected to the old broker:\n.*user 'app' in 'shop'/,
+  );
+  await assert.rejects(migrate('abort'), /Still connected to Warren:\n +billing: user 'app' in 'shop'/);
+  assert.doesNotMatch(await control(nodes[0]!, 'export_definitions', '-'), /s3cr/);
+  await relayed.close();
   assert.match(await migrate('abort'), /has ended\. No application and no message is left on Warren/);
   assert.match(await migrate('abort'), /No migration is running/);
-  assert.ok(!(await names(old, '/api/exchanges/shop')).some((name) => name.includes('migration')));
-  const received: Record<string, string[]> = { mirrored: [], quorum: [] };
-  const consumer = await application(context, 'consumer', null);
-  await consumer.consume((queue, { fields, content }) => received[queue]!.push(`${fields.routingKey} ${content}`));
-  const expected = texts.map((text) => `order.new ${text}`);
-  await eventually({ mirrored: expected, quorum: expected }, () => received);
-  await consumer.channel.close();
+  for (const queue of ['classic', 'quorum']) await eventually(['early'], (await direct.consume(queue)).texts);
+  await direct.channel.close();
 });
 
-test('--force ends a migration, and names what is left', async (context) => {
-  await application(context, 'late', null);
-  await migrate('start', url);
-  await eventually(true, async () => (await migrate('status')).includes('late: user'));
-  assert.match(await migrate('finish', '--force'), /has ended\.\n\nStill connected to the old broker:.*late: user/s);
-  assert.equal((await status()).phase, 'none');
+test('a repeated start copies changes of the old broker, and keeps and names those of Warren', async (context) => {
+  await addVhost('merged');
+  const limit = (length: number) => ({ pattern: '.', definition: { 'max-length': length } });
+  const linked = { pattern: '^new$', priority: 9, definition: { 'federation-upstream-set': 'all' } };
+  await old.ok('PUT', '/api/policies/merged/linked', linked);
+  await old.ok('PUT', '/api/policies/merged/limit', limit(100));
+  for (const user of ['former', 'leaving', 'rotated'])
+    await old.ok('PUT', `/api/users/${user}`, { password: 'a', tags: '' });
+  await old.ok('PUT', '/api/permissions/merged/rotated', ALL);
+  await old.ok('PUT', '/api/queues/merged/gone', { durable: true });
+  assert.doesNotMatch(await migrate('start', url), /(policy|queue|permission of) '(?!guest)/);
+  await warren().ok('DELETE', '/api/users/former');
+  await warren().ok('PUT', '/api/policies/merged/limit', limit(1000));
+  await warren().ok('PUT', '/api/users/rotated', { password: 'b', tags: '' });
+  await old.ok('DELETE', '/api/users/leaving');
+  await old.ok('DELETE', '/api/queues/merged/gone');
+  await old.ok('PUT', '/api/queues/merged/new', { durable: true });
+  assert.match(
+    await migrate('start', url),
+    /stay as they are in Warren.*\n.*user 'former'.*policy 'limit' in 'merged'/,
+  );
+  assert.deepEqual(await names(warren(), '/api/queues/merged'), ['new']);
+  assert.equal((await warren().ok('GET', '/api/queues/merged/new')).policy, 'linked');
+  assert.deepEqual(
+    (await names(warren(), '/api/users')).filter((name) => /former|leaving/.test(name)),
+    [],
+  );
+  assert.deepEqual((await warren().ok('GET', '/api/policies/merged/limit')).definition, { 'max-length': 1000 });
+  await application(context, 'merged', nodes[2]!, 'reports', 'rotated:a');
+  assert.match(await migrate('status'), /Relayed by Warren:\n +reports: user 'rotated'.*after the cutover: /);
+  await assert.rejects(migrate('finish', '-p', 'merged'), /has not begun.*Errors:\n +reports \(user 'rotated'\)/s);
 });
 
-test('an alarm of the old broker does not keep its backlog from a consumer on Warren', async (context) => {
+test('the cutover keeps order, exchange, key, user_id and headers, and publishers wait for the backlog', async (context) => {
   await migrate('start', url);
-  const [stuck, fresh] = [await application(context, 'stuck', null), await application(context, 'fresh', nodes[0]!)];
-  await stuck.channel.prefetch(1);
-  await stuck.channel.consume('mirrored', () => {});
-  for (const text of ['a', 'b']) stuck.channel.sendToQueue('mirrored', Buffer.from(text));
-  await stuck.channel.waitForConfirms();
-  await rabbit.control.call('set_disk_free_limit', '1000000GB');
-  context.after(() => rabbit.control.call('set_disk_free_limit', '50MB'));
-  await eventually(true, async () => (await old.ok('GET', '/api/nodes'))[0].disk_free_alarm);
-  fresh.channel.sendToQueue('mirrored', Buffer.from('c'));
-  await eventually(true, async () => /has blocked publishers/.test(await migrate('status')));
-  await stuck.close();
-  const received = new Set<string>();
-  await fresh.consume((_queue, { content }) => received.add(String(content)));
-  await eventually([], () => ['a', 'b', 'c'].filter((text) => !received.has(text)));
-  await fresh.channel.close();
+  const before = await application(context, 'shop', nodes[0]!);
+  const backlog = bodies(3000);
+  await before.send('orders', 'order.new', backlog);
+  await before.send('', 'retry', ['delayed']);
+  await before.channel.prefetch(10);
+  await before.channel.consume('quorum', () => {});
+  await before.channel.assertQueue('late');
+  await before.channel.bindQueue('late', 'orders', '#');
+  const closed = once(before.model, 'close');
+  const finished = migrate('finish', '-p', 'shop');
+  assert.match(String(await closed), /320 \(CONNECTION-FORCED\)/);
+  const after = await application(context, 'shop', nodes[1]!);
+  await after.send('orders', 'order.new', ['new']);
+  assert.match(await finished, /'shop' is cut over\. No application and no message is left on the old broker/);
+  await eventually(['new'], (await after.consume('late')).texts);
+  const [quorum, classic] = [await after.consume('quorum'), await after.consume('classic')];
+  await eventually([...backlog, 'new'], quorum.texts);
+  await eventually([...backlog, 'delayed'], () => classic.texts().filter((text) => text !== 'new'));
+  const { fields, properties } = quorum.messages[0]!;
+  assert.deepEqual(
+    [fields.exchange, fields.routingKey, properties.userId, properties.headers?.['small']],
+    ['orders', 'order.new', 'app', 7],
+  );
+  assert.equal((await phaseOf('merged')).phase, 'relaying');
+  await after.channel.close();
 });
 
-test('applications switch one at a time while a node is killed, and no confirmed message is lost', async (context) => {
-  if (!hasMirrors) await warren().ok('PUT', '/api/policies/shop/ha', mirroring);
-  const confirmed: string[] = [];
-  const received: Record<string, Set<string>> = { mirrored: new Set(), quorum: new Set() };
-  let deliveries = 0;
-  const note = (queue: string, { content }: ConsumeMessage): void => {
-    received[queue]!.add(String(content));
-    deliveries++;
-  };
-  const missing = () => QUEUES.map((queue) => confirmed.filter((text) => !received[queue]!.has(text)).length);
-  const publishing = async (name: string, node: LocalNode | null) => {
-    const { publish, close } = await application(context, name, node);
-    let isRunning = true;
-    const loop = (async () => {
-      for (let count = 0; isRunning; count++) if (await publish(`${name} ${count}`)) confirmed.push(`${name} ${count}`);
-    })();
-    context.after(() => {
-      isRunning = false;
-    });
-    return async () => {
-      isRunning = false;
-      await loop;
-      await close();
-    };
-  };
-  const untilReceived = (text: string) => eventually([true, true], () => QUEUES.map((it) => received[it]!.has(text)));
+test('abort after the cutover takes back the messages and definitions, and relays again', async (context) => {
+  const served = await application(context, 'shop', nodes[0]!);
+  await served.channel.assertQueue('added');
+  await served.channel.unbindQueue('late', 'orders', '#');
+  await warren().ok('PUT', '/api/users/joined', { password: 'joined', tags: '' });
+  await warren().ok('PUT', '/api/permissions/shop/joined', ALL);
+  await served.send('orders', 'order.new', bodies(300));
+  await served.send('', 'added', ['direct']);
+  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is cut over/);
+  const relayed = await application(context, 'shop', nodes[2]!, 'new user', 'joined:joined');
+  await relayed.close();
+  const direct = await application(context, 'shop', null);
+  await direct.send('orders', 'order.new', ['new']);
+  const [quorum, added] = [await direct.consume('quorum'), await direct.consume('added')];
+  await eventually([[...bodies(300), 'new'], ['direct']], () => [quorum.texts(), added.texts()]);
+  assert.deepEqual([quorum.messages[0]!.fields.routingKey, added.messages[0]!.fields.exchange], ['order.new', '']);
+  assert.equal((await direct.channel.checkQueue('late')).messageCount, 0);
+  // Celery publishes a retry to the exchange and key of the message.
+  await direct.send(quorum.messages[0]!.fields.exchange, 'order.new', ['retry']);
+  await eventually('retry', () => quorum.texts().at(-1));
+  await direct.channel.close();
+});
 
-  // A publisher switches first. The consumer on the old broker gets its messages.
-  const oldConsumer = await application(context, 'billing', null);
-  await oldConsumer.consume(note);
-  const stopOld = await publishing('checkout', null);
+test('40 queues move although the applications have taken all of max-connections', async (context) => {
+  await addVhost('narrow');
+  await old.ok('PUT', '/api/vhost-limits/narrow/max-connections', { value: 1 });
   await migrate('start', url);
+  const before = await application(context, 'narrow', nodes[0]!);
+  const queues = Array.from({ length: 40 }, (_, index) => `q${index}`);
+  for (const queue of queues) await before.channel.assertQueue(queue).then(() => before.send('', queue, bodies(5)));
+  await migrate('finish', '-p', 'narrow');
+  const after = await application(context, 'narrow', nodes[0]!);
+  for (const queue of queues) await eventually(bodies(5), (await after.consume(queue)).texts);
+});
+
+test('a full queue holds only its own publishers, and loses nothing of its backlog', async (context) => {
+  await addVhost('full');
   await migrate('start', url);
-  for (const queue of QUEUES) {
-    await eventually(3, async () => {
-      const { json } = await warren().request('GET', `/api/queues/shop/${queue}`);
-      return json.online?.length ?? json.synchronised_slave_nodes?.length + 1;
-    });
-  }
-  const stopNew = await publishing('returns', nodes[0]!);
-  await untilReceived('returns 50');
-  await stopNew();
-  for (const name of ['billing', 'checkout']) {
-    await eventually(true, async () =>
-      (await migrate('status')).includes(`${name}: user 'app' in 'shop' from 127.0.0.1`),
+  const before = await application(context, 'full', nodes[0]!);
+  for (const queue of ['small', 'other'])
+    await before.channel.assertQueue(queue).then(() => before.send('', queue, bodies(20)));
+  const definition = { 'max-length': 5, overflow: 'reject-publish', 'ha-mode': 'all' };
+  await warren().ok('PUT', '/api/policies/full/small', { pattern: '^small$', definition });
+  const finished = migrate('finish', '-p', 'full');
+  await eventually({ name: 'full', phase: 'serving', pause_seconds: null, held: 1, error: null }, () =>
+    phaseOf('full'),
+  );
+  const [waiting, free] = [
+    await application(context, 'full', nodes[1]!),
+    await application(context, 'full', nodes[2]!),
+  ];
+  const blocked = once(waiting.model, 'blocked');
+  const sent = waiting.send('', 'small', ['new']).catch(() => waiting.send('', 'small', ['new']));
+  assert.deepEqual(await blocked, ['waiting for the backlog of a migration']);
+  await free.send('', 'other', ['new']);
+  await eventually([...bodies(20), 'new'], (await free.consume('small')).texts);
+  await Promise.all([sent, finished]);
+});
+
+test('kill -9 of the node that moves a backlog loses and reorders nothing', async (context) => {
+  await addVhost('killed');
+  await migrate('start', url);
+  const before = await application(context, 'killed', nodes[0]!);
+  await before.channel.assertQueue('jobs', QUORUM);
+  const backlog = bodies(15_000);
+  await before.send('', 'jobs', backlog);
+  await warren().ok('POST', '/api/operations/migration_step', { step: 'start', url });
+  const input = { step: 'finish', only_vhost: 'killed' };
+  const begun = warren()
+    .request('POST', '/api/operations/migration_step', input)
+    .catch(() => {}); // its node may die
+  let owner: string | undefined;
+  await eventually(true, async () => {
+    const tasks: { vhost: string; node: string; counters: { forwarded?: number } }[] = await warren().ok(
+      'GET',
+      '/api/tasks',
     );
-  }
-  await assert.rejects(migrate('finish'), /Still connected to the old broker:.*checkout: user 'app'/s);
-  assert.doesNotMatch(await control(nodes[0]!, 'export_definitions', '-'), /s3cr/);
-
-  // The consumer switches, and leaves a backlog behind.
-  await oldConsumer.close();
-  const loader = await application(context, 'loader', null);
-  const backlog = bodies(20_000);
-  assert.ok((await Promise.all(backlog.map(loader.publish))).every(Boolean));
-  confirmed.push(...backlog);
-  await loader.close();
-  const tasks: { name: string; node: string }[] = await warren().ok('GET', '/api/tasks');
-  const victim = nodes.find(({ nodeName }) => nodeName === tasks.find(({ name }) => name === 'quorum')!.node)!;
-  nodes = nodes.filter((node) => node !== victim);
-  let kept: ConsumeMessage | undefined;
-  let isKilled = false;
-  await (await application(context, 'billing', nodes[0]!)).consume((queue, message) => {
-    note(queue, message);
-    if (String(message.content) === backlog[0]) kept = message;
-    if (!isKilled && queue === 'quorum' && String(message.content) === backlog[1000]) {
-      isKilled = process.kill(victim.pid, 'SIGKILL');
-    }
+    owner = tasks.find(({ vhost, counters }) => vhost === 'killed' && counters.forwarded! > 0)?.node;
+    return owner !== undefined;
   });
-  await untilReceived(backlog.at(-1)!);
-  context.diagnostic(await migrate('status'));
-  assert.deepEqual([kept?.fields.exchange, kept?.fields.routingKey], ['orders', 'order.new']);
-  assert.deepEqual([kept?.properties.userId, kept?.properties.headers?.['small']], ['app', 7]);
+  process.kill(nodes.find(({ nodeName }) => nodeName === owner)!.pid, 'SIGKILL');
+  const victim = nodes.find(({ nodeName }) => nodeName === owner)!;
+  nodes = nodes.filter((node) => node !== victim);
+  await begun;
+  await migrate('finish', '-p', 'killed');
+  const after = await application(context, 'killed', nodes[0]!);
+  await after.send('', 'jobs', ['new']);
+  const { texts } = await after.consume('jobs');
+  await eventually('new', () => texts().at(-1));
+  assert.deepEqual([...new Set(texts())], [...backlog, 'new']);
+  context.diagnostic(`${texts().length - backlog.length - 1} repeated`);
+  nodes = [...nodes, await cluster.restarted(victim)];
+});
 
-  // The last publisher switches.
-  await stopOld();
-  await eventually([], async () => (await status()).applications);
+test('--force cuts over beside a direct application, and a later start leaves Warren in charge', async (context) => {
+  const late = await application(context, 'shop', null, 'late');
+  await late.channel.purgeQueue('classic');
+  await late.send('', 'classic', ['waiting']);
+  assert.match(await migrate('finish', '--force'), /has ended\.\n\nStill connected to the old broker:.*user 'app'/s);
+  assert.deepEqual([(await status()).phase, await warren().ok('GET', '/api/tasks')], ['none', []]);
+  await late.send('', 'classic', ['stray']);
+  await late.close();
+  const { texts } = await (await application(context, 'shop', nodes[0]!)).consume('classic');
+  await migrate('start', url);
+  await eventually(['waiting', 'stray'], texts);
   assert.match(await migrate('finish'), /has ended\. No application and no message is left on the old broker/);
-  await eventually([0, 0], missing);
-  context.diagnostic(`${confirmed.length} confirmed, ${deliveries - 2 * confirmed.length} repeated deliveries`);
-  assert.deepEqual(await names(old, '/api/queues/shop'), ['log', 'mirrored', 'quorum', 'retry', 'screen']);
-  assert.deepEqual(await names(warren(), '/api/queues/shop'), ['log', 'mirrored', 'quorum', 'retry']);
-  const { type, arguments: declared } = await warren().ok('GET', '/api/queues/shop/log');
-  assert.deepEqual([type, declared['x-max-age']], ['stream', '7D']);
   assert.deepEqual(
     (await names(old, '/api/exchanges/shop')).filter((name) => !/^(amq\.|$)/.test(name)),
     ['orders'],
   );
-  assert.deepEqual([(await status()).phase, await warren().ok('GET', '/api/tasks')], ['none', []]);
-});
-
-test('the messages of a stream stay on the old broker, and a shovel copies them', async (context) => {
-  const [publisher, consumer] = [await application(context, 'old', null), await application(context, 'new', nodes[0]!)];
-  await publish(publisher.channel, 'log', bodies(500));
-  await control(nodes[0]!, 'plugins', 'enable', 'rabbitmq_shovel');
-  await control(nodes[1]!, 'plugins', 'enable', 'rabbitmq_shovel');
-  const value = {
-    ...{ 'src-uri': `amqp://app:app@127.0.0.1:${rabbit.address.port}/shop`, 'src-queue': 'log' },
-    ...{ 'src-consumer-args': { 'x-stream-offset': 'first' }, 'dest-uri': 'amqp:///shop', 'dest-queue': 'log' },
-  };
-  await warren().ok('PUT', '/api/parameters/shovel/shop/log', { value });
-  const received: string[] = [];
-  await consumer.channel.prefetch(500);
-  await consumer.channel.consume('log', (message) => received.push(String(message?.content)), {
-    arguments: { 'x-stream-offset': 'first' },
-  });
-  await eventually(bodies(500), () => received);
 });

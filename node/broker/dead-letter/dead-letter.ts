@@ -85,7 +85,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     this.peerAlarms = context.peerAlarms;
     this.topology = topology;
     this.router = router;
-    this.writer = new QueueWriter(context, this, true);
+    this.writer = new QueueWriter(context, this, 'patient');
     this.patient = new PatientLetters(context, () => this.tellRoom());
   }
 

@@ -1,12 +1,10 @@
 /**
- * The task of one queue. It counts messages and consumers on both brokers, and moves messages as `directionOf` says.
- *
- * A message enters Warren's queue directly, so it keeps its exchange and routing key. On the way back, it passes a fanout
- * exchange that leads only to its queue, so it keeps its routing key.
+ * The task of one queue in a migration that version 0.8 or 0.9 has begun. It counts messages and consumers on both
+ * brokers, and moves messages as `directionOf` says, until `finish` or `abort` finds nothing left.
  */
-import { createHash } from 'node:crypto';
 import type * as api from '../../plugin-api/index.ts';
-import { type Direction, directionOf, OWN_PREFIX, type Plan } from './plan.ts';
+import { returnExchangeOf } from './cutover.ts';
+import { type Bridging, OWN_PREFIX } from './plan.ts';
 
 /** The interval of the counts: while messages move, and otherwise. */
 const BUSY_MS = 200;
@@ -17,13 +15,25 @@ const PREFETCH = 1000;
 const STOP_MS_MAX = 10_000;
 const MISSING = { queue: '', messageCount: 0, consumerCount: 0 };
 
-type Config = Pick<Plan, 'amqpUrl' | 'mayImpersonate'>;
+/** A queue counts as unused after this time without consumers. A restarting application does not send it back and forth. */
+export const UNUSED_MS = 5000;
 
-export function returnExchangeOf(queue: string): string {
-  return `${OWN_PREFIX}.${createHash('sha256').update(queue).digest('hex').slice(0, 32)}`;
+type Config = Pick<Bridging, 'amqpUrl' | 'mayImpersonate'>;
+type Direction = 'to_warren' | 'to_source' | 'none';
+
+/** Messages go to the side that has consumers. If both have, each serves its own. */
+export function directionOf(
+  consumers: { readonly onSource: number; readonly onWarren: number },
+  unusedMs: number,
+  phase: Bridging['phase'],
+): Direction {
+  if (consumers.onSource > 0) return consumers.onWarren > 0 ? 'none' : 'to_source';
+  if (consumers.onWarren > 0) return 'to_warren';
+  if (unusedMs < UNUSED_MS) return 'none';
+  return phase === 'returning' ? 'to_source' : 'to_warren';
 }
 
-export async function runBridge(task: api.Task, config: Config, phase: () => Plan['phase']): Promise<void> {
+export async function runBridge(task: api.Task, config: Config, phase: () => Bridging['phase']): Promise<void> {
   const { name: queue, vhost } = task;
   const open = (uri: string) =>
     task.openBroker({ uris: [uri], defaultVhost: vhost, name: `${OWN_PREFIX} ${queue}`, user: null });

@@ -1,18 +1,24 @@
-/** `migrate check`: reads the old broker, verifies our access to it, and previews the import. It changes nothing. */
+/** `migrate check`: reads the old broker, verifies our access to it, and previews the copy. It changes nothing. */
 import { errorText } from '../../../proto/base/error-text.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
-import { returnExchangeOf } from './bridge.ts';
-import { keyOf, type Plan, type QueueName } from './plan.ts';
-import { copyOf, type Definitions, type Finding, findingOf, findingsOf, isMoved, QUEUES_MAX } from './review.ts';
-import { countReady, inVhosts, lacksPermissions, MigrationFault, type Source, type SourceQueue } from './source.ts';
+import { Copy } from './copy.ts';
+import { returnExchangeOf } from './cutover.ts';
+import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
+import { type Access, allStored } from './plan.ts';
+import { canRelay, type Finding, findingOf, findingsOf, findingsOfCopies } from './review.ts';
+import { ClosedVhost, inVhost, MigrationFault, type Source, type SourceQueue } from './source.ts';
+import { messagesOnWarren } from './usage.ts';
 
 interface Overview {
   readonly cluster_name?: string;
   readonly rabbitmq_version?: string;
   readonly listeners?: readonly { readonly protocol: string; readonly port: number }[];
 }
+
+/** The addresses that the operator has named instead of those that the old broker reports. */
+export type GivenUrls = Readonly<Record<'amqp' | 'mqtt' | 'stomp', string | null>>;
 
 export type Report = {
   readonly source: string;
@@ -24,43 +30,72 @@ export type Report = {
 
 export interface Checked {
   readonly report: Report;
-  readonly plan: Plan;
-  readonly copy: Definitions;
+  readonly vhosts: readonly string[];
+  readonly items: readonly Item[];
+  readonly live: readonly SourceQueue[];
+}
+
+/** @throws MigrationFault */
+export async function accessTo(node: ServedNode, source: Source, given: GivenUrls): Promise<Access> {
+  const overview = await source.get<Overview>('overview');
+  const all = await source.definitions();
+  const { tags } = await source.get<{ tags?: string | string[] }>('whoami');
+  const amqp = amqpUrlOf(source, overview, given.amqp);
+  const { user, host, isTls } = parseUri(amqp);
+  checkPermissions(user, all);
+  await checkIdentity(node, amqp, overview, all.queues?.[0]?.vhost).catch((error: unknown) => {
+    // The permissions of an internal user are checked, so the applications have taken all connections.
+    if (!(error instanceof ClosedVhost && all.users?.some(({ name }) => name === user))) throw error;
+  });
+  const urlOf = (protocol: 'mqtt' | 'stomp'): string | null => {
+    const url = given[protocol];
+    if (url === null) return listenerUrl(overview, protocol, isTls, host!.includes(':') ? `[${host}]` : host!);
+    if (new RegExp(`^${protocol}s?://[^/@?]+:\\d+$`).test(url)) return url;
+    throw new MigrationFault(`--${protocol}-url: expected ${protocol}[s]://HOST:PORT.`);
+  };
+  const mayImpersonate = user === source.user && tags?.includes('impersonator') === true;
+  return { url: source.url.href, targets: { amqp, mqtt: urlOf('mqtt'), stomp: urlOf('stomp') }, mayImpersonate };
 }
 
 /** @throws MigrationFault, AdminRefusal */
-export async function check(node: ServedNode, source: Source, givenAmqpUrl: string | null): Promise<Checked> {
-  const overview = await source.get<Overview>('overview');
-  const all = await source.get<Definitions>('definitions');
-  const live = await source.list<SourceQueue>('queues');
-  const { tags } = await source.get<{ tags?: string | string[] }>('whoami');
-  const hasUser = (name: string): boolean => node.metadata.view.get('users', name) !== null;
-  const copy = copyOf(all, hasUser);
-  const moved = copy.queues.filter(isMoved);
-  if (moved.length > QUEUES_MAX) {
-    const remedy = 'delete unused ones, or use import_definitions and shovels';
-    throw new MigrationFault(`The old broker has ${moved.length} queues, expected at most ${QUEUES_MAX}: ${remedy}.`);
-  }
-  const amqpUrl = amqpUrlOf(source, overview, givenAmqpUrl);
-  await checkIdentity(node, amqpUrl, overview, copy.queues.slice(0, 1));
-  checkPermissions(parseUri(amqpUrl).user, all, moved);
-  const ready = await countReady(amqpUrl, moved);
-  const queues = moved.map(({ vhost, name }) => ({
-    vhost,
-    name,
-    backlog: ready.get(keyOf({ vhost, name })) ?? 0,
-  }));
-  const { skipped } = await node.operations.definitions.preview(JSON.stringify(copy), { skipsUnsupported: true });
+export async function check(node: ServedNode, source: Source, { targets }: Access): Promise<Checked> {
+  const { view } = node.metadata;
+  const [all, live, connections] = await Promise.all([source.definitions(), source.queues(), source.connections()]);
+  checkPermissions(parseUri(targets.amqp).user, all);
+  const items = itemsOf(all);
+  const vhosts = (all.vhosts ?? []).map(({ name }) => name);
+  const copies = await Promise.all([null, ...vhosts].map((vhost) => new Copy(node, vhost, items).plan()));
+  // An object that is declared again would collide with the one that it replaces.
+  const replaced = new Set(copies.flatMap(({ removals }) => removals.map(({ key }) => key)));
+  const puts = documentOf(copies.flatMap((copy) => copy.puts).filter(({ key }) => !replaced.has(key)));
+  const { skipped } = await node.operations.definitions.preview(JSON.stringify(puts), { skipsUnsupported: true });
+  const known = allStored(view, 'progress');
+  const present = vhosts.filter((vhost) => !known.has(vhost) && view.get('vhosts', vhost) !== null);
+  const filled = await Promise.all(present.map((vhost) => messagesOnWarren(node, vhost)));
+  const copied = documentOf(items);
   const kinds = ['vhosts', 'users', 'permissions', 'policies', 'exchanges', 'queues', 'bindings'] as const;
   const report = {
     source: source.shown,
-    version: String(overview.rabbitmq_version),
+    version: String(all.rabbit_version),
     moves: {
-      ...Object.fromEntries(kinds.map((kind) => [kind, copy[kind].length])),
-      messages: queues.reduce((sum, { backlog }) => sum + backlog, 0),
+      ...Object.fromEntries(kinds.map((kind) => [kind, copied[kind]?.length ?? 0])),
+      messages: live.reduce((sum, queue) => sum + (isCounted(queue) ? (queue.messages ?? 0) : 0), 0),
     },
     findings: [
-      ...findingsOf(all, live, hasUser),
+      ...findingsOfCopies(copies),
+      ...findingOf(
+        'differs',
+        present.filter((_, index) => filled[index]!.length > 0).map((vhost) => `'${vhost}'`),
+        'Warren has messages in these virtual hosts. They wait there until the cutover.',
+        'Consume or purge them before the start.',
+      ),
+      ...findingsOf(all, live),
+      ...findingOf(
+        'stays',
+        [...new Set(connections.filter((it) => !canRelay(it, targets)).map((it) => `${it.name} (${it.protocol})`))],
+        'Warren cannot relay these clients because of their protocol or certificate, and refuses them until the cutover.',
+        'Switch them last, directly before migrate finish.',
+      ),
       ...findingOf(
         'stays',
         skipped.map((line) => line.replace(/^line \d+, column \d+: /, '')),
@@ -69,12 +104,15 @@ export async function check(node: ServedNode, source: Source, givenAmqpUrl: stri
       ),
     ],
   };
-  const mayImpersonate = givenAmqpUrl === null && tags?.includes('impersonator') === true;
-  return { report, copy, plan: { url: source.url.href, amqpUrl, phase: 'moving', mayImpersonate, queues } };
+  return { report, vhosts, items, live };
+}
+
+function isCounted(queue: SourceQueue): boolean {
+  return queue.exclusive !== true && typeOf(queue) !== 'stream';
 }
 
 /** Returns a URL with credentials and without a virtual host. */
-function amqpUrlOf({ url, shown }: Source, { listeners = [] }: Overview, given: string | null): string {
+function amqpUrlOf({ url, shown }: Source, overview: Overview, given: string | null): string {
   const credentials = `${url.username}:${url.password}@`;
   if (given !== null) {
     try {
@@ -85,16 +123,22 @@ function amqpUrlOf({ url, shown }: Source, { listeners = [] }: Overview, given: 
     }
     return given.includes('@') ? given : given.replace('://', () => `://${credentials}`);
   }
-  const protocols = url.protocol === 'https:' ? ['amqp/ssl', 'amqp'] : ['amqp', 'amqp/ssl'];
-  const [listener] = protocols.flatMap((name) => listeners.filter(({ protocol }) => protocol === name));
-  if (listener === undefined) throw new MigrationFault(`${shown} reports no AMQP port: name it with --amqp-url.`);
-  return `${listener.protocol === 'amqp' ? 'amqp' : 'amqps'}://${credentials}${url.hostname}:${listener.port}`;
+  const found = listenerUrl(overview, 'amqp', url.protocol === 'https:', credentials + url.hostname);
+  if (found === null) throw new MigrationFault(`${shown} reports no AMQP port: name it with --amqp-url.`);
+  return found;
+}
+
+function listenerUrl({ listeners = [] }: Overview, protocol: string, prefersTls: boolean, host: string): string | null {
+  const names = prefersTls ? [`${protocol}/ssl`, protocol] : [protocol, `${protocol}/ssl`];
+  const [listener] = names.flatMap((name) => listeners.filter((each) => each.protocol === name));
+  return listener === undefined ? null : `${listener.protocol.replace('/ssl', 's')}://${host}:${listener.port}`;
 }
 
 /** Behind a proxy or in a container, the reported port can belong to another broker, even to this one. */
-function checkIdentity(node: ServedNode, amqpUrl: string, overview: Overview, queues: readonly QueueName[]) {
+async function checkIdentity(node: ServedNode, amqpUrl: string, overview: Overview, vhost: string | undefined) {
+  if (vhost === undefined) return;
   const { shown } = parseUri(amqpUrl);
-  return inVhosts(amqpUrl, queues, ({ connection }) => {
+  return inVhost(amqpUrl, vhost, ({ connection }) => {
     const { cluster_name: name, platform } = connection.serverProperties;
     if (name === node.operations.node.status().clusterName && !String(platform).includes('Erlang')) {
       throw new MigrationFault(`${shown} is this cluster: name the old broker, and its AMQP port with --amqp-url.`);
@@ -106,7 +150,7 @@ function checkIdentity(node: ServedNode, amqpUrl: string, overview: Overview, qu
   });
 }
 
-function checkPermissions(user: string, { users = [], permissions = [] }: Definitions, queues: readonly QueueName[]) {
+function checkPermissions(user: string, { users = [], permissions = [], queues = [] }: Definitions): void {
   if (!users.some(({ name }) => name === user)) return; // a login backend decides
   const own = new Map(permissions.filter((row) => row.user === user).map((row) => [row.vhost, row]));
   const allows = (pattern: string | undefined, name: string): boolean => {
@@ -116,6 +160,10 @@ function checkPermissions(user: string, { users = [], permissions = [] }: Defini
   for (const { vhost, name } of queues) {
     const { configure, write, read } = own.get(vhost) ?? {};
     const mayReturn = [configure, write, read].every((pattern) => allows(pattern, returnExchangeOf(name)));
-    if (!mayReturn || !allows(read, name) || !allows(write, name)) throw lacksPermissions(user, vhost);
+    if (mayReturn && allows(read, name) && allows(write, name)) continue;
+    const remedy = `rabbitmqctl set_permissions -p '${vhost}' '${user}' '.*' '.*' '.*'`;
+    throw new MigrationFault(
+      `The user '${user}' lacks permissions in '${vhost}' on the old broker: run ${remedy} there.`,
+    );
   }
 }

@@ -6,33 +6,36 @@ import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { tableCell } from '../../cli/formatters.ts';
 import { UsageMistake } from '../../cli/options.ts';
 import type { Report } from './check.ts';
-import { textOf, UNUSED_MS } from './plan.ts';
-import type { Application } from './source.ts';
-import type { Ending, Left, QueueStatus, Status } from './steps.ts';
+import type { Ending, Left } from './ending.ts';
+import { textOf } from './plan.ts';
+import type { QueueStatus, Status, VhostStatus } from './status.ts';
+import type { Application } from './usage.ts';
 
 const STEPS = ['check', 'start', 'status', 'finish', 'abort'];
 const BAR_WIDTH = 20;
-const POLL_MS = 1000;
-/** `finish` and `abort` wait for messages until their number has not fallen for this long. */
-const STALLED_MS = 3 * UNUSED_MS;
+const POLL_MS = 500;
+/** `finish` and `abort` wait for messages until their number has not changed for this long. */
+const STALLED_MS = 30_000;
 const NONE = 'No migration is running. Begin with: warrenctl migrate check http://USER:PASSWORD@HOST:15672';
 
 export const migrateCommand = command({
   name: 'migrate',
   group: 'Definitions',
-  usage: 'check <url> | start <url> | status | finish | abort [--amqp-url <url>] [--force]',
+  usage: 'check <url> | start <url> | status | finish | abort [-p <vhost>] [--unordered] [--force] [--amqp-url <url>]',
   summary: 'Moves a running RabbitMQ to this cluster, or back.',
   details: `
 check <url>\treads the old broker and changes nothing. <url> is http://USER:PASSWORD@HOST:15672, or - for standard input
-start <url>\tcopies the definitions, and moves messages to the broker that has their consumers
-status\tshows each queue, and the applications that still use the old broker
-finish\tends the migration when nothing is left on the old broker
-abort\tmoves waiting messages back, and ends the migration when nothing is left on Warren
---amqp-url\tthe AMQP port of the old broker, if it differs from the one that it reports
---force\tends the migration although something is left
+start <url>\tcopies the definitions, and relays the clients of this cluster to the old broker
+status\tshows the virtual hosts, their queues, and the applications that connect to the old broker directly
+finish\tcuts over: closes the clients, moves the backlogs, and ends the migration
+abort\tmoves back what has been cut over, and ends the migration when no application uses Warren
+-p <vhost>\tlimits finish or abort to one virtual host
+--unordered\tclients do not wait for the backlog, so new messages can overtake it
+--force\tcuts over and ends the migration although something is left
+--amqp-url\tthe AMQP port of the old broker, if it differs from the one that it reports; also --mqtt-url and --stomp-url
 `,
   args: [1, 2],
-  flags: ['--amqp-url <url>', '--force'],
+  flags: ['--amqp-url <url>', '--mqtt-url <url>', '--stomp-url <url>', '--unordered', '--force'],
   check: ([step = '', url]) => {
     if (!STEPS.includes(step)) throw new UsageMistake(`migrate: expected one of ${STEPS.join(', ')}`);
     const needsUrl = step === 'check' || step === 'start';
@@ -44,7 +47,10 @@ abort\tmoves waiting messages back, and ends the migration when nothing is left 
     if (step === 'status') return show(context, await call<Status>(context, 'migration_status', {}), statusLines);
     if (step === 'finish' || step === 'abort') return end(context, step);
     const url = given === '-' ? (await context.world.readStdin()).trim() : given;
-    const input = { step, url, amqp_url: context.options.own['amqpUrl'] };
+    const { own, isVhostGiven } = context.options;
+    if (isVhostGiven)
+      throw new CommandFailure(ExitCode.usage, `migrate ${step} covers all virtual hosts: expected no -p`);
+    const input = { step, url, amqp_url: own['amqpUrl'], mqtt_url: own['mqttUrl'], stomp_url: own['stompUrl'] };
     show(context, await call<Report>(context, 'migration_step', input), (report) => reportLines(report, step));
   },
 });
@@ -63,31 +69,41 @@ function linesText(lines: readonly string[]): string {
 }
 
 async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<void> {
+  const { own, vhost, isVhostGiven } = context.options;
   const side = step === 'abort' ? 'Warren' : 'the old broker';
-  for (let fewest = Number.POSITIVE_INFINITY, stalledMs = 0; ; stalledMs += POLL_MS) {
-    const ending = await call<Ending>(context, 'migration_step', {
-      step,
-      force: context.options.own['force'] === true,
-    });
-    const left = leftLines(ending, side);
+  const only_vhost = isVhostGiven ? vhost : undefined;
+  const input = { step, only_vhost, unordered: own['unordered'] === true, force: own['force'] === true };
+  if (step === 'finish') await sayFindings(context);
+  for (let last = -1, changedAtMs = 0; ; await delay(POLL_MS)) {
+    const ending = await call<Ending>(context, 'migration_step', input);
+    const left = [...leftLines(ending, side), ...section('Errors:', ending.errors ?? [])];
     if (ending.state === 'none') return show(context, ending, () => [NONE]);
-    if (ending.state === 'ended') {
+    if (ending.state !== 'running') {
       const verdict = left.length === 0 ? ` No application and no message is left on ${side}.` : '';
-      return show(context, ending, () => [`The migration has ended.${verdict}`, ...left]);
+      const result = ending.state === 'ended' ? 'The migration has ended.' : `'${vhost}' is cut over.`;
+      return show(context, ending, () => [result + verdict, ...left]);
     }
     const messages = ending.waiting.reduce((sum, each) => sum + each.messages, 0);
-    if (messages < fewest) [fewest, stalledMs] = [messages, 0];
-    if (ending.applications.length > 0 || stalledMs >= STALLED_MS) {
+    if (messages !== last) [last, changedAtMs] = [messages, performance.now()];
+    if (ending.is_refused || ending.applications.length > 0 || performance.now() - changedAtMs >= STALLED_MS) {
       const remedy =
         ending.applications.length > 0
           ? 'Switch these applications'
-          : 'See migrate status for errors, and migrate check for what cannot move; migrate start adds new queues';
-      const lines = ['The migration continues.', ...left, `${remedy}. Then repeat migrate ${step}, or add --force.`];
+          : ending.is_refused
+            ? 'Correct these'
+            : 'See migrate status. With --unordered, no client waits for these messages';
+      const head = ending.is_refused ? 'The cutover has not begun.' : 'The migration continues.';
+      const lines = [head, ...left, `${remedy}. Then repeat migrate ${step}, or add --force.`];
       throw new CommandFailure(ExitCode.unavailable, linesText(lines));
     }
-    context.say(`Waiting for ${messages} messages on ${side} ...`);
-    await delay(POLL_MS);
+    context.say(messages === 0 ? 'Waiting for the cutover ...' : `Waiting for ${messages} messages on ${side} ...`);
   }
+}
+
+/** Names what cannot move, before anything changes. The cutover itself reports a broker that cannot be checked. */
+async function sayFindings(context: CommandContext): Promise<void> {
+  const report = await call<Report>(context, 'migration_step', { step: 'check' }).catch(() => null);
+  if (report !== null && report.findings.length > 0) context.say(linesText([...findingLines(report).slice(1), '']));
 }
 
 function section(title: string, lines: readonly string[]): readonly string[] {
@@ -102,11 +118,12 @@ function leftLines({ applications, waiting }: Left, side: string): readonly stri
   ];
 }
 
-function applicationLine({ name, user, vhost, host, connections }: Application): string {
-  return `${name}: user '${user}' in '${vhost}' from ${host}, ${connections} connection${connections === 1 ? '' : 's'}`;
+function applicationLine({ name, user, vhost, host, connections, problem }: Application): string {
+  const count = `${connections} connection${connections === 1 ? '' : 's'}`;
+  return `${name}: user '${user}' in '${vhost}' from ${host}, ${count}${problem ? `; after the cutover: ${problem}` : ''}`;
 }
 
-function reportLines({ source, version, moves, findings }: Report, step: string): readonly string[] {
+function findingLines({ findings }: Report): readonly string[] {
   const linesOf = (kind: string) =>
     findings
       .filter((finding) => finding.kind === kind)
@@ -115,12 +132,15 @@ function reportLines({ source, version, moves, findings }: Report, step: string)
         `  ${names.join(', ')}${count > names.length ? ` and ${count - names.length} more` : ''}`,
         `  Remedy: ${remedy}`,
       ]);
-  const counts = Object.entries(moves).map(([kind, count]) => `${kind}: ${count}`);
+  return [...section('Behaves differently:', linesOf('differs')), ...section('Cannot move:', linesOf('stays'))];
+}
+
+function reportLines(report: Report, step: string): readonly string[] {
+  const counts = Object.entries(report.moves).map(([kind, count]) => `${kind}: ${count}`);
   return [
-    `RabbitMQ ${version} at ${source}`,
+    `RabbitMQ ${report.version} at ${report.source}`,
     ...section(step === 'check' ? 'Will move:' : 'Moves:', [counts.join(', ')]),
-    ...section('Behaves differently:', linesOf('differs')),
-    ...section('Cannot move:', linesOf('stays')),
+    ...findingLines(report),
     '',
     step === 'check'
       ? 'Nothing was changed. Next: warrenctl migrate start, with the same URL.'
@@ -133,25 +153,42 @@ function statusLines(status: Status & { readonly queue_count?: number }): readon
   if (phase === 'none') return [NONE];
   const titles = { moving: 'Moving from', returning: 'Moving back to', ending: 'Ending the migration from' };
   const width = Math.max(0, ...queues.map((queue) => textOf(queue).length));
-  const lines = queues.map((queue) => `${textOf(queue).padEnd(width)}  ${progressOf(queue, phase === 'returning')}`);
+  const lines = queues.map((queue) => `${textOf(queue).padEnd(width)}  ${progressOf(queue)}`);
   return [
     `${titles[phase]} ${source}`,
+    ...section('Virtual hosts:', status.vhosts.map(vhostLine)),
     ...section('Queues:', count > lines.length ? [...lines, `and ${count - lines.length} more`] : lines),
+    ...section('Relayed by Warren:', status.relayed.map(applicationLine)),
     ...section('Still connected to the old broker:', applications.map(applicationLine)),
-    ...(error !== null || applications.length === 0 ? ['', error ?? 'No application uses the old broker.'] : []),
+    ...(error !== null || applications.length === 0
+      ? ['', error ?? 'No application uses the old broker directly.']
+      : []),
   ];
 }
 
-function progressOf(queue: QueueStatus, isReturning: boolean): string {
+function vhostLine({ name, phase, pause_seconds: pause, held, error }: VhostStatus): string {
+  const texts = {
+    relaying: `relayed to the old broker; a cutover would pause publishers for about ${durationOf(pause ?? 0)}`,
+    closing: 'closed for the cutover',
+    serving: `served by Warren${held === 0 ? '' : `; publishers wait for the backlog of ${held ?? 'all'} queues`}`,
+    returning: held === 0 ? 'relayed to the old broker again' : 'closed until its backlog has moved back',
+  };
+  return `'${name}': ${texts[phase]}${error === null ? '' : `; error: ${error}`}`;
+}
+
+function durationOf(seconds: number): string {
+  return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+}
+
+function progressOf(queue: QueueStatus): string {
   const { progress, rate, seconds_left: seconds, direction, error } = queue;
   const bar = '#'.repeat(Math.floor(progress * BAR_WIDTH)).padEnd(BAR_WIDTH, '.');
-  const way = { to_warren: ' to Warren', to_source: ' to the old broker', none: '' }[direction];
-  return [
+  const moving = [
     `[${bar}] ${String(Math.floor(progress * 100)).padStart(3)} %`,
-    `${isReturning ? queue.on_warren : queue.on_source} left`,
-    `${rate}/s${way}`,
-    ...(seconds ? [seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`] : []),
-    `consumers: ${queue.consumers_on_source} old, ${queue.consumers_on_warren} new`,
-    ...(error === null ? [] : [`error: ${error}`]),
-  ].join('  ');
+    `${direction === 'to_source' ? queue.on_warren : queue.on_source} left`,
+    `${rate}/s to ${direction === 'to_source' ? 'the old broker' : 'Warren'}`,
+    ...(seconds ? [durationOf(seconds)] : []),
+  ];
+  const resting = [`${queue.on_source} messages and ${queue.consumers_on_source} consumers on the old broker`];
+  return [...(direction === 'none' ? resting : moving), ...(error === null ? [] : [`error: ${error}`])].join('  ');
 }

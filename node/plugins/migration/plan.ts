@@ -1,45 +1,112 @@
-/** The stored state of a migration, and the rule by which messages move. Pure. */
+/**
+ * The stored state of a migration: parameters without a virtual host, which no list or export shows. Pure.
+ *
+ * For each virtual host, the commands store a `Wish`, and its task stores the `Progress` towards it. So each row has one
+ * writer, and any node can continue after a failure.
+ *
+ *   relaying --finish--> closing --> serving --abort--> returning
+ *       ^-------abort-------'  ^-----------finish-----------'
+ */
+import type { Command } from '../../../cluster/metadata/commands.ts';
+import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { Door, Targets } from './relay/relays.ts';
 
-/** The kind of the tasks, and the component of the parameter. It has no virtual host, so no list or export shows it. */
+/** The kind of the tasks, and the component of the parameters. */
 export const MIGRATION = 'migration';
-export const PARAMETER = { component: MIGRATION, vhost: '', name: 'state' } as const;
 /** Begins the names of our connections and exchanges on the old broker. */
 export const OWN_PREFIX = 'warren-migration';
-
-export interface Addresses {
-  /** The management API of the old broker, and its AMQP port without a virtual host. Both have the credentials. */
-  readonly url: string;
-  readonly amqpUrl: string;
-}
+/** The subject of the question for the relayed clients of a node. */
+export const RELAYED = 'relayed-clients';
 
 export interface QueueName {
   readonly vhost: string;
   readonly name: string;
 }
 
-export interface Plan extends Addresses {
-  /** `returning` follows `abort`. While `ending`, nothing moves, so that the queues can be counted. */
-  readonly phase: 'moving' | 'returning' | 'ending';
+/** How to reach the old broker. `url` and `targets.amqp` have the credentials, and no virtual host. */
+export interface Access {
+  readonly url: string;
+  readonly targets: Targets;
   /** True if the old broker lets our user publish with the `user_id` of others. */
   readonly mayImpersonate: boolean;
-  readonly queues: readonly (QueueName & { readonly backlog: number })[];
 }
 
-export type Direction = 'to_warren' | 'to_source' | 'none';
+export interface Wish {
+  readonly side: 'warren' | 'source';
+  /** False if clients do not wait for the backlog. */
+  readonly isOrdered: boolean;
+  /** True if applications may stay connected to the broker that gives up the virtual host. */
+  readonly isForced: boolean;
+  /** They move last, so that what expires in them does not overtake older messages. */
+  readonly delayQueues: readonly string[];
+}
 
-/** A queue counts as unused after this time without consumers. A restarting application does not send it back and forth. */
-export const UNUSED_MS = 5000;
+export interface Progress {
+  readonly phase: 'relaying' | 'closing' | 'serving' | 'returning';
+  /** The queues whose backlog must move before clients add to them. While `returning`, all clients wait for that. */
+  readonly held: readonly string[] | 'all';
+}
 
-/** Messages go to the side that has consumers. If both have, each serves its own. */
-export function directionOf(
-  consumers: { readonly onSource: number; readonly onWarren: number },
-  unusedMs: number,
-  phase: Plan['phase'],
-): Direction {
-  if (consumers.onSource > 0) return consumers.onWarren > 0 ? 'none' : 'to_source';
-  if (consumers.onWarren > 0) return 'to_warren';
-  if (unusedMs < UNUSED_MS) return 'none';
-  return phase === 'returning' ? 'to_source' : 'to_warren';
+/** A migration of version 0.8 or 0.9, which bridges each queue. */
+export interface Bridging {
+  readonly url: string;
+  readonly amqpUrl: string;
+  readonly mayImpersonate: boolean;
+  readonly phase: 'moving' | 'returning' | 'ending';
+  readonly queues: readonly QueueName[];
+}
+
+/** The values by the kind of the row. Each of the last three exists once for each virtual host, or part of a record. */
+interface Rows {
+  readonly state: Bridging;
+  readonly access: Access;
+  /** The URL of the old broker, without credentials. It outlives a migration, like `progress` and `copied`. */
+  readonly source: string;
+  readonly wish: Wish;
+  readonly progress: Progress;
+  /** See `Agreed` in items.ts. */
+  readonly copied: Readonly<Record<string, string>>;
+}
+
+export const RELAYING: Progress = { phase: 'relaying', held: [] };
+export const SWITCHED: Progress = { phase: 'serving', held: [] };
+
+function nameOf(kind: keyof Rows, id: string) {
+  return { component: MIGRATION, vhost: '', name: id === '' ? kind : `${kind}:${id}` };
+}
+
+export function stored<Kind extends keyof Rows>(view: MetadataView, kind: Kind, id = ''): Rows[Kind] | null {
+  return (view.get('parameters', rowKey(MIGRATION, '', nameOf(kind, id).name))?.value ?? null) as Rows[Kind] | null;
+}
+
+/** Returns the rows of a kind by their id. */
+export function allStored<Kind extends keyof Rows>(view: MetadataView, kind: Kind): Map<string, Rows[Kind]> {
+  const own = [...view.rows('parameters')].filter(
+    ({ component, vhost, name }) => component === MIGRATION && vhost === '' && name.startsWith(`${kind}:`),
+  );
+  return new Map(own.map(({ name, value }) => [name.slice(kind.length + 1), value as Rows[Kind]]));
+}
+
+/** @param value null deletes the row */
+export function storing<Kind extends keyof Rows>(kind: Kind, id: string, value: Rows[Kind] | null): Command {
+  if (value === null) return { type: 'delete-parameter', ...nameOf(kind, id) };
+  return { type: 'put-parameter', parameter: { ...nameOf(kind, id), value, user: '' } };
+}
+
+export function isHolding({ held }: Progress): boolean {
+  return held === 'all' || held.length > 0;
+}
+
+/** True while the clients of Warren are relayed. */
+export function isOnSource(progress: Progress): boolean {
+  return progress.phase === 'relaying' || (progress.phase === 'returning' && !isHolding(progress));
+}
+
+/** Returns null if Warren serves the clients. */
+export function doorOf(progress: Progress, targets: Targets): Door | null {
+  if (progress.phase === 'serving') return null;
+  return isOnSource(progress) ? { state: 'relayed', targets } : { state: 'closed' };
 }
 
 export function keyOf({ vhost, name }: QueueName): string {

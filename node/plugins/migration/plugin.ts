@@ -1,8 +1,13 @@
-/** `warrenctl migrate`: moves a running RabbitMQ to this cluster, or back. Each queue has a task, `bridge.ts`. */
+/**
+ * `warrenctl migrate`: moves a running RabbitMQ to this cluster, or back. Every node follows the stored state (plan.ts):
+ * it relays or holds its clients, and offers to run the task of each cutover.
+ */
 import { OnDemand } from '../../base/on-demand.ts';
 import { json } from '../../http/route.ts';
-import type { BuiltIn } from '../../plugin-host/built-in.ts';
-import { MIGRATION, type Plan } from './plan.ts';
+import type { TaskPlan } from '../../plugin-api/index.ts';
+import type { BuiltIn, ServedNode } from '../../plugin-host/built-in.ts';
+import { allStored, doorOf, isHolding, MIGRATION, RELAYED, stored } from './plan.ts';
+import { type Door, Relays } from './relay/relays.ts';
 
 /** An operation may return 1 MiB. */
 const LISTED_MAX = 500;
@@ -11,22 +16,17 @@ export const migration: BuiltIn = {
   name: 'warren-migration',
   commands: async () => [(await import('./command.ts')).migrateCommand],
   serve(node, host) {
-    const steps = new OnDemand(async () => new (await import('./steps.ts')).Steps(node)).get;
-    let phase: Plan['phase'] = 'moving';
-    host.planTasks((definitions) => {
-      const plan = definitions.parameters(MIGRATION).find(({ vhost }) => vhost === '')?.value as Plan | undefined;
-      if (plan === undefined || plan.phase === 'ending') return [];
-      // A new phase does not restart the tasks, which would repeat the messages in flight.
-      phase = plan.phase;
-      const config = { amqpUrl: plan.amqpUrl, mayImpersonate: plan.mayImpersonate };
-      return plan.queues.map(({ vhost, name }) => ({
-        kind: MIGRATION,
-        vhost,
-        name,
-        config,
-        run: async (task) => (await import('./bridge.ts')).runBridge(task, config, () => phase),
-      }));
+    const relays = new Relays(node);
+    const steps = new OnDemand(async () => new (await import('./steps.ts')).Steps(node, relays)).get;
+    node.metadata.subscribe({
+      onChanges(changes) {
+        const rows = changes.flatMap((it) => (it.table === 'parameters' ? (it.after ?? it.before)! : []));
+        if (rows.some(({ component }) => component === MIGRATION)) follow(node, relays);
+      },
     });
+    follow(node, relays);
+    node.questions?.serveAbout(RELAYED, () => JSON.stringify({ clients: relays.list() }));
+    host.planTasks(() => [...cutovers(node), ...bridges(node)]);
     host.operation({
       name: 'migration_step',
       summary: 'Runs a step of `warrenctl migrate`',
@@ -36,6 +36,10 @@ export const migration: BuiltIn = {
         step: { type: 'string', isRequired: true, summary: 'check, start, finish or abort' },
         url: { type: 'string', default: '', summary: 'The management API of the old broker, with user and password' },
         amqp_url: { type: 'string', summary: 'Its AMQP port, if that differs from what it reports' },
+        mqtt_url: { type: 'string', summary: 'Its MQTT port, likewise' },
+        stomp_url: { type: 'string', summary: 'Its STOMP port, likewise' },
+        only_vhost: { type: 'string', summary: 'Limits finish or abort to one virtual host' },
+        unordered: { type: 'boolean', summary: 'Clients do not wait for the backlog' },
         force: { type: 'boolean', summary: 'Ends the migration although something is left' },
       },
       run: async (input, call) => (await steps()).run(input, call),
@@ -46,9 +50,12 @@ export const migration: BuiltIn = {
       tag: 'administrator',
       isChange: false,
       run: async () => {
-        const { queues, applications, ...rest } = await (await steps()).status();
-        const listed = { queues: queues.slice(0, LISTED_MAX), applications: applications.slice(0, LISTED_MAX) };
-        return { ...rest, ...listed, queue_count: queues.length };
+        const status = await (await steps()).status();
+        const lists = Object.entries(status).map(([key, it]) => [
+          key,
+          Array.isArray(it) ? it.slice(0, LISTED_MAX) : it,
+        ]);
+        return { ...Object.fromEntries(lists), queue_count: status.queues.length };
       },
     });
     host.routes(async () => [
@@ -62,3 +69,46 @@ export const migration: BuiltIn = {
     ]);
   },
 };
+
+function follow({ metadata: { view }, broker }: ServedNode, relays: Relays): void {
+  const access = stored(view, 'access');
+  const doors = new Map<string, Door>();
+  const backlogs = new Map<string, ReadonlySet<string> | 'all'>();
+  for (const [vhost, progress] of access === null ? [] : allStored(view, 'progress')) {
+    const door = doorOf(progress, access!.targets);
+    if (door !== null) doors.set(vhost, door);
+    else if (isHolding(progress)) backlogs.set(vhost, progress.held === 'all' ? 'all' : new Set(progress.held));
+  }
+  broker.peerAlarms.awaitBacklogs(backlogs);
+  relays.set(doors);
+}
+
+function cutovers(node: ServedNode): readonly TaskPlan[] {
+  const { view } = node.metadata;
+  const access = stored(view, 'access');
+  if (access === null) return [];
+  return [...allStored(view, 'wish')]
+    .filter(([vhost, { side }]) => side === 'warren' || stored(view, 'progress', vhost)?.phase !== 'relaying')
+    .map(([vhost, wish]) => ({
+      kind: MIGRATION,
+      vhost,
+      name: 'cutover',
+      config: [access, wish],
+      run: async (task) => new (await import('./cutover.ts')).Cutover(node, task, access, wish).run(),
+    }));
+}
+
+function bridges({ metadata: { view } }: ServedNode): readonly TaskPlan[] {
+  const bridging = stored(view, 'state');
+  if (bridging === null || bridging.phase === 'ending') return [];
+  const config = { amqpUrl: bridging.amqpUrl, mayImpersonate: bridging.mayImpersonate };
+  // A new phase does not restart the tasks, which would repeat the messages in flight.
+  const phase = () => stored(view, 'state')?.phase ?? 'ending';
+  return bridging.queues.map(({ vhost, name }) => ({
+    kind: MIGRATION,
+    vhost,
+    name,
+    config,
+    run: async (task) => (await import('./bridge.ts')).runBridge(task, config, phase),
+  }));
+}

@@ -17,7 +17,7 @@ import {
 } from '../../../cluster/metadata/subscription-queue.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
-import type { Definitions } from './review.ts';
+import type { Definitions } from './items.ts';
 
 const OPTIONS_ARGUMENT = 'x-mqtt-subscription-opts';
 const RECORDS_PER_STEP = 256;

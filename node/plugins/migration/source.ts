@@ -1,10 +1,11 @@
-/** Reads the old broker through its management API, and counts its queues with amqplib. Each fault is one sentence. */
+/** Reads and changes the old broker through its management API, and counts its queues with amqplib. Each fault is one sentence. */
 import { type ChannelModel, connect } from 'amqplib';
 import { errorText } from '../../../proto/base/error-text.ts';
-import { HttpClient } from '../../access/backends/http-client.ts';
+import { HttpClient, type HttpRequest } from '../../access/backends/http-client.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
+import { type Definitions, type Item, keyIn } from './items.ts';
 import { keyOf, OWN_PREFIX, type QueueName, textOf } from './plan.ts';
 
 const CONNECT_MS = 5000;
@@ -16,15 +17,24 @@ export class MigrationFault extends Error {}
 /** The port is not that of a management API, or the API lacks a plugin. */
 export class UnknownRoute extends MigrationFault {}
 
+/** The old broker has accepted our login, but not a connection to a virtual host. */
+export class ClosedVhost extends MigrationFault {}
+
 export interface SourceQueue extends QueueName {
   readonly type?: string;
   readonly exclusive?: boolean;
   readonly auto_delete?: boolean;
   readonly arguments?: Readonly<Record<string, unknown>>;
+  /** The other fields are statistics, which lag by some seconds. */
+  readonly state?: string;
+  readonly policy?: string | null;
   readonly effective_policy_definition?: Readonly<Record<string, unknown>>;
-  readonly exclusive_consumer_tag?: string | null;
+  readonly consumers?: number;
   readonly messages?: number;
-  readonly message_stats?: { readonly get?: number; readonly get_no_ack?: number };
+  readonly message_bytes?: number;
+  readonly messages_ready?: number;
+  readonly messages_unacknowledged?: number;
+  readonly messages_delayed?: number;
 }
 
 export interface SourceExchange extends QueueName {
@@ -32,39 +42,24 @@ export interface SourceExchange extends QueueName {
   readonly messages_delayed?: number;
 }
 
-export type Application = {
+interface ListedConnection {
+  /** Begins with the address and port of the client. */
   readonly name: string;
-  readonly user: string;
-  readonly vhost: string;
-  readonly host: string;
-  readonly protocol: string;
-  readonly connections: number;
-};
-
-export interface ListedConnection {
   readonly user?: string;
   readonly vhost?: string;
-  readonly peer_host?: string;
   readonly protocol?: string;
-  readonly client_properties?: { readonly connection_name?: string; readonly product?: string };
+  readonly auth_mechanism?: string;
+  readonly ssl_login_name?: string;
+  readonly client_properties?: Readonly<Partial<Record<'connection_name' | 'product' | 'client_id', string>>>;
 }
 
-export function applicationsOf(connections: readonly ListedConnection[]): readonly Application[] {
-  const all = new Map<string, Application>();
-  for (const { user = '', vhost = '', peer_host: host = '', protocol = '', client_properties: client } of connections) {
-    const name = String(client?.connection_name ?? client?.product ?? 'unnamed').slice(0, 100);
-    const key = JSON.stringify([name, user, vhost, host, protocol]);
-    all.set(key, {
-      name,
-      user,
-      vhost,
-      host: String(host),
-      protocol,
-      connections: (all.get(key)?.connections ?? 0) + 1,
-    });
-  }
-  return [...all.values()];
-}
+export type SourceConnection = Readonly<Record<'name' | 'user' | 'vhost' | 'host' | 'protocol', string>> & {
+  readonly port: number;
+  readonly hasCertificateLogin: boolean;
+};
+
+const QUEUE_COLUMNS = `vhost,name,type,exclusive,auto_delete,arguments,state,policy,effective_policy_definition,consumers,\
+messages,message_bytes,messages_ready,messages_unacknowledged,messages_delayed`;
 
 export class Source {
   readonly url: URL;
@@ -90,9 +85,14 @@ export class Source {
   }
 
   async get<Answer>(path: string): Promise<Answer> {
+    return (await this.send('GET', path)) as Answer;
+  }
+
+  async send(method: HttpRequest['method'], path: string, content?: object): Promise<unknown> {
     const { shown, user, authorization } = this;
-    const request = { url: new URL(`${shown}/api/${path}`), headers: { authorization, connection: 'close' } };
-    const { status, text } = await this.http.send({ method: 'GET', body: null, ...request }).catch((error: Error) => {
+    const headers = { authorization, connection: 'close', 'content-type': 'application/json' };
+    const request = { method, url: new URL(`${shown}/api/${path}`), headers, body: JSON.stringify(content) ?? null };
+    const { status, text } = await this.http.send(request).catch((error: Error) => {
       const remedy = 'check the host and the port, and that the plugin rabbitmq_management is enabled there';
       throw new MigrationFault(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
     });
@@ -106,6 +106,10 @@ export class Source {
       throw new MigrationFault(`${shown} refuses the login: the user '${user}' ${limit}.`);
     }
     if (status >= 500) throw new MigrationFault(`${shown} has answered /api/${path} with status ${status}: try again.`);
+    if (method !== 'GET') {
+      if (status < 300 || (status === 404 && method === 'DELETE')) return null;
+      throw new MigrationFault(`${shown} refuses to change /api/${path}: ${text.slice(0, 500)}`);
+    }
     try {
       if (status === 200) return JSON.parse(text);
     } catch {
@@ -120,16 +124,53 @@ export class Source {
     throw new MigrationFault(`${this.shown} has answered /api/${path} with something that is not a list.`);
   }
 
-  async connections(): Promise<{ readonly ownCount: number; readonly applications: readonly Application[] }> {
-    const all = await this.list<ListedConnection>(
-      'connections?columns=user,vhost,peer_host,protocol,client_properties',
-    );
-    // A broker without statistics lists no names.
-    const others = all.filter(({ user, client_properties: client }) =>
-      client === undefined ? user !== this.user : !String(client.connection_name).startsWith(OWN_PREFIX),
-    );
-    return { ownCount: all.length - others.length, applications: applicationsOf(others) };
+  /** @param vhost null for all */
+  async definitions(vhost: string | null = null): Promise<Definitions> {
+    if (vhost === null) return this.get('definitions');
+    const { exchanges = [], queues = [], bindings = [] } = await this.get<Definitions>(pathOf('definitions', vhost));
+    const within = <Each>(all: readonly Each[]) => all.map((each) => ({ ...each, vhost }));
+    return { exchanges: within(exchanges), queues: within(queues), bindings: within(bindings) };
   }
+
+  queues(): Promise<readonly SourceQueue[]> {
+    return this.list(`queues?columns=${QUEUE_COLUMNS}`);
+  }
+
+  /** Unlike the list with statistics, this one is up to date. */
+  async tracked(vhost: string | null = null): Promise<readonly ListedConnection[]> {
+    const all = await this.list<ListedConnection>('connections?disable_stats=true');
+    return all.filter((connection) => vhost === null || connection.vhost === vhost);
+  }
+
+  async connections(): Promise<readonly SourceConnection[]> {
+    const columns = 'name,protocol,auth_mechanism,ssl_login_name,client_properties';
+    const described = await this.list<ListedConnection>(`connections?columns=${columns}`);
+    const details = new Map(described.map((connection) => [connection.name, connection]));
+    return (await this.tracked()).map(({ name, user = '', vhost = '' }) => {
+      const { protocol = '', auth_mechanism, ssl_login_name, client_properties: client } = details.get(name) ?? {};
+      const [, host = '', port] = /^\[?(.*?)\]?:(\d+) ->/.exec(name) ?? [];
+      const hasCertificateLogin = auth_mechanism === 'EXTERNAL' || (ssl_login_name ?? 'none') !== 'none';
+      const shown = String(client?.connection_name ?? client?.client_id ?? client?.product ?? 'unnamed');
+      return { name: shown, user, vhost, host, port: Number(port), protocol, hasCertificateLogin };
+    });
+  }
+
+  /** Deletes a permission, a policy or a binding. */
+  async remove({ kind, key, json }: Item): Promise<void> {
+    const { vhost, name, user, exchange, source, destination, destination_type: type } = json;
+    if (kind === 'bindings') {
+      const path = pathOf('bindings', vhost, 'e', source, String(type)[0], destination);
+      const found = (await this.list<Record<string, unknown>>(path)).find((it) => keyIn(kind, it) === key);
+      if (found !== undefined) await this.send('DELETE', pathOf(path, found['properties_key']));
+    } else if (kind === 'permissions') await this.send('DELETE', pathOf(kind, vhost, user));
+    else if (kind === 'topic_permissions')
+      await this.send('DELETE', pathOf('topic-permissions', vhost, user, exchange));
+    else await this.send('DELETE', pathOf(kind === 'policies' ? kind : 'operator-policies', vhost, name));
+  }
+}
+
+export function pathOf(start: string, ...names: readonly unknown[]): string {
+  return [start, ...names.map((name) => encodeURIComponent(String(name)))].join('/');
 }
 
 function credentialsOf({ username, password }: URL): string | null {
@@ -140,69 +181,67 @@ function credentialsOf({ username, password }: URL): string | null {
   }
 }
 
-/** Calls `use` with a connection to each virtual host of the objects. */
-export async function inVhosts<Item extends QueueName>(
-  amqpUrl: string,
-  objects: readonly Item[],
-  use: (connection: ChannelModel, objects: readonly Item[]) => Promise<void> | void,
-): Promise<void> {
+/** Calls `use` with a connection to a virtual host. */
+export async function inVhost(amqpUrl: string, vhost: string, use: (connection: ChannelModel) => Promise<void> | void) {
   const { shown, host, port, isTls, user, password, query } = parseUri(amqpUrl);
   const hostname = host ?? '';
-  for (const vhost of new Set(objects.map((each) => each.vhost))) {
-    const address = { protocol: isTls ? 'amqps' : 'amqp', hostname, port, username: user, password, heartbeat: 10 };
-    const options = { timeout: CONNECT_MS, noDelay: true, clientProperties: { connection_name: OWN_PREFIX } };
-    let connection: ChannelModel;
-    try {
-      const tls = isTls ? await tlsOptionsOf(hostname, query) : {};
-      connection = await connect({ ...address, vhost: encodeURIComponent(vhost) }, { ...tls, ...options });
-    } catch (error) {
-      const text = errorText(error);
-      if (text.includes('ACCESS')) throw new MigrationFault(`${shown} refuses the user '${user}' or its password.`);
-      if (text.includes('ConnectionOpenOk')) throw lacksPermissions(user, vhost);
-      throw new MigrationFault(
-        `Cannot reach the AMQP port ${shown} (${text}): open it, or name another with --amqp-url.`,
+  const address = { protocol: isTls ? 'amqps' : 'amqp', hostname, port, username: user, password, heartbeat: 10 };
+  const options = { timeout: CONNECT_MS, noDelay: true, clientProperties: { connection_name: OWN_PREFIX } };
+  let connection: ChannelModel;
+  try {
+    const tls = isTls ? await tlsOptionsOf(hostname, query) : {};
+    connection = await connect({ ...address, vhost: encodeURIComponent(vhost) }, { ...tls, ...options });
+  } catch (error) {
+    const text = errorText(error);
+    if (text.includes('ACCESS')) throw new MigrationFault(`${shown} refuses the user '${user}' or its password.`);
+    if (text.includes('ConnectionOpenOk')) {
+      throw new ClosedVhost(
+        `${shown} refuses the user '${user}' in '${vhost}': check its permissions and max-connections.`,
       );
     }
-    connection.on('error', () => {}); // the calls are rejected too
-    try {
-      await use(
-        connection,
-        objects.filter((each) => each.vhost === vhost),
-      );
-    } catch (error) {
-      throw error instanceof MigrationFault ? error : new MigrationFault(`${shown}: ${errorText(error)}`);
-    } finally {
-      await connection.close().catch(() => {}); // it may be lost already
-    }
+    throw new MigrationFault(
+      `Cannot reach the AMQP port ${shown} (${text}): open it, or name another with --amqp-url.`,
+    );
+  }
+  connection.on('error', () => {}); // the calls are rejected too
+  try {
+    await use(connection);
+  } catch (error) {
+    throw error instanceof MigrationFault ? error : new MigrationFault(`${shown}: ${errorText(error)}`);
+  } finally {
+    await connection.close().catch(() => {}); // it may be lost already
   }
 }
 
-export function lacksPermissions(user: string, vhost: string): MigrationFault {
-  const remedy = `rabbitmqctl set_permissions -p '${vhost}' '${user}' '.*' '.*' '.*'`;
-  return new MigrationFault(
-    `The user '${user}' lacks permissions in '${vhost}' on the old broker: run ${remedy} there.`,
-  );
-}
-
-export async function channelOf(connection: ChannelModel) {
+async function channelOf(connection: ChannelModel) {
   return (await connection.createChannel()).on('error', () => {}); // the calls are rejected too
 }
 
-/** Returns the ready messages by `keyOf`. The management API would lag by some seconds. */
+/**
+ * Returns the ready messages by `keyOf`. The management API would lag by some seconds. Omits a virtual host whose
+ * `max-connections` leaves no room.
+ */
 export async function countReady(amqpUrl: string, queues: readonly QueueName[]): Promise<ReadonlyMap<string, number>> {
   const counts = new Map<string, number>();
-  await inVhosts(amqpUrl, queues, async (connection, own) => {
-    let channel = await channelOf(connection);
-    for (const queue of own) {
-      try {
-        counts.set(keyOf(queue), (await channel.checkQueue(queue.name)).messageCount);
-      } catch (error) {
-        if (!errorText(error).includes('no queue')) {
-          throw new MigrationFault(`The queue ${textOf(queue)} of the old broker does not answer: ${errorText(error)}`);
+  for (const vhost of new Set(queues.map((queue) => queue.vhost))) {
+    await inVhost(amqpUrl, vhost, async (connection) => {
+      let channel = await channelOf(connection);
+      for (const queue of queues.filter((each) => each.vhost === vhost)) {
+        try {
+          counts.set(keyOf(queue), (await channel.checkQueue(queue.name)).messageCount);
+        } catch (error) {
+          if (!errorText(error).includes('no queue')) {
+            throw new MigrationFault(
+              `The queue ${textOf(queue)} of the old broker does not answer: ${errorText(error)}`,
+            );
+          }
+          counts.set(keyOf(queue), 0);
+          channel = await channelOf(connection);
         }
-        channel = await channelOf(connection);
       }
-    }
-  });
+    }).catch((error: unknown) => {
+      if (!(error instanceof ClosedVhost)) throw error;
+    });
+  }
   return counts;
 }

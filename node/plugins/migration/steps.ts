@@ -1,78 +1,67 @@
-/** The steps of a migration. Their only state is one parameter, so any node can run or repeat each of them. */
+/** The steps of a migration. They only read and change its stored state, so any node can run or repeat each of them. */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
-import type { Cell, TableKind } from '../../admin/operations.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { OperationCall } from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
-import { check, type Report } from './check.ts';
-import { type Direction, keyOf, MIGRATION, OWN_PREFIX, PARAMETER, type Plan, type QueueName } from './plan.ts';
-import { isStream } from './review.ts';
+import { accessTo, type Checked, check, type GivenUrls, type Report } from './check.ts';
+import { Copy } from './copy.ts';
+import { Ender, type Ending, type EndRequest } from './ending.ts';
+import { isSession, itemsOf, typeOf } from './items.ts';
 import {
-  type Application,
-  applicationsOf,
-  channelOf,
-  countReady,
-  inVhosts,
-  MigrationFault,
-  Source,
-  type SourceExchange,
-  type SourceQueue,
-} from './source.ts';
+  type Access,
+  allStored,
+  type QueueName,
+  RELAYING,
+  SWITCHED,
+  stored,
+  storing,
+  textOf,
+  type Wish,
+} from './plan.ts';
+import type { Relays } from './relay/relays.ts';
+import { findingOf, isDelayQueue } from './review.ts';
+import { MigrationFault, Source } from './source.ts';
+import { accessOf, type Status, statusOf } from './status.ts';
+import { clientsOfWarren } from './usage.ts';
 
-/** The wait for the tasks to close their connections: this many times, for this long. */
-const ATTEMPTS_MAX = 50;
-const RETRY_MS = 200;
-/** RabbitMQ lists a new connection only with its next statistics, by default within 5 s. */
-const LISTED_MS = 6000;
-const LEFT_MAX = 100;
-const COUNTS = ['on_source', 'on_warren', 'consumers_on_source', 'consumers_on_warren', 'rate'] as const;
+const DELAY_QUEUES_MAX = 1000;
+const UNAVAILABLE = ['down', 'crashed', 'stopped', 'minority'];
+const POLL_MS = 100;
+/** A call waits this long for the tasks. A forced one gives up when no message has moved meanwhile. */
+const WAIT_MS = 2000;
+const FORCED_MS = 10_000;
+const PLAIN: Wish = { side: 'warren', isOrdered: true, isForced: false, delayQueues: [] };
 
-export type QueueStatus = Readonly<Record<(typeof COUNTS)[number] | 'moved' | 'progress', number>> & {
-  readonly vhost: string;
-  readonly name: string;
-  readonly direction: Direction;
-  readonly seconds_left: number | null;
-  readonly error: string | null;
-};
-
-export type Status = {
-  readonly phase: Plan['phase'] | 'none';
-  readonly source: string | null;
-  readonly source_error: string | null;
-  /** Those with the most messages left come first. */
-  readonly queues: readonly QueueStatus[];
-  readonly applications: readonly Application[];
-};
-
-/** The remaining applications and messages: on the old broker for `finish`, and on Warren for `abort`. */
-export interface Left {
-  readonly applications: readonly Application[];
-  readonly waiting: readonly (QueueName & { readonly messages: number })[];
-}
-
-export interface Ending extends Left {
-  readonly state: 'none' | 'running' | 'ended';
+export interface StepInput extends Readonly<Record<`${keyof GivenUrls}_url` | 'only_vhost', string | null>> {
+  readonly step: string;
+  readonly url: string;
+  readonly force: boolean;
+  readonly unordered: boolean;
 }
 
 export class Steps {
   private readonly node: ServedNode;
+  private readonly relays: Relays;
 
-  constructor(node: ServedNode) {
+  constructor(node: ServedNode, relays: Relays) {
     this.node = node;
+    this.relays = relays;
   }
 
-  async run(
-    { step, url, amqp_url, force }: { step: string; url: string; amqp_url: string | null; force: boolean },
-    call: OperationCall,
-  ): Promise<Report | Ending> {
+  async run(input: StepInput, call: OperationCall): Promise<Report | Ending> {
+    const { step, url, only_vhost: vhost, force: isForced, unordered } = input;
+    const given = { amqp: input.amqp_url, mqtt: input.mqtt_url, stomp: input.stomp_url };
     try {
-      if (step === 'check') return (await check(this.node, this.sourceAt(url), amqp_url)).report;
-      if (step === 'start') return await this.start(url, amqp_url);
-      if (step === 'finish' || step === 'abort') return await this.end(step === 'abort', force);
-      throw new MigrationFault('step: expected check, start, finish or abort');
+      await this.node.metadata.catchUp();
+      if (step === 'check') return await this.check(url, given);
+      if (step === 'start') return await this.start(url, given);
+      if (step !== 'finish' && step !== 'abort')
+        throw new MigrationFault('step: expected check, start, finish or abort');
+      return await this.end({ side: step === 'abort' ? 'source' : 'warren', vhost, isForced, isOrdered: !unordered });
     } catch (error) {
       if (error instanceof MigrationFault) call.refuse(error.message);
       if (!(error instanceof AdminRefusal)) throw error;
@@ -82,159 +71,203 @@ export class Steps {
     }
   }
 
-  async status(): Promise<Status> {
-    const { plan } = this;
-    if (plan === null) return { phase: 'none', source: null, source_error: null, queues: [], applications: [] };
-    const source = this.sourceAt(plan.url);
-    const [tasks, connected] = await Promise.all([
-      this.node.operations.tasks.list({ kind: MIGRATION }),
-      source.connections().then(
-        ({ applications }) => ({ applications, source_error: null }),
-        (error: Error) => ({ applications: [], source_error: error.message }),
-      ),
-    ]);
-    const backlogs = new Map(plan.queues.map((queue) => [keyOf(queue), queue.backlog]));
-    const side = plan.phase === 'returning' ? 'on_warren' : 'on_source';
-    const queues = tasks.map(({ vhost, name, state, lastError, counters, gauges, detail = {} }): QueueStatus => {
-      const backlog = backlogs.get(keyOf({ vhost, name })) ?? 0;
-      const known = { on_source: backlog, on_warren: 0, consumers_on_source: 0, consumers_on_warren: 0, rate: 0 };
-      for (const count of COUNTS) known[count] = Number(detail[count] ?? known[count]);
-      const direction = (detail['direction'] ?? 'none') as Direction;
-      const [left, moved] = [known[side], counters['forwarded'] ?? 0];
-      const isLeaving = known.rate > 0 && direction === (side === 'on_source' ? 'to_warren' : 'to_source');
-      return {
-        vhost,
-        name,
-        direction,
-        ...known,
-        moved,
-        progress: left === 0 ? 1 : 1 - left / Math.max(backlog, left + (isLeaving ? moved : 0)),
-        seconds_left: left === 0 ? 0 : isLeaving ? Math.ceil(left / known.rate) : null,
-        error: state !== 'running' || gauges['blocked'] === 1 ? lastError : null,
-      };
-    });
-    return { phase: plan.phase, source: source.shown, ...connected, queues: queues.sort((a, b) => b[side] - a[side]) };
+  status(): Promise<Status> {
+    return statusOf(this.node, this.relays);
   }
 
-  private get plan(): Plan | null {
-    const row = this.node.metadata.view.get('parameters', rowKey(PARAMETER.component, PARAMETER.vhost, PARAMETER.name));
-    return (row?.value ?? null) as Plan | null;
+  /** Without a URL, checks the broker of the running migration. */
+  private async check(url: string, given: GivenUrls): Promise<Report> {
+    const access = (url === '' && accessOf(this.node)) || (await accessTo(this.node, this.sourceAt(url), given));
+    return (await check(this.node, this.sourceAt(access.url), access)).report;
+  }
+
+  private async start(url: string, given: GivenUrls): Promise<Report> {
+    const { node } = this;
+    const { view } = node.metadata;
+    const source = this.sourceAt(url);
+    for (const feature of ['broker_links', 'relayed_clients'] as const) {
+      if (hasFeature(view, feature)) continue;
+      throw new MigrationFault(`A migration needs the feature '${feature}': upgrade all nodes first.`);
+    }
+    const running = accessOf(node);
+    const other = running === null ? source.shown : this.sourceAt(running.url).shown;
+    if (other !== source.shown)
+      throw new MigrationFault(`A migration from ${other} is running: finish or abort it first.`);
+    const access = await accessTo(node, source, given);
+    if (running === null && stored(view, 'source') !== source.shown) {
+      const kinds = ['progress', 'copied'] as const;
+      await this.store(kinds.flatMap((kind) => [...allStored(view, kind).keys()].map((id) => storing(kind, id, null))));
+    }
+    const checked = await check(node, source, access);
+    await this.copy(source, access, checked);
+    const shadowed = findingOf(
+      'differs',
+      this.withOtherPolicy(checked).map(({ text }) => text),
+      'These queues have another policy in Warren. Only one policy applies to a queue.',
+      'Give the policies different priorities, or merge their keys.',
+    );
+    return { ...checked.report, findings: [...shadowed, ...checked.report.findings] };
+  }
+
+  /** Begins to relay the new virtual hosts, and copies the definitions of all that the old broker still serves. */
+  private async copy(source: Source, access: Access, { vhosts, items, live }: Checked): Promise<void> {
+    const { node } = this;
+    const { view } = node.metadata;
+    const bridging = stored(view, 'state');
+    const commands = [storing('access', '', access), storing('source', '', source.shown)];
+    for (const vhost of bridging === null ? vhosts : []) {
+      const progress =
+        stored(view, 'progress', vhost) ?? ((await this.isSwitched(source, vhost)) ? SWITCHED : RELAYING);
+      if (stored(view, 'progress', vhost) === null) commands.push(storing('progress', vhost, progress));
+      if (progress.phase !== 'serving' || stored(view, 'wish', vhost) !== null) continue;
+      commands.push(storing('wish', vhost, PLAIN));
+    }
+    // A client that Warren served before its virtual host is relayed would leave messages here.
+    if (bridging === null) await this.store(commands);
+    // The policies come first, so that each queue has its replicas before its first message.
+    await new Copy(node, null, items).toWarren();
+    const lasting = items.filter(({ kind, json }) => kind !== 'queues' || json['auto_delete'] !== true);
+    for (const vhost of vhosts) {
+      if (stored(view, 'progress', vhost)?.phase !== 'closing') await new Copy(node, vhost, lasting).toWarren();
+    }
+    if (bridging === null) return;
+    const moved = live.filter(
+      (it) => !(it.exclusive || it.auto_delete || isSession(it.name) || typeOf(it) === 'stream'),
+    );
+    await this.store([
+      storing('state', '', { ...bridging, queues: moved.map(({ vhost, name }) => ({ vhost, name })) }),
+    ]);
+  }
+
+  /** Recognises a virtual host whose migration has left no record: it has all its queues and clients on Warren. */
+  private async isSwitched(source: Source, vhost: string): Promise<boolean> {
+    const { node } = this;
+    if ((await clientsOfWarren(node, vhost)).length === 0 || (await source.tracked(vhost)).length > 0) return false;
+    const queues = itemsOf(await source.definitions(vhost)).filter(({ kind }) => kind === 'queues');
+    const exists = (name: unknown) => node.metadata.view.get('queues', rowKey(vhost, String(name))) !== null;
+    return queues.length > 0 && queues.every(({ json }) => exists(json['name']));
+  }
+
+  /** `isTie` is true if both policies come from the old broker, which chooses otherwise between equal priorities. */
+  private withOtherPolicy({ live, items }: Checked) {
+    const { metadata, policies } = this.node;
+    return live.flatMap((queue) => {
+      const { vhost, name, policy } = queue;
+      const row = metadata.view.get('queues', rowKey(vhost, name));
+      const here = row === null ? null : policies.namesOfQueue(row).policy;
+      if (!policy || here === null || here.name === policy) return [];
+      const isCopy = items.some((it) => it.kind === 'policies' && it.vhost === vhost && it.json['name'] === here.name);
+      const isTie = isCopy && metadata.view.get('policies', rowKey(vhost, policy))?.priority === here.priority;
+      return [{ vhost, isTie, text: `${textOf(queue)} ('${here.name}' instead of '${policy}')` }];
+    });
+  }
+
+  /** Hands virtual hosts to one broker, and ends the migration when nothing is left on the other. */
+  private async end(request: EndRequest): Promise<Ending> {
+    const { node } = this;
+    const access = accessOf(node);
+    if (access === null) return { state: 'none', applications: [], waiting: [] };
+    const source = this.sourceAt(access.url);
+    const ender = new Ender(node, this.relays, source, access, request);
+    const errors: string[] = [];
+    const tolerated = (error: unknown): null => {
+      if (!request.isForced || !(error instanceof MigrationFault)) throw error;
+      if (!errors.includes(error.message)) errors.push(error.message);
+      return null;
+    };
+    if (stored(node.metadata.view, 'state') !== null) {
+      if (request.vhost !== null) throw new MigrationFault('This migration began before version 0.10: expected no -p.');
+      const left = await this.takeOverBridges(request, source, access, ender).catch(tolerated);
+      if (left !== null) return { state: 'running', ...left };
+    } else {
+      const prepared = await this.prepare(request, source, access, ender).catch(tolerated);
+      if (prepared?.refusal && !request.isForced) return prepared.refusal;
+      await this.storeWishes(request, ender.vhosts(), prepared?.delayQueues ?? []);
+    }
+    const before = await ender.inTasks();
+    const endMs = performance.now() + (request.isForced ? FORCED_MS : WAIT_MS);
+    let now = before;
+    for (; !now.isIdle && performance.now() < endMs; now = await ender.inTasks()) await delay(POLL_MS);
+    const isStalled = request.isForced && now.messages >= before.messages && now.moved === before.moved;
+    if (!now.isIdle && !isStalled)
+      return { state: 'running', applications: [], waiting: now.waiting, errors: now.errors };
+    const left = (await ender.left().catch(tolerated)) ?? { applications: [], waiting: now.waiting };
+    // A message that a task has taken meanwhile is in neither count.
+    const isClean = left.applications.length + left.waiting.length === 0 && (await ender.inTasks()).isIdle;
+    if (!isClean && !request.isForced) return { state: 'running', ...left };
+    if (request.vhost !== null) return { state: 'switched', ...left, errors };
+    await ender.cleanUp().catch(tolerated);
+    await this.store(ender.lastCommands());
+    return { state: 'ended', ...left, errors };
+  }
+
+  /** Copies the definitions that can be copied beforehand, and finds what speaks against a cutover. No client notices it. */
+  private async prepare({ side }: EndRequest, source: Source, access: Access, ender: Ender) {
+    const { node } = this;
+    const turning = () => new Set(ender.vhosts().filter((vhost) => this.isTurning(vhost, side)));
+    if (turning().size === 0) return null;
+    if (side === 'source') {
+      const served = [...turning()].filter((it) => stored(node.metadata.view, 'progress', it)?.phase === 'serving');
+      if (served.length === 0) return null;
+      const all = await source.definitions();
+      await new Copy(node, null, itemsOf(all)).toSource(source, new Set(served), all.rabbit_version! < '4');
+      return null;
+    }
+    const checked = await check(node, source, access);
+    await this.copy(source, access, checked);
+    const [vhosts, clients] = [turning(), await ender.clients()];
+    const own = <Each extends { vhost: string }>(all: readonly Each[]) => all.filter(({ vhost }) => vhosts.has(vhost));
+    const [applications, live] = [own(clients.applications), own(checked.live)];
+    const errors = [
+      ...own(clients.relayed).flatMap(({ name, user, problem }) =>
+        problem ? `${name} (user '${user}'): ${problem}` : [],
+      ),
+      ...own(this.withOtherPolicy(checked)).flatMap(({ isTie, text }) => (isTie ? `${text}: equal priorities` : [])),
+      ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${textOf(it)} is ${it.state}`),
+    ];
+    const refusal: Ending = { state: 'running', applications, waiting: [], errors, is_refused: true };
+    return { refusal: applications.length + errors.length > 0 && refusal, delayQueues: live.filter(isDelayQueue) };
+  }
+
+  /** A changed wish restarts its task, so a repeated command changes it only to give up the order. */
+  private async storeWishes(request: EndRequest, vhosts: readonly string[], delayQueues: readonly QueueName[]) {
+    const { side, isOrdered, isForced } = request;
+    for (const vhost of vhosts) {
+      const givesUpOrder = !isOrdered && stored(this.node.metadata.view, 'wish', vhost)?.isOrdered === true;
+      if (!this.isTurning(vhost, side) && !givesUpOrder) continue;
+      const names = delayQueues.filter((queue) => queue.vhost === vhost).map(({ name }) => name);
+      await this.store([
+        storing('wish', vhost, { side, isOrdered, isForced, delayQueues: names.slice(0, DELAY_QUEUES_MAX) }),
+      ]);
+    }
+  }
+
+  private isTurning(vhost: string, side: Wish['side']): boolean {
+    return (stored(this.node.metadata.view, 'wish', vhost)?.side ?? 'source') !== side;
+  }
+
+  /** When the bridges of an older migration have nothing left, the tasks of a cutover take what was in flight. */
+  private async takeOverBridges({ side, isForced }: EndRequest, source: Source, access: Access, ender: Ender) {
+    const { node } = this;
+    const bridging = stored(node.metadata.view, 'state')!;
+    const phase = side === 'warren' ? 'moving' : 'returning';
+    if (bridging.phase !== phase) await this.store([storing('state', '', { ...bridging, phase })]);
+    const left = await ender.left();
+    if (!isForced && left.applications.length + left.waiting.length > 0) return left;
+    await new Copy(node, null, itemsOf(await source.definitions())).adopt();
+    const progress = { phase: side === 'warren' ? 'serving' : 'returning', held: [] } as const;
+    await this.store([
+      ...[storing('state', '', null), storing('access', '', access), storing('source', '', source.shown)],
+      ...ender.vhosts().flatMap((it) => [storing('progress', it, progress), storing('wish', it, { ...PLAIN, side })]),
+    ]);
+    return null;
   }
 
   private sourceAt(url: string): Source {
     return new Source(url, this.node.config.values.definitionsTls);
   }
 
-  private async store(plan: Plan): Promise<void> {
-    await propose(this.node.metadata, { type: 'put-parameter', parameter: { ...PARAMETER, value: plan, user: '' } });
+  private async store(commands: readonly Command[]): Promise<void> {
+    if (commands.length > 0) await propose(this.node.metadata, { type: 'batch', commands });
   }
-
-  private async start(url: string, amqpUrl: string | null): Promise<Report> {
-    const { node, plan: running } = this;
-    const source = this.sourceAt(url);
-    if (!hasFeature(node.metadata.view, 'broker_links')) {
-      throw new MigrationFault("A migration needs the feature 'broker_links': upgrade all nodes first.");
-    }
-    const other = running === null ? source.shown : this.sourceAt(running.url).shown;
-    if (other !== source.shown)
-      throw new MigrationFault(`A migration from ${other} is running: finish or abort it first.`);
-    const { report, plan, copy } = await check(node, source, amqpUrl);
-    // The policies come first, so that each queue has its replicas before its first message.
-    for (const part of [{ ...copy, queues: [], bindings: [] }, copy]) {
-      await node.operations.definitions.import(JSON.stringify(part), { skipsUnsupported: true });
-    }
-    await this.store(plan);
-    return report;
-  }
-
-  /** Ends the migration if nothing is left on the old broker, or for `abort` on Warren. */
-  private async end(isAbort: boolean, isForced: boolean): Promise<Ending> {
-    const stored = this.plan;
-    let left: Left = { applications: [], waiting: [] };
-    if (stored === null) return { state: 'none', ...left };
-    const plan = { ...stored, phase: isAbort ? 'returning' : 'moving' } as const;
-    const source = this.sourceAt(plan.url);
-    const mayEnd = async (): Promise<boolean> => {
-      const { applications, waiting } = await (isAbort ? this.leftOnWarren() : leftOnSource(source, plan));
-      const most = waiting.filter(({ messages }) => messages > 0).sort((a, b) => b.messages - a.messages);
-      left = { applications: applications.slice(0, LEFT_MAX), waiting: most.slice(0, LEFT_MAX) };
-      return isForced || applications.length + most.length === 0;
-    };
-    if (stored.phase !== plan.phase) await this.store(plan);
-    try {
-      if (!(await mayEnd())) return { state: 'running', ...left };
-      // Messages in flight return to their queue when the tasks end, so only the second count is reliable.
-      await this.store({ ...plan, phase: 'ending' });
-      await delay(LISTED_MS);
-      await untilDisconnected(source);
-      if (!(await mayEnd())) {
-        await this.store(plan);
-        return { state: 'running', ...left };
-      }
-      await deleteOwnExchanges(source, plan);
-    } catch (error) {
-      if (!isForced || !(error instanceof MigrationFault)) {
-        if (this.plan?.phase === 'ending') await this.store(plan);
-        throw error;
-      }
-      this.node.log.warn(`the migration has ended without a clean-up of the old broker: ${error.message}`);
-    }
-    await propose(this.node.metadata, { type: 'delete-parameter', ...PARAMETER });
-    return { state: 'ended', ...left };
-  }
-
-  private async leftOnWarren(): Promise<Left> {
-    const waiting: Left['waiting'][number][] = [];
-    for (const { name: vhost } of [...this.node.metadata.view.rows('vhosts')]) {
-      for (const [name, messages] of await this.rows('queues', vhost, ['name', 'messages'])) {
-        if (typeof messages !== 'number') throw new MigrationFault(`The queue '${name}' is down: start its node.`);
-        waiting.push({ vhost, name: String(name), messages });
-      }
-    }
-    const connections = (await this.rows('connections', '', ['peer_host', 'user', 'vhost']))
-      .map((row) => row.map(String) as [string, string, string])
-      .filter(([host]) => host !== 'task')
-      .map(([peer_host, user, vhost]) => ({ peer_host, user, vhost }));
-    return { waiting, applications: applicationsOf(connections) };
-  }
-
-  private async rows(kind: TableKind, owner: string, columns: readonly string[]): Promise<(readonly Cell[])[]> {
-    const table = this.node.operations.tables.list(kind, owner, columns, 'all');
-    const rows: (readonly Cell[])[] = [];
-    for await (const row of table.rows) rows.push(row);
-    if (table.notes.length > 0) throw new MigrationFault(`Warren cannot count what is left: ${table.notes.join(' ')}`);
-    return rows;
-  }
-}
-
-async function leftOnSource(source: Source, { amqpUrl }: Plan): Promise<Left> {
-  // A client that leaves after this list is in it. One that has left before has returned its messages.
-  const { applications } = await source.connections();
-  const all = await source.list<SourceQueue>('queues');
-  const queues = all.filter((queue) => queue.exclusive !== true && !isStream(queue));
-  const ready = await countReady(amqpUrl, queues);
-  const exchanges = await source.list<SourceExchange>('exchanges');
-  const counted = ({ vhost, name }: QueueName, messages = 0) => ({ vhost, name, messages });
-  const waiting = [
-    ...queues.map((queue) => counted(queue, ready.get(keyOf(queue)))),
-    ...all.filter(isStream).map((stream) => counted(stream, stream.messages)),
-    ...exchanges.map((exchange) => counted(exchange, exchange.messages_delayed)),
-  ];
-  return { applications, waiting };
-}
-
-async function untilDisconnected(source: Source): Promise<void> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    if ((await source.connections()).ownCount === 0) return;
-    await delay(RETRY_MS);
-  }
-  throw new MigrationFault(`${source.shown} still lists connections of the migration: repeat the command.`);
-}
-
-async function deleteOwnExchanges(source: Source, { amqpUrl }: Plan): Promise<void> {
-  const own = (await source.list<SourceExchange>('exchanges')).filter(({ name }) => name.startsWith(`${OWN_PREFIX}.`));
-  await inVhosts(amqpUrl, own, async (connection, exchanges) => {
-    const channel = await channelOf(connection);
-    for (const { name } of exchanges) await channel.deleteExchange(name);
-  });
 }

@@ -1,11 +1,18 @@
-/** Where a migration moves messages, and which definitions it copies. */
+/** Which definitions a migration copies, which connections are its own, and where the bridges of 0.8 move messages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { directionOf, UNUSED_MS } from '../../../node/plugins/migration/plan.ts';
-import { copyOf, findingsOf } from '../../../node/plugins/migration/review.ts';
+import { directionOf, UNUSED_MS } from '../../../node/plugins/migration/bridge.ts';
+import {
+  agreedBetween,
+  type Definitions,
+  differencesOf,
+  documentOf,
+  itemsOf,
+  labelOf,
+} from '../../../node/plugins/migration/items.ts';
+import { others } from '../../../node/plugins/migration/usage.ts';
 
 const vhost = '/';
-const hasUser = (name: string): boolean => name === 'guest';
 
 for (const [onSource, onWarren, unusedMs, phase, direction] of [
   [1, 0, 0, 'moving', 'to_source'],
@@ -21,61 +28,81 @@ for (const [onSource, onWarren, unusedMs, phase, direction] of [
   });
 }
 
-test('links, their objects, the identity of the cluster and users of Warren are not copied', () => {
-  const binding = (source: string, destination: string, destination_type: string) => ({
-    vhost,
-    source,
-    destination,
-    destination_type,
-  });
-  const all = {
-    users: [{ name: 'guest' }, { name: 'app' }],
-    global_parameters: ['cluster_name', 'internal_cluster_id', 'own'].map((name) => ({ name, value: 1 })),
-    parameters: ['shovel', 'federation-upstream', 'operator_policy'].map((name) => ({ vhost, name, component: name })),
-    policies: [
-      { vhost, name: 'linked', definition: { 'federation-upstream-set': 'all' } },
-      {
-        vhost,
-        name: 'placed',
-        definition: { 'ha-mode': 'nodes', 'ha-params': ['a', 'b'], 'federation-upstream': 'u' },
-      },
-    ],
-    exchanges: [
-      { vhost, name: 'orders', type: 'topic' },
-      { vhost, name: 'link', type: 'x-federation-upstream' },
-      { vhost, name: 'warren-migration.1', type: 'fanout' },
-    ],
-    queues: [
-      { vhost, name: 'jobs' },
-      { vhost, name: 'link', arguments: { 'x-internal-purpose': 'federation' } },
-      { vhost, name: 'mqtt-subscription-aqos1' },
-    ],
-    bindings: [
-      binding('orders', 'jobs', 'queue'),
-      binding('orders', 'link', 'exchange'),
-      binding('link', 'link', 'queue'),
-      binding('warren-migration.1', 'jobs', 'queue'),
-    ],
-  };
-  assert.deepEqual(copyOf(all, hasUser), {
-    vhosts: [],
-    permissions: [],
-    users: [{ name: 'app' }],
-    global_parameters: [{ name: 'own', value: 1 }],
-    parameters: [all.parameters[2]],
-    policies: [{ vhost, name: 'placed', definition: { 'ha-mode': 'exactly', 'ha-params': 2 } }],
-    exchanges: [all.exchanges[0]],
-    queues: [all.queues[0]],
-    bindings: [all.bindings[0]],
-  });
-  assert.deepEqual(
-    findingsOf(all, all.queues, hasUser).map(({ kind, names }) => `${kind} ${names.join(' ')}`),
-    [
-      "differs 'guest'",
-      "differs 'placed'",
-      "differs 'placed'",
-      "stays 'mqtt-subscription-aqos1'",
-      "stays 'shovel' 'federation-upstream' 'linked' 'placed' 'link'",
-    ],
-  );
+const policy = (length: number) => ({ policies: [{ vhost, name: 'p', definition: { 'max-length': length } }] });
+const user = { users: [{ name: 'u' }] };
+const permitted = { ...user, permissions: [{ vhost, user: 'u', configure: '', write: '', read: '.*' }] };
+const queue = (table = {}) => ({ queues: [{ vhost, name: 'q', durable: true, arguments: table }] });
+const bound = (table = {}) => ({
+  ...queue(table),
+  bindings: [{ vhost, source: 'amq.topic', destination: 'q', destination_type: 'queue' }],
 });
+const BINDING = "binding from 'amq.topic' to 'q'";
+
+/** What happened, then the definitions at the last copy, on the old broker and on Warren, then the differences. */
+const CASES: readonly (readonly [string, Definitions, Definitions, Definitions, object])[] = [
+  ['a new policy is copied', {}, policy(1), {}, { puts: ["policy 'p'"] }],
+  ['an equal policy is left alone', {}, policy(1), policy(1), {}],
+  ['a policy that Warren had before stays', {}, policy(1), policy(2), { kept: ["policy 'p'"] }],
+  ['a policy that only Warren has is not mentioned', {}, {}, policy(2), {}],
+  ['a change on the old broker is copied', policy(1), policy(2), policy(1), { puts: ["policy 'p'"] }],
+  ['a change on Warren stays', policy(1), policy(1), policy(2), { kept: ["policy 'p'"] }],
+  ['of two changes, the one on Warren stays', policy(1), policy(3), policy(2), { kept: ["policy 'p'"] }],
+  ['a deletion on the old broker is copied', policy(1), {}, policy(1), { removals: ["policy 'p'"] }],
+  ['a deletion does not undo a change on Warren', policy(1), {}, policy(2), { kept: ["policy 'p'"] }],
+  ['a deleted user does not return, nor its permission', permitted, permitted, {}, { kept: ["user 'u'"] }],
+  ['a binding that was deleted on Warren does not return', bound(), bound(), queue(), { kept: [BINDING] }],
+  [
+    'a deleted queue returns with its binding',
+    ...[bound(), bound(), {}],
+    { puts: ["queue 'q'", BINDING], restored: ["queue 'q'"] },
+  ],
+  [
+    'a queue with new arguments is declared and bound again',
+    ...[bound(), bound({ 'x-max-priority': 5 }), bound()],
+    { puts: ["queue 'q'", BINDING], removals: ["queue 'q'"] },
+  ],
+  [
+    'a queue that has become a quorum queue on Warren stays one',
+    ...[bound(), bound(), bound({ 'x-queue-type': 'quorum' })],
+    { kept: ["queue 'q'"] },
+  ],
+  ['the default type in the arguments is no change', {}, queue({ 'x-queue-type': 'classic' }), queue(), {}],
+] as never;
+
+for (const [fact, copied, old, warren, expected] of CASES) {
+  test(fact, () => {
+    const agreed = agreedBetween(itemsOf(copied), itemsOf(copied), new Map());
+    const always = () => true;
+    const differences = Object.entries(differencesOf(itemsOf(old), itemsOf(warren), agreed, always, always));
+    const labels = differences.filter(([, items]) => items.length > 0).map(([key, items]) => [key, items.map(labelOf)]);
+    assert.deepEqual(Object.fromEntries(labels), expected);
+  });
+}
+
+test('links and the identity of the cluster are not copied, and a policy keeps its keys of federation', () => {
+  const linked = { vhost, name: 'linked', pattern: '^a', priority: 9, 'apply-to': 'queues' };
+  const copy = documentOf(
+    itemsOf({
+      global_parameters: ['cluster_name', 'internal_cluster_id', 'own'].map((name) => ({ name, value: 1 })),
+      parameters: ['shovel', 'federation-upstream'].map((name) => ({ vhost, name, component: name })),
+      policies: [
+        { ...linked, definition: { 'ha-mode': 'nodes', 'ha-params': ['a', 'b'], 'federation-upstream': 'u' } },
+      ],
+    }),
+  );
+  assert.deepEqual(copy, {
+    global_parameters: [{ name: 'own', value: 1 }],
+    policies: [{ ...linked, definition: { 'ha-mode': 'exactly', 'ha-params': 2, 'federation-upstream': 'u' } }],
+  });
+});
+
+for (const [fact, listed, relayed, direct] of [
+  ['the port identifies a relayed connection', ['a:1', 'a:2'], ['a:2'], ['a:1']],
+  ['behind address translation, the user does', ['a:1', 'b:2'], ['b:9'], ['a:1']],
+  ['a relayed connection hides only one other', ['a:1', 'a:2', 'a:3'], ['a:1', 'a:9'], ['a:3']],
+] as const) {
+  test(fact, () => {
+    const parsed = (all: readonly string[]) => all.map((it) => ({ vhost, user: it[0]!, port: Number(it[2]) }));
+    assert.deepEqual(others(parsed(listed), parsed(relayed)), parsed(direct));
+  });
+}

@@ -59,7 +59,9 @@ export class Dialler {
         throw new Error('this node has no file descriptor left for clients');
       }
       const ends = endsOf(plain);
-      const stream = isTls ? await secured(plain, host, parseUri(targets.amqp).query) : plain;
+      const stream = isTls
+        ? await secured(plain, host, parseUri(targets.amqp).query, this.node.config.values.linkTls)
+        : plain;
       return new Upstream(new TcpClientSocket(stream, ends, () => {}));
     } catch (fault) {
       throw new Unreachable(errorText(fault));

@@ -183,7 +183,7 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher {
   /** Hot path. */
   private peerAlarmOf({ definition }: Stream): string | null {
     const { peerAlarms, topology } = this.client.context.parts.broker;
-    return peerAlarms.isAny ? peerAlarms.reasonFor(topology.queuesById.get(definition.id) ?? null) : null;
+    return peerAlarms.isAny ? peerAlarms.reasonFor(topology.queuesById.get(definition.id) ?? null, true) : null;
   }
 
   private unblock(): void {

@@ -1,0 +1,262 @@
+/**
+ * The task of one virtual host. It hands the virtual host to the broker of the `Wish`: it closes the clients, copies the
+ * definitions and moves the backlog. Each step can be repeated, and the stored `Progress` says where to continue.
+ */
+import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import { propose } from '../../admin/metadata-proposer.ts';
+import type * as api from '../../plugin-api/index.ts';
+import type { ServedNode } from '../../plugin-host/built-in.ts';
+import { Backlog, Backlogs, type Destination } from './backlogs.ts';
+import { Copy, topologyOnWarren } from './copy.ts';
+import { type Definitions, itemsOf, typeOf } from './items.ts';
+import {
+  type Access,
+  isHolding,
+  OWN_PREFIX,
+  type Progress,
+  type QueueName,
+  RELAYING,
+  SWITCHED,
+  stored,
+  storing,
+  type Wish,
+} from './plan.ts';
+import { adoptSessions, sessionsForSource } from './sessions.ts';
+import { pathOf, Source, type SourceQueue } from './source.ts';
+import { copyStream } from './streams.ts';
+import { clientsOfWarren } from './usage.ts';
+
+/** The wait for the closed connections to disappear. */
+const CLOSING_MS = 3000;
+const POLL_MS = 20;
+/** Above this number, the names of the held queues would not fit into a metadata command. */
+const HELD_MAX = 2000;
+const DESCRIBED_MAX = 500;
+const RATE_MS = 1000;
+
+export type CutoverDetail = {
+  readonly side: Wish['side'];
+  /** True if the last count has found nothing to move. */
+  readonly isIdle: boolean;
+  readonly queues: readonly (Readonly<Record<'moved' | 'left' | 'rate', number>> & {
+    readonly name: string;
+    readonly isStuck: boolean;
+    readonly fault: string | null;
+  })[];
+};
+
+export function returnExchangeOf(queue: string): string {
+  return `${OWN_PREFIX}.${createHash('sha256').update(queue).digest('hex').slice(0, 32)}`;
+}
+
+export class Cutover {
+  private readonly node: ServedNode;
+  private readonly task: api.Task;
+  private readonly access: Access;
+  private readonly wish: Wish;
+  private readonly source: Source;
+  /** The streams that are not copied yet. */
+  private readonly streams = new Map<string, { moved: number; left: number }>();
+  private sample = { atMs: 0, moved: new Map<string, number>(), rates: new Map<string, number>() };
+
+  constructor(node: ServedNode, task: api.Task, access: Access, wish: Wish) {
+    this.node = node;
+    this.task = task;
+    this.access = access;
+    this.wish = wish;
+    this.source = new Source(access.url, node.config.values.definitionsTls);
+  }
+
+  async run(): Promise<void> {
+    await this.node.metadata.catchUp();
+    const { phase } = this.progress;
+    if (this.wish.side === 'warren') return this.toWarren();
+    return phase === 'serving' || phase === 'returning' ? this.toSource() : this.store(RELAYING);
+  }
+
+  private async toWarren(): Promise<void> {
+    const { node, source, task } = this;
+    const { vhost } = task;
+    const isClosing = this.progress.phase !== 'serving';
+    // The first call also keeps the clients from being closed for a cutover that cannot follow.
+    if (!(await source.list<QueueName>('vhosts?columns=name')).some(({ name }) => name === vhost)) return this.skip();
+    if (isClosing) {
+      await this.store({ phase: 'closing', held: 'all' });
+      await this.untilSourceIsUnused();
+    }
+    const definitions = await source.definitions(vhost);
+    // Our user needs no permissions in a virtual host without queues.
+    if (definitions.queues?.length === 0) {
+      await new Copy(node, vhost, itemsOf(definitions)).toWarren();
+      return this.skip();
+    }
+    const old = await this.open(this.access.targets.amqp);
+    if (isClosing) {
+      await task.whenOwner();
+      await new Copy(node, vhost, itemsOf(await withoutDying(definitions, old))).toWarren();
+      await adoptSessions(node, vhost, definitions);
+    }
+    const exists = (queue: string): boolean => node.metadata.view.get('queues', rowKey(vhost, queue)) !== null;
+    const queues = (definitions.queues ?? []).filter(({ name }) => exists(name));
+    await this.move(queues, old, null, async (queue) => (exists(queue) ? { to: { queue }, change: () => ({}) } : null));
+  }
+
+  private async skip(): Promise<void> {
+    await this.store(SWITCHED);
+    this.describe([]);
+  }
+
+  private async toSource(): Promise<void> {
+    const { node, source, task, access } = this;
+    const { vhost } = task;
+    await source.definitions(vhost); // clients are not closed for a cutover that cannot follow
+    if (this.progress.phase === 'serving') await this.store({ phase: 'returning', held: 'all' });
+    if (this.progress.held === 'all') {
+      await this.until(async () => (await clientsOfWarren(node, vhost)).length === 0, CLOSING_MS);
+      await task.whenOwner();
+      const definitions = { old: await source.definitions(vhost), warren: topologyOnWarren(node, vhost) };
+      await new Copy(node, vhost, itemsOf(definitions.old)).toSource(source, new Set([vhost]));
+      const { queues, bindings } = sessionsForSource(node.metadata.view, vhost, definitions);
+      await source.send('POST', 'definitions', { queues, bindings });
+    }
+    const properties = access.mayImpersonate ? undefined : { userId: null };
+    const existing = new Set((await source.definitions(vhost)).queues?.map(({ name }) => name));
+    const queues = (topologyOnWarren(node, vhost).queues ?? []).filter(({ name }) => existing.has(name));
+    if (queues.length === 0) return this.store(RELAYING);
+    const old = await this.open(access.targets.amqp);
+    await this.move(queues, old, await this.open('amqp://'), async (queue) => {
+      // AMQP cannot put a message into one queue under the name of another exchange. This one leads only to the queue, and
+      // it stays, because Celery sends a retry to the exchange that the message names.
+      const exchange = returnExchangeOf(queue);
+      await old.call('exchange.declare', { exchange, type: 'fanout', durable: true });
+      await old.call('queue.bind', { queue, exchange });
+      const isDirect = (it: api.ForwardedMessage) => it.exchange === '' && it.routingKey === queue && !it.headers['CC'];
+      // A refused message would be overtaken by those that follow it.
+      const row = node.metadata.view.get('queues', rowKey(vhost, queue));
+      const given = queues.find(({ name }) => name === queue)?.arguments?.['x-overflow'];
+      const mayRefuse = String(
+        given ?? (row && node.policies.namesOfQueue(row).policy?.definition['overflow']),
+      ).startsWith('reject');
+      return {
+        to: old,
+        prefetch: mayRefuse ? 1 : undefined,
+        change: (it) => ({ exchange: isDirect(it) ? '' : exchange, properties }) as api.MessageChanges,
+      };
+    });
+  }
+
+  /** @param warren the local connection of the way back */
+  private async move(
+    queues: readonly SourceQueue[],
+    old: api.Broker,
+    warren: api.Broker | null,
+    destinationOf: (queue: string) => Promise<Destination | null>,
+  ): Promise<void> {
+    const { node, task, streams } = this;
+    const isReturning = warren !== null;
+    const [delayQueues, { held }] = [new Set(this.wish.delayQueues), this.progress];
+    const all: Backlog[] = [];
+    for (const queue of queues) {
+      const { name } = queue;
+      if (typeOf(queue) !== 'stream') all.push(new Backlog(name, queue.auto_delete === true, delayQueues.has(name)));
+      else if (held === 'all' || held.includes(name)) streams.set(name, { moved: 0, left: 0 });
+    }
+    const backlogs = new Backlogs(task, warren ?? old, all);
+    await backlogs.count();
+    task.after(0, async () => {
+      for (const name of [...streams.keys()]) {
+        const onProgress = (moved: number, left: number) => void streams.set(name, { moved, left });
+        const back = isReturning ? (await destinationOf(name))!.change : null;
+        await copyStream({ node, task, source: this.source, old, name, back, onProgress });
+        streams.delete(name);
+        await onCounts();
+      }
+    });
+    const onCounts = async (): Promise<void> => {
+      this.describe(all);
+      // On the way back, only the consumers that wait could make room in a full queue.
+      const isWaitedFor = (it: Backlog) =>
+        !it.isDone && this.wish.isOrdered && !(isReturning && it.isStuck(task.nowMs()));
+      const { held: before } = this.progress;
+      const stillHeld = before === 'all' ? null : new Set(before);
+      const names = [...streams.keys(), ...all.filter(isWaitedFor).map(({ name }) => name)];
+      const held = names.filter((name) => stillHeld?.has(name) ?? true);
+      await this.store({ phase: isReturning ? 'returning' : 'serving', held: held.length > HELD_MAX ? 'all' : held });
+      this.describe(all);
+    };
+    await backlogs.move(destinationOf, onCounts);
+  }
+
+  /** Closes what is left after a while: a direct client, or one that a node without a majority still relays. */
+  private async untilSourceIsUnused(): Promise<void> {
+    const { source, task } = this;
+    const isUnused = async () => (await source.tracked(task.vhost)).length === 0;
+    if (!this.wish.isForced && !(await this.until(isUnused, CLOSING_MS))) {
+      for (const { name } of await source.tracked(task.vhost)) {
+        await source.send('DELETE', pathOf('connections', name));
+      }
+    }
+    await this.until(isUnused, CLOSING_MS / 3);
+  }
+
+  private async until(isReached: () => Promise<boolean>, withinMs: number): Promise<boolean> {
+    const { task } = this;
+    for (const endMs = task.nowMs() + withinMs; task.nowMs() < endMs; ) {
+      if (await isReached()) return true;
+      await new Promise<void>((resolve) => task.after(POLL_MS, resolve));
+    }
+    return false;
+  }
+
+  private describe(backlogs: readonly Backlog[]): void {
+    const { task, sample } = this;
+    const nowMs = task.nowMs();
+    const queues = [
+      ...[...this.streams].map(([name, counts]) => ({ name, ...counts, isStuck: false, fault: null })),
+      ...backlogs
+        .filter((it) => !it.isDone || it.moved > 0)
+        .map((it) => ({ name: it.name, moved: it.moved, left: it.left, isStuck: it.isStuck(nowMs), fault: it.fault })),
+    ].sort((a, b) => b.left - a.left);
+    if (nowMs - sample.atMs >= RATE_MS) {
+      const rateOf = (name: string, moved: number) =>
+        ((moved - (sample.moved.get(name) ?? 0)) * 1000) / (nowMs - sample.atMs);
+      const rates = new Map(queues.map(({ name, moved }) => [name, Math.round(rateOf(name, moved))]));
+      this.sample = { atMs: nowMs, moved: new Map(queues.map(({ name, moved }) => [name, moved])), rates };
+    }
+    task.describe({
+      side: this.wish.side,
+      isIdle: this.streams.size === 0 && backlogs.every(({ isDone }) => isDone) && !isHolding(this.progress),
+      queues: queues.slice(0, DESCRIBED_MAX).map((it) => ({ ...it, rate: this.sample.rates.get(it.name) ?? 0 })),
+    } satisfies CutoverDetail);
+  }
+
+  private open(uri: string): Promise<api.Broker> {
+    return this.task.openBroker({ uris: [uri], defaultVhost: this.task.vhost, name: OWN_PREFIX, user: null });
+  }
+
+  private get progress(): Progress {
+    return stored(this.node.metadata.view, 'progress', this.task.vhost) ?? RELAYING;
+  }
+
+  private async store(progress: Progress): Promise<void> {
+    await this.task.whenOwner();
+    if (isDeepStrictEqual(progress, this.progress)) return;
+    await propose(this.node.metadata, storing('progress', this.task.vhost, progress));
+  }
+}
+
+/** Leaves out the auto-delete queues that go with the closed clients. No consumer would ever delete their copies. */
+async function withoutDying(definitions: Definitions, old: api.Broker): Promise<Definitions> {
+  const queues: SourceQueue[] = [];
+  for (const queue of definitions.queues ?? []) {
+    const isDying = () =>
+      old.call('queue.declare', { queue: queue.name, passive: true }).then(
+        ({ consumerCount }) => consumerCount > 0,
+        () => true,
+      );
+    if (queue.auto_delete !== true || !(await isDying())) queues.push(queue);
+  }
+  return { ...definitions, queues };
+}

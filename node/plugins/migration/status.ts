@@ -1,0 +1,158 @@
+/** `migrate status`: collects the state of the virtual hosts, their queues and their applications. */
+import type { TaskStatus } from '../../admin/task-operations.ts';
+import type { ServedNode } from '../../plugin-host/built-in.ts';
+import { parseUri } from '../../plugin-host/links/uri.ts';
+import { Copy } from './copy.ts';
+import type { CutoverDetail } from './cutover.ts';
+import { type Definitions, type Item, itemsOf, keyIn } from './items.ts';
+import { type Access, allStored, MIGRATION, OWN_PREFIX, type Progress, stored } from './plan.ts';
+import type { Relays } from './relay/relays.ts';
+import { Source, type SourceQueue } from './source.ts';
+import { type Application, applicationsOf, type Client, others, relayedClients } from './usage.ts';
+
+/** Cautious rates of a backlog, for the expected pause. */
+const MESSAGES_PER_SECOND = 10_000;
+const BYTES_PER_SECOND = 20_000_000;
+const NO_COUNTS = { on_source: 0, on_warren: 0, consumers_on_source: 0, consumers_on_warren: 0, rate: 0, moved: 0 };
+
+export type QueueStatus = Readonly<typeof NO_COUNTS> & {
+  readonly vhost: string;
+  readonly name: string;
+  readonly direction: 'to_warren' | 'to_source' | 'none';
+  readonly progress: number;
+  readonly seconds_left: number | null;
+  readonly error: string | null;
+};
+
+export type VhostStatus = {
+  readonly name: string;
+  readonly phase: Progress['phase'];
+  /** How long publishers would wait after a cutover. Null when that has begun. */
+  readonly pause_seconds: number | null;
+  /** The number of queues whose publishers wait. Null for all. */
+  readonly held: number | null;
+  readonly error: string | null;
+};
+
+export type Clients = {
+  /** Those that connect to the old broker directly. */
+  readonly applications: readonly Application[];
+  readonly relayed: readonly Application[];
+};
+
+export type Status = Clients & {
+  readonly phase: 'none' | 'moving' | 'returning' | 'ending';
+  readonly source: string | null;
+  readonly source_error: string | null;
+  readonly vhosts: readonly VhostStatus[];
+  /** Those with the most messages left come first. */
+  readonly queues: readonly QueueStatus[];
+};
+
+/** Returns null if no migration is running. */
+export function accessOf({ metadata: { view } }: ServedNode): Access | null {
+  const bridging = stored(view, 'state');
+  if (bridging === null) return stored(view, 'access');
+  const { url, amqpUrl: amqp, mayImpersonate } = bridging;
+  return { url, mayImpersonate, targets: { amqp, mqtt: null, stomp: null } };
+}
+
+export async function statusOf(node: ServedNode, relays: Relays): Promise<Status> {
+  const { view } = node.metadata;
+  const access = accessOf(node);
+  const nothing = { source_error: null, applications: [], relayed: [] };
+  if (access === null) return { phase: 'none', source: null, ...nothing, vhosts: [], queues: [] };
+  const source = new Source(access.url, node.config.values.definitionsTls);
+  const tasks = await node.operations.tasks.list({ kind: MIGRATION });
+  const [live, clients] = await Promise.all([source.queues(), clientsOf(node, relays, source, access, tasks)]).catch(
+    (error: Error) => [[], { source_error: error.message }] as const,
+  );
+  const progress = allStored(view, 'progress');
+  const relayed = live.filter(({ vhost, exclusive }) => !exclusive && progress.get(vhost)?.phase === 'relaying');
+  const queues = [
+    ...tasks.flatMap(queuesOf),
+    ...relayed.map(({ vhost, name, messages = 0, consumers = 0 }) =>
+      rowOf({ vhost, name, direction: 'none', on_source: messages, consumers_on_source: consumers, error: null }),
+    ),
+  ];
+  const vhosts = [...progress]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, { phase, held }]) => ({
+      name,
+      phase,
+      pause_seconds: phase === 'relaying' ? pauseOf(relayed.filter(({ vhost }) => vhost === name)) : null,
+      held: held === 'all' ? null : held.length,
+      error: tasks.find((task) => task.vhost === name && task.state === 'failed')?.lastError ?? null,
+    }));
+  const isReturning = [...allStored(view, 'wish').values()].some(({ side }) => side === 'source');
+  const phase = stored(view, 'state')?.phase ?? (isReturning ? 'returning' : 'moving');
+  queues.sort((a, b) => leftOf(b) - leftOf(a));
+  return { phase, source: source.shown, ...nothing, ...clients, vhosts, queues };
+}
+
+/** @param tasks each has a connection to the old broker */
+export async function clientsOf(
+  node: ServedNode,
+  relays: Relays,
+  source: Source,
+  { targets }: Access,
+  tasks: readonly TaskStatus[],
+): Promise<Clients> {
+  // A relayed client that connects or leaves meanwhile is in one of the two lists.
+  const before = await relayedClients(node, relays);
+  const listed = await source.connections();
+  const relayed = await relayedClients(node, relays);
+  const { user } = parseUri(targets.amqp);
+  const own = tasks.filter(({ state }) => state === 'running').map(({ vhost }) => ({ vhost, user, port: 0 }));
+  const named = listed.filter(({ name }) => name.startsWith(OWN_PREFIX));
+  const known = [...relayed, ...others(before, relayed, true), ...named, ...others(own, named)];
+  const direct = others(listed, known).map((connection) => ({ ...connection, problem: null }));
+  const problemOf = await problemsOf(node, source);
+  const judged = (clients: readonly Client[], isRelayed: boolean) =>
+    applicationsOf(clients.map((client) => ({ ...client, problem: problemOf(client, isRelayed) })));
+  return { applications: judged(direct, false), relayed: judged(relayed, true) };
+}
+
+/** The cutover copies users and permissions again, so only those fail that Warren keeps in another form. */
+async function problemsOf(node: ServedNode, source: Source) {
+  const [users, permissions] = await Promise.all([source.list('users'), source.list('permissions')]);
+  const items = itemsOf({ users, permissions } as Definitions);
+  const keysOf = (all: readonly Item[]) => new Set(all.map(({ key }) => key));
+  const [internal, kept] = [keysOf(items), keysOf((await new Copy(node, null, items).plan()).kept)];
+  return ({ user, vhost, problem }: Client, isRelayed: boolean): string | null => {
+    const key = keyIn('users', { name: user });
+    if (kept.has(keyIn('permissions', { vhost, user }))) return problem ?? 'its permissions differ in Warren';
+    if (!internal.has(key)) return problem;
+    return kept.has(key) ? (isRelayed ? problem : 'its user differs in Warren') : null;
+  };
+}
+
+function queuesOf({ vhost, name, state, lastError, counters, gauges, detail = {} }: TaskStatus): QueueStatus[] {
+  const { side, queues } = detail as Partial<CutoverDetail>;
+  if ('direction' in detail) {
+    const error = state !== 'running' || gauges['blocked'] === 1 ? lastError : null;
+    return [rowOf({ vhost, name, direction: 'none', ...detail, moved: counters['forwarded'] ?? 0, error })];
+  }
+  return (queues ?? []).map(({ name, left, moved, rate, fault, isStuck }) => {
+    const error = fault ?? (isStuck ? (lastError ?? 'the destination does not confirm') : null);
+    const counts = side === 'warren' ? { on_source: left } : { on_warren: left };
+    return rowOf({ vhost, name, direction: `to_${side!}`, ...counts, moved, rate, error });
+  });
+}
+
+function rowOf(given: Partial<QueueStatus> & Pick<QueueStatus, 'vhost' | 'name' | 'direction' | 'error'>): QueueStatus {
+  const row = { ...NO_COUNTS, ...given };
+  const left = leftOf(row);
+  const seconds_left = left === 0 ? 0 : row.rate > 0 ? Math.ceil(left / row.rate) : null;
+  return { ...row, progress: left === 0 ? 1 : row.moved / (left + row.moved), seconds_left };
+}
+
+function leftOf(queue: Pick<QueueStatus, 'direction' | 'on_source' | 'on_warren'>): number {
+  return queue.direction === 'to_source' ? queue.on_warren : queue.on_source;
+}
+
+function pauseOf(queues: readonly SourceQueue[]): number {
+  const secondsOf = ({ messages = 0, message_bytes: bytes = 0 }: SourceQueue) =>
+    Math.max(messages / MESSAGES_PER_SECOND, bytes / BYTES_PER_SECOND);
+  return Math.round(queues.reduce((sum, queue) => sum + secondsOf(queue), 1));
+}
