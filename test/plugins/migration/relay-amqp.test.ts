@@ -156,7 +156,34 @@ test('a cutover closes clients like a restart, and their acknowledgements count'
   consumer.destroy();
 });
 
-test('a client that does not read holds the old broker back, and does not delay a cutover', async (t) => {
+test('a cutover passes on what the old broker has sent', async (t) => {
+  const { old, warren, relays, setDoor } = await startPair(t);
+  const consumer = await connect(addressOf(warren));
+  const channel = await consumer.openChannel(1);
+  consumer.sendMethod(1, 'queue.declare', { queue: 'q' });
+  await consumer.expect(1, 'queue.declare-ok');
+  consumer.sendMethod(1, 'basic.consume', { queue: 'q', consumerTag: 'c', noAck: true });
+  await consumer.expect(1, 'basic.consume-ok');
+  const publisher = await (await old.connect()).createConfirmChannel();
+
+  // The relay's timers run only when the test says so.
+  const due: (() => void)[] = [];
+  const { mock } = t.mock.method(warren.parts.frontEnds.context.timers, 'after', (_: number, run: () => void) => {
+    due.push(run);
+    return { cancel: () => {} };
+  });
+  setDoor(null);
+  for (let n = 0; n < 20; n++) publisher.sendToQueue('q', Buffer.alloc(10_000));
+  await publisher.waitForConfirms();
+  await eventually(0, () => old.ready('q'));
+  due[0]!();
+  assert.equal((await consumer.expect(0, 'connection.close')).number('replyCode'), 320);
+  assert.deepEqual([consumer.waiting(channel.number), relays.list()], [20, []]);
+  mock.restore();
+  consumer.destroy();
+});
+
+test('a client that does not read holds the old broker back, and is closed at the end of a frame', async (t) => {
   const { old, warren, relays, setDoor } = await startPair(t);
   const direct = await old.connect();
   const channel = await direct.createConfirmChannel();
@@ -174,6 +201,8 @@ test('a client that does not read holds the old broker back, and does not delay 
 
   setDoor(null);
   await waitFor(() => relays.list().length === 0);
+  consumer.resumeReading();
+  assert.equal((await consumer.expect(0, 'connection.close')).number('replyCode'), 320);
   await eventually(400, () => old.ready('q'));
   consumer.destroy();
 });

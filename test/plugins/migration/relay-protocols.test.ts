@@ -10,6 +10,7 @@ import rhea from 'rhea';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { openWebSocket } from '../../support/stomp/websocket.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
+import { ApiClient } from '../management/support/api.ts';
 import { type PairNode, startPair } from './relay-pair.ts';
 
 const vhostsOf = ({ parts }: PairNode) => [...parts.broker.connections.all()].map(({ identity }) => identity.vhost);
@@ -131,6 +132,8 @@ test('clients that cannot be relayed are told about the migration, until the doo
   assert.match((await publish()).text, text);
   const get = { count: 1, ackmode: 'ack_requeue_false', encoding: 'auto' };
   assert.match((await api.request('POST', '/api/queues/%2F/q/get', get)).text, text);
+  const posted = await new ApiClient(node.ports.httpPublish!).request('POST', '/%2f/amq.default/q?raw=true', 'm');
+  assert.deepEqual([posted.status, text.test(posted.text)], [503, true]);
   await api.ok('GET', '/api/aliveness-test/%2F');
 
   const options = { host: '127.0.0.1', port: node.ports.amqp, username: 'guest', password: 'guest', reconnect: false };

@@ -1,11 +1,11 @@
 /**
  * Forwards the bytes of one client to the old broker and back. A side is not read while the other one is behind.
  *
- *   open --close()--> closing --the client ends, or GRACE_MS--> ending --the old broker ends, or a time-out--> ended
- *     \------------------------either side ends-----------------^
+ *   open --close(), DRAIN_MS--> cutting --the client's frame ends--> ending --the old broker has finished--> ended
+ *     \---------------------------the client ends---------------------^
  *
- * `closing` completes the frame that the client is getting, adds the goodbye of its protocol, and still forwards its
- * input, such as acknowledgements. `ending` waits until the old broker has read that input.
+ * `close` ends the side of the old broker first. That broker thus gets the acknowledgements that the client has sent, and
+ * the client gets the confirms and deliveries that the broker has sent, which it may not repeat. The goodbye follows.
  */
 import { isUtf8 } from 'node:buffer';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
@@ -21,10 +21,14 @@ import type { LeftInput } from '../../../network/relay.ts';
 import type { Dialect } from './dialect.ts';
 import type { FrameEnds } from './frame-ends.ts';
 
-/** How long a client has to finish after `close`. Its socket is shut down after half of that. */
-const GRACE_MS = 200;
+/** How long input is forwarded after `close`. A quorum queue of RabbitMQ drops acknowledgements just before a close. */
+const DRAIN_MS = 50;
+/** The time after which the client gets its goodbye, although the old broker has not finished. */
+const GOODBYE_MS = 150;
 /** How long the old broker has to finish after that. */
 const FORCED_END_MS = 500;
+/** The time between the goodbye and the end of the stream, in which the client can answer. */
+const ANSWER_MS = 50;
 /** How long one side has to read the rest when the other one has ended. */
 const LINGER_MS = 5000;
 
@@ -64,7 +68,7 @@ class Side implements SocketListener {
     this.unsentBytes += bytes.length;
     this.unsent.push(bytes);
     this.socket.write([bytes], this.onWritten);
-    if (this.isFull || this.unsentBytes <= HIGH_WATER_BYTES) return;
+    if (this.unsentBytes <= HIGH_WATER_BYTES) return;
     this.isFull = true;
     this.source?.pause();
   }
@@ -99,10 +103,14 @@ export class RelayedConnection implements ClientConnection {
   private readonly upstream: Side;
   /** True if the client gets one frame in each write. */
   private readonly isFrameWise: boolean;
-  private state: 'open' | 'closing' | 'ending' | 'ended' = 'open';
-  /** The reason of `close`, until the client has got the goodbye. */
+  private state: 'open' | 'cutting' | 'ending' | 'ended' = 'open';
+  /** The reason of `close`. */
   private closeText: string | null = null;
-  /** The beginning of a frame, if `isFrameWise`. */
+  /** True if the client gets no further output. */
+  private isSilent = false;
+  /** True if the client has got only a part of a frame. */
+  private isMidFrame = false;
+  /** The beginning of a frame, while the output is sent frame by frame. */
   private gathered: Buffer[] = [];
   private gatheredBytes = 0;
   private timer: TimerHandle | null = null;
@@ -119,7 +127,7 @@ export class RelayedConnection implements ClientConnection {
     });
     this.upstream = new Side(upstream, client, dialect.frameEnds(), {
       onData: (chunk) => this.onUpstreamData(chunk),
-      onEnd: () => this.end('closed by the old broker'),
+      onEnd: () => this.end(),
     });
   }
 
@@ -141,7 +149,7 @@ export class RelayedConnection implements ClientConnection {
       ...dialect.status,
       protocol: `${client.isWebSocket === true ? 'Web ' : ''}${dialect.status.protocol}`,
       authMechanism: mechanism,
-      state: this.state === 'open' ? 'running' : 'closing',
+      state: this.state === 'open' && this.closeText === null ? 'running' : 'closing',
       channels: 0,
       sendPendingBytes: this.client.unsentBytes,
       details: () => ({ relayed_to: `${upstream.peerHost}:${upstream.peerPort}` }),
@@ -152,77 +160,71 @@ export class RelayedConnection implements ClientConnection {
   *channels(): IterableIterator<OpenChannel> {}
 
   close(text: string): void {
-    if (this.state === 'ending') this.endWithin(FORCED_END_MS);
-    if (this.state !== 'open') return;
-    this.state = 'closing';
+    if (this.closeText !== null || this.state === 'ended') return;
     this.closeText = text;
     this.parts.node.log.warning(`${this.identity.connectionName}: closing the relayed connection: ${text}`);
-    this.client.releaseSource();
-    if (this.isFrameWise || this.upstream.frames.isBetweenFrames) this.sayGoodbye();
-    this.setTimer(GRACE_MS / 2, () => {
-      this.closeText = null;
-      this.client.socket.end();
-      this.setTimer(GRACE_MS / 2, () => this.onClientEnd());
+    this.setTimer(DRAIN_MS, () => {
+      if (this.state === 'open') this.state = 'cutting';
+      this.cutAtFrameEnd();
+      if (this.isMidFrame) this.upstream.socket.resume(); // also if the client is behind, to complete its frame
+      this.setTimer(GOODBYE_MS, () => {
+        this.stopInput(null);
+        this.stopOutput();
+        this.setTimer(FORCED_END_MS, () => this.end());
+      });
     });
   }
 
   // Input. Hot path.
 
   private onClientData(chunk: Buffer): void {
-    if (this.state !== 'open' && this.state !== 'closing') return;
-    const { closing } = this.parts.dialect;
     const { frames } = this.client;
-    this.counters.receivedBytes += chunk.length;
-    if (closing !== undefined) frames.skip(chunk);
-    if (
-      this.state === 'closing' &&
-      closing !== undefined &&
-      frames.isBetweenFrames &&
-      endsWith(chunk, closing.answer)
-    ) {
-      // This answers the goodbye, which the old broker has not sent.
-      if (chunk.length > closing.answer.length) this.upstream.write(chunk.subarray(0, -closing.answer.length));
-      this.onClientEnd();
-    } else {
-      this.upstream.write(chunk);
+    if (this.state === 'open') {
+      if (this.parts.dialect.closing !== undefined) frames.skip(chunk);
+      this.forward(chunk);
+    } else if (this.state === 'cutting') {
+      const end = frames.next(chunk, 0);
+      this.forward(end < 0 ? chunk : chunk.subarray(0, end));
+      this.cutAtFrameEnd();
     }
+  }
+
+  private forward(bytes: Buffer): void {
+    this.counters.receivedBytes += bytes.length;
+    this.upstream.write(bytes);
   }
 
   private onUpstreamData(chunk: Buffer): void {
     const { frames } = this.upstream;
-    if (this.state === 'open' && this.isFrameWise) {
-      this.sendFrames(chunk);
-    } else if (this.state === 'open') {
+    if (this.state === 'open' && !this.isFrameWise) {
       frames.skip(chunk);
+      this.isMidFrame = !frames.isBetweenFrames;
       this.send(chunk);
-    } else if (this.state === 'ending') {
-      const { closing } = this.parts.dialect;
-      if (closing !== undefined && endsWith(chunk, closing.answer)) this.upstream.socket.end();
-    } else if (this.state === 'closing' && this.closeText !== null) {
-      const end = frames.next(chunk, 0);
-      this.send(end < 0 ? chunk : chunk.subarray(0, end));
-      if (end >= 0) this.sayGoodbye();
+      return;
     }
-  }
-
-  private sendFrames(chunk: Buffer): void {
     for (let at = 0; at < chunk.length; ) {
-      const end = this.upstream.frames.next(chunk, at);
+      const end = frames.next(chunk, at);
       const part = chunk.subarray(at, end < 0 ? chunk.length : end);
       at += part.length;
-      if (end < 0) {
-        this.gathered.push(part);
-        this.gatheredBytes += part.length;
-      } else if (this.gatheredBytes === 0) {
-        this.send(part);
-      } else {
-        this.send(Buffer.concat([...this.gathered, part]));
-        this.gathered = [];
-        this.gatheredBytes = 0;
-      }
+      this.gathered.push(part);
+      this.gatheredBytes += part.length;
+      if (end >= 0) this.onGathered();
     }
     const bytesMax = this.parts.node.settings.maxMessageBytes + HEAD_BYTES_MAX;
-    if (this.gatheredBytes > bytesMax) this.close('a message of the old broker is larger than max_message_size');
+    if (this.gatheredBytes <= bytesMax || this.state === 'ended') return;
+    this.close('a message of the old broker is larger than max_message_size');
+    this.end();
+  }
+
+  /** Handles a frame, or the rest of the one that the client has begun to get. */
+  private onGathered(): void {
+    const frame = this.gathered.length === 1 ? this.gathered[0]! : Buffer.concat(this.gathered);
+    const isAnswer = this.state === 'ending' && !this.isMidFrame && this.parts.dialect.closing?.answer.equals(frame);
+    this.gathered = [];
+    this.gatheredBytes = 0;
+    this.isMidFrame = false;
+    if (isAnswer && this.closeText !== null) this.end();
+    else if (!this.isSilent) this.send(frame);
   }
 
   private send(bytes: Buffer): void {
@@ -236,46 +238,56 @@ export class RelayedConnection implements ClientConnection {
 
   // Ending.
 
-  private sayGoodbye(): void {
-    const goodbye = this.parts.dialect.goodbye(this.closeText!);
-    this.closeText = null;
+  private cutAtFrameEnd(): void {
+    if (this.client.frames.isBetweenFrames) this.stopInput(this.parts.dialect.closing?.request ?? null);
+  }
+
+  /** Tells the old broker that no input follows: with a frame, or else by the end of the stream. */
+  private stopInput(request: Buffer | null): void {
+    if (this.state === 'ending' || this.state === 'ended') return;
+    this.state = 'ending';
+    // Unread input would make the kernel reset the connection before the client has read the rest.
+    this.upstream.releaseSource();
+    if (request === null) this.upstream.socket.end();
+    else this.upstream.write(request);
+  }
+
+  /** Says goodbye after `close`, unless a frame is incomplete. */
+  private stopOutput(): void {
+    if (this.isSilent) return;
+    const { node, dialect, client } = this.parts;
+    const goodbye = this.closeText === null || this.isMidFrame ? null : dialect.goodbye(this.closeText);
+    this.isSilent = true;
+    this.client.releaseSource();
     if (goodbye !== null) this.send(goodbye);
+    node.timers.after(goodbye === null ? 0 : ANSWER_MS, () => client.end());
+    node.timers.after(LINGER_MS, () => client.destroy());
   }
 
   private onClientEnd(): void {
-    if (this.state !== 'open' && this.state !== 'closing') return;
-    const { closing } = this.parts.dialect;
-    const isForced = this.state === 'closing';
-    this.state = 'ending';
-    this.client.releaseSource();
-    if (isForced && closing !== undefined && this.client.frames.isBetweenFrames) this.upstream.write(closing.request);
-    else this.upstream.socket.end();
-    this.endWithin(isForced ? FORCED_END_MS : LINGER_MS);
+    if (this.closeText === null && this.state === 'open') this.setTimer(LINGER_MS, () => this.end());
+    this.stopInput(null);
+    this.stopOutput();
   }
 
-  private endWithin(delayMs: number): void {
-    this.setTimer(delayMs, () => this.end('the old broker has not finished in time'));
-  }
-
-  private end(reason: string): void {
+  private end(): void {
     if (this.state === 'ended') return;
-    const { node, client, upstream, onEnded } = this.parts;
-    node.log.info(`${this.identity.connectionName}: the relayed connection has ended: ${reason}`);
+    const { node, upstream, onEnded } = this.parts;
+    const by = this.state === 'open' ? 'the old broker' : 'the client';
+    if (this.closeText === null) node.log.info(`${this.identity.connectionName}: the relay was closed by ${by}`);
     this.state = 'ended';
+    this.timer?.cancel();
+    this.timer = null;
     upstream.destroy();
-    // Unread input would make the kernel reset the connection before the client has read the rest.
     this.upstream.releaseSource();
-    client.end();
-    this.setTimer(LINGER_MS, () => client.destroy());
+    this.stopOutput();
     onEnded();
   }
 
+  /** The sockets are read once more before `run`, because a busy node may not have read them during the delay. */
   private setTimer(delayMs: number, run: () => void): void {
+    const timer = this.parts.node.timers.after(delayMs, () => setImmediate(() => this.timer === timer && run()));
     this.timer?.cancel();
-    this.timer = this.parts.node.timers.after(delayMs, run);
+    this.timer = timer;
   }
-}
-
-function endsWith(chunk: Buffer, frame: Buffer): boolean {
-  return frame.equals(chunk.subarray(-frame.length));
 }
