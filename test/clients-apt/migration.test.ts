@@ -210,6 +210,7 @@ test('abort after the cutover takes back the messages and definitions, and relay
   await served.send('', 'added', ['direct']);
   assert.match(await migrate('abort', '-p', 'shop'), /'shop' is cut over/);
   const relayed = await application(context, 'shop', nodes[2]!, 'new user', 'joined:joined');
+  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is cut over/);
   await relayed.close();
   const direct = await application(context, 'shop', null);
   await direct.send('orders', 'order.new', ['new']);

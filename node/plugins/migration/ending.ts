@@ -6,6 +6,7 @@ import { isWill, typeOf } from './items.ts';
 import {
   type Access,
   allStored,
+  isOnSource,
   keyOf,
   MIGRATION,
   OWN_PREFIX,
@@ -157,7 +158,9 @@ export class Ender {
     const used = this.vhosts().filter(
       (it) => view.get('vhosts', it) && stored(view, 'progress', it)?.phase !== 'relaying',
     );
-    const served = await Promise.all(used.map((vhost) => clientsOfWarren(node, vhost)));
+    // Warren also lists the connections that it relays.
+    const own = used.filter((vhost) => !isOnSource(stored(view, 'progress', vhost) ?? SWITCHED));
+    const served = await Promise.all(own.map((vhost) => clientsOfWarren(node, vhost)));
     const waiting = await Promise.all(used.map((vhost) => messagesOnWarren(node, vhost)));
     return { applications: applicationsOf([...clients, ...served.flat()]), waiting: waiting.flat() };
   }
