@@ -158,7 +158,15 @@ test('without the plugins and a migration, each page names the command to begin 
     data: { username: 'guest', password: 'guest' },
     headers: { 'x-warren-ui': '1' },
   });
-  await showMigration(other, { phase: 'none', source: null, source_error: null, queues: [], applications: [] });
+  await showMigration(other, {
+    phase: 'none',
+    source: null,
+    source_error: null,
+    vhosts: [],
+    queues: [],
+    applications: [],
+    relayed: [],
+  });
   for (const [address, command] of Object.entries({
     shovels: 'rabbitmq-plugins enable rabbitmq_shovel',
     federation: 'rabbitmq-plugins enable rabbitmq_federation',
@@ -180,14 +188,23 @@ test('the Overview leads to a migration, which pages thousands of queues with th
   const done = { ...sample.queues[0], progress: 1, on_source: 0, seconds_left: null };
   const finished = Array.from({ length: 5000 }, (_, i) => ({ ...done, name: `q${i}` }));
   await showMigration(page, { ...sample, queues: [...finished, ...sample.queues] });
-  await page.getByText('Moving from http://old:15672. The old broker has 60,000 messages and 1 application.').waitFor();
+  const figures = 'The old broker has 60,000 messages and 1 direct application. Warren relays 1 application.';
+  await page.getByText(`Moving from http://old:15672. ${figures}`).waitFor();
+  await page.getByText('1 virtual host with an error').waitFor();
+  await page.getByText('1 application may fail after the cutover').waitFor();
   await page.getByRole('link', { name: 'Show the migration' }).click();
   await page.getByText('Page 1 of 101').waitFor();
   const rows = page.getByRole('table', { name: 'Queues' }).getByRole('row');
   assert.match(await rows.nth(2).innerText(), /Error no permission for billing/);
   assert.match(await rows.nth(3).innerText(), /^billing.*to Warren\s+25%.*100\/s\s+5 min/s);
   assert.equal(await rows.nth(3).locator('.meter').getAttribute('style'), '--part: 25%;');
-  await row(/^billing 10.0.0.7 .* 4$/).waitFor();
+  await row(/^billing Served by Warren. Publishers wait for the backlog of 2 queues/).waitFor();
+  await row(/^shop Relayed to the old broker 12 s$/).waitFor();
+  await row(/^Error no answer for billing$/).waitFor();
+  const [direct, relayed] = ['on the old broker', 'relayed by Warren'].map((name) => page.getByRole('table', { name }));
+  await direct!.getByRole('row', { name: /^billing 10.0.0.7 .* 4$/ }).waitFor();
+  await relayed!.getByRole('row', { name: /^billing 10.0.0.8 .* 2$/ }).waitFor();
+  await relayed!.getByText('After the cutover billing has another password in Warren').waitFor();
   await page.getByRole('searchbox').fill('q4999');
   await eventually(2, () => rows.count());
 

@@ -94,15 +94,22 @@ export async function showMigration(page: Page, json: object): Promise<void> {
 export function sampleMigration(name: string) {
   const counts = { on_source: 30_000, on_warren: 12, consumers_on_source: 0, consumers_on_warren: 2, moved: 10_000 };
   const queue = { vhost: name, name, direction: 'to_warren', ...counts, rate: 100, progress: 0.25, seconds_left: 300 };
+  const application = { name, user: name, vhost: name, protocol: 'AMQP 0-9-1' };
   return {
     phase: 'moving',
     source: 'http://old:15672',
     source_error: null,
+    vhosts: [
+      { name, phase: 'serving', pause_seconds: null, held: 2, error: null },
+      { name: 'shop', phase: 'relaying', pause_seconds: 12, held: 0, error: null },
+      { name: 'crm', phase: 'closing', pause_seconds: null, held: null, error: `no answer for ${name}` },
+    ],
     queues: [
       { ...queue, error: null },
       { ...queue, name: 'audit', rate: 0, seconds_left: null, error: `no permission for ${name}` },
     ],
-    applications: [{ name, user: name, vhost: name, host: '10.0.0.7', protocol: 'AMQP 0-9-1', connections: 4 }],
+    applications: [{ ...application, host: '10.0.0.7', connections: 4, problem: null }],
+    relayed: [{ ...application, host: '10.0.0.8', connections: 2, problem: `${name} has another password in Warren` }],
   };
 }
 
