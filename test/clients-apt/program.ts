@@ -55,8 +55,12 @@ export class Program {
     return this.nextLines(this.lines.size);
   }
 
+  signal(name: NodeJS.Signals): void {
+    this.child.kill(name);
+  }
+
   stop(): void {
-    this.child.kill('SIGKILL');
+    this.signal('SIGKILL');
   }
 }
 
