@@ -17,7 +17,7 @@ import {
   textOf,
   type Wish,
 } from './plan.ts';
-import type { Relays } from './relay/relays.ts';
+import type { Relays } from './relays.ts';
 import { countReady, MigrationFault, pathOf, type Source, type SourceExchange } from './source.ts';
 import { type Clients, clientsOf } from './status.ts';
 import {

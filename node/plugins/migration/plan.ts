@@ -10,7 +10,7 @@
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { Door, Targets } from './relay/relays.ts';
+import type { Door, Targets } from './relays.ts';
 
 /** The kind of the tasks, and the component of the parameters. */
 export const MIGRATION = 'migration';

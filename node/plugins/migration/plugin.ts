@@ -7,7 +7,7 @@ import { json } from '../../http/route.ts';
 import type { TaskPlan } from '../../plugin-api/index.ts';
 import type { BuiltIn, ServedNode } from '../../plugin-host/built-in.ts';
 import { allStored, doorOf, isHolding, MIGRATION, RELAYED, stored } from './plan.ts';
-import { type Door, Relays } from './relay/relays.ts';
+import { type Door, Relays } from './relays.ts';
 
 /** An operation may return 1 MiB. */
 const LISTED_MAX = 500;

@@ -1,7 +1,7 @@
 /** Lists the findings of `migrate check`. Pure. */
 import { type Definitions, type Differences, isSession, labelOf, typeOf } from './items.ts';
 import { type QueueName, textOf } from './plan.ts';
-import type { Targets } from './relay/relays.ts';
+import type { Targets } from './relays.ts';
 import type { SourceConnection, SourceQueue } from './source.ts';
 
 const NAMES_MAX = 5;

@@ -6,7 +6,7 @@ import { Copy } from './copy.ts';
 import type { CutoverDetail } from './cutover.ts';
 import { type Definitions, type Item, itemsOf, keyIn } from './items.ts';
 import { type Access, allStored, MIGRATION, OWN_PREFIX, type Progress, stored } from './plan.ts';
-import type { Relays } from './relay/relays.ts';
+import type { Relays } from './relays.ts';
 import { Source, type SourceQueue } from './source.ts';
 import { type Application, applicationsOf, type Client, others, relayedClients } from './usage.ts';
 

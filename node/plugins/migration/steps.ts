@@ -22,7 +22,7 @@ import {
   textOf,
   type Wish,
 } from './plan.ts';
-import type { Relays } from './relay/relays.ts';
+import type { Relays } from './relays.ts';
 import { findingOf, isDelayQueue } from './review.ts';
 import { MigrationFault, Source } from './source.ts';
 import { accessOf, type Status, statusOf } from './status.ts';

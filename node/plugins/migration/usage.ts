@@ -2,7 +2,7 @@
 import type { Cell, TableKind } from '../../admin/operations.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { type QueueName, RELAYED } from './plan.ts';
-import type { RelayedClient, Relays } from './relay/relays.ts';
+import type { RelayedClient, Relays } from './relays.ts';
 import { MigrationFault } from './source.ts';
 
 export type Client = Readonly<Record<'name' | 'user' | 'vhost' | 'host' | 'protocol', string>> & {

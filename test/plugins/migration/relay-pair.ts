@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { TestContext } from 'node:test';
 import amqp from 'amqplib';
 import type { StartNodeOptions } from '../../../node/index.ts';
-import { type Door, Relays, type Targets } from '../../../node/plugins/migration/relay/relays.ts';
+import { type Door, Relays, type Targets } from '../../../node/plugins/migration/relays.ts';
 import { ALL_PERMISSIONS } from '../../support/broker/admin.ts';
 import { WarrenAdmin } from '../../support/broker/warren-admin.ts';
 import { type StompNode, startStompNode } from '../../support/stomp/node.ts';

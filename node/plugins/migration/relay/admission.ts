@@ -13,11 +13,11 @@ import type { EarlyLogin, Greeting, Limits, Newcomer, Relay } from '../../../net
 import { printable } from '../../../network/stream-connection.ts';
 import type { Metric } from '../../../plugin-api/index.ts';
 import type { ServedNode } from '../../../plugin-host/built-in.ts';
+import type { Door, RelayedClient, Targets } from '../relays.ts';
 import { AmqpDialect, lowerLimits, type PasswordCredentials, probe } from './amqp.ts';
 import type { Dialect } from './dialect.ts';
 import { MqttDialect } from './mqtt.ts';
 import { RelayedConnection } from './relayed-connection.ts';
-import type { Door, RelayedClient, Targets } from './relays.ts';
 import { StompDialect } from './stomp.ts';
 import { Dialler, Unreachable, type Upstream } from './upstream.ts';
 

@@ -8,8 +8,8 @@ import { secured } from '../../../plugin-host/links/tls.ts';
 import { parseUri } from '../../../plugin-host/links/uri.ts';
 import { OutboundRules } from '../../../plugin-host/outbound-rules.ts';
 import { networkOf, Outbound } from '../../../plugin-host/tasks/outbound.ts';
+import type { Targets } from '../relays.ts';
 import type { FrameEnds } from './frame-ends.ts';
-import type { Targets } from './relays.ts';
 
 /** The largest answer in a handshake. */
 const ANSWER_BYTES_MAX = 128 * 1024;

@@ -7,16 +7,16 @@
  *   amqp, mqtt, stomp.ts      log it in on the old broker, over `upstream.ts`
  *   relayed-connection.ts     forwards its bytes
  *
- * This file is always loaded. The first client at a door loads the others.
+ * This file is always loaded. The first client at a door loads these files of `relay/`.
  */
-import { OnDemand } from '../../../base/on-demand.ts';
-import { SHUTDOWN_TEXT } from '../../../broker/front-end.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { Identity } from '../../../broker/session.ts';
-import type { Relay } from '../../../network/relay.ts';
-import type { ServedNode } from '../../../plugin-host/built-in.ts';
-import { MIGRATION } from '../plan.ts';
-import type { Admission } from './admission.ts';
+import { OnDemand } from '../../base/on-demand.ts';
+import { SHUTDOWN_TEXT } from '../../broker/front-end.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import type { Identity } from '../../broker/session.ts';
+import type { Relay } from '../../network/relay.ts';
+import type { ServedNode } from '../../plugin-host/built-in.ts';
+import { MIGRATION } from './plan.ts';
+import type { Admission } from './relay/admission.ts';
 
 /** URLs of the old broker. The query of `amqp` has the TLS options of all three. Null: it has no such port. */
 export interface Targets {
@@ -49,7 +49,9 @@ export class Relays {
 
   constructor(node: ServedNode) {
     this.node = node;
-    this.admission = new OnDemand(async () => new (await import('./admission.ts')).Admission(node, () => this.doors));
+    this.admission = new OnDemand(
+      async () => new (await import('./relay/admission.ts')).Admission(node, () => this.doors),
+    );
     const loaded = () =>
       this.admission.get().catch((fault: unknown) => {
         throw new Refusal('unavailable', `the relay of the migration could not be loaded: ${fault}`);
