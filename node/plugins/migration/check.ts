@@ -50,7 +50,7 @@ export async function accessTo(node: ServedNode, source: Source, given: GivenUrl
   const urlOf = (protocol: 'mqtt' | 'stomp'): string | null => {
     const url = given[protocol];
     if (url === null) return listenerUrl(overview, protocol, isTls, host!.includes(':') ? `[${host}]` : host!);
-    if (new RegExp(`^${protocol}s?://[^/@?]+:\\d+$`).test(url)) return url;
+    if (/^(mqtt|stomp)s?:\/\/[^/@?]+:\d+$/.exec(url)?.[1] === protocol) return url;
     throw new MigrationFault(`--${protocol}-url: expected ${protocol}[s]://HOST:PORT.`);
   };
   const mayImpersonate = user === source.user && tags?.includes('impersonator') === true;
