@@ -58,6 +58,10 @@ const bytesOf = (text: string) => Buffer.from(text);
 const ENCODED_TYPE_BYTES = bytesOf(ENCODED_TYPE);
 const X_CC = bytesOf('x-cc');
 const X_BASIC_TYPE = bytesOf('x-basic-type');
+/** Up to 3.12, RabbitMQ has stored these properties of a message in a stream as annotations and application properties. */
+const FORMER_NAMES = ['delivery-mode', 'priority', 'expiration', 'app-id', 'type'].map((name) =>
+  bytesOf(`x-basic-${name}`),
+);
 const OFFSET_NAME = bytesOf(OFFSET_HEADER);
 /** The name and the tag of the header. */
 const OFFSET_FIELD = Buffer.from([OFFSET_NAME.length, ...OFFSET_NAME, 0x6c]);
@@ -185,7 +189,7 @@ export class PropertyConverter {
       if (!isText(code)) throw wrongCode('the key of an application property', code, 'string');
       const start = reader.content(code);
       if (isOneOf(ROUTING_NAMES, reader.bytes, start, reader.at)) reader.value();
-      else this.writeHeader(start);
+      else this.writeOther(start);
     }
   }
 
@@ -214,7 +218,30 @@ export class PropertyConverter {
         this.hasDeliveryAnnotations = true;
         if (isText(bytes[end]!)) reader.skip();
         else reader.value();
-      } else this.writeHeader(start);
+      } else this.writeOther(start);
+    }
+  }
+
+  private writeOther(nameStart: number): void {
+    const { bytes, at } = this.reader;
+    if (this.streamOffset >= 0 && isOneOf(FORMER_NAMES, bytes, nameStart, at)) this.readFormer(nameStart);
+    else this.writeHeader(nameStart);
+  }
+
+  /** Takes the value at the reader as its property. A value of another type becomes an ordinary header. */
+  private readFormer(nameStart: number): void {
+    const { reader } = this;
+    const { bytes, at } = reader;
+    const is = (index: number): boolean => equalsRange(FORMER_NAMES[index]!, bytes, nameStart, at);
+    const value = reader.value();
+    if (value?.type === 'ubyte' && is(0)) this.isDurable = value.value === 2;
+    else if (value?.type === 'ubyte' && is(1)) this.priority = value.value;
+    else if (value?.type === 'string' && is(2) && /^\d{1,9}$/.test(value.value)) this.ttlMs = Number(value.value);
+    else if (value?.type === 'string' && is(3)) this.note(Field.groupId, at);
+    else if (value?.type === 'string' && is(4)) this.note(Field.type, at);
+    else {
+      reader.at = at;
+      this.writeHeader(nameStart);
     }
   }
 

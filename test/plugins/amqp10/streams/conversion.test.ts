@@ -71,6 +71,20 @@ test('a message of AMQP 0-9-1 keeps its address, properties, headers and body', 
   }
 });
 
+test('a message that RabbitMQ has stored up to 3.12 gets its properties back', () => {
+  const [mode, priority] = [typed('ubyte', 2), typed('ubyte', 3)];
+  const message = readBack(
+    join(
+      annotations({ 'x-basic-delivery-mode': mode, 'x-basic-priority': priority, 'x-basic-expiration': text('500') }),
+      application({ 'x-basic-type': text('t'), 'x-basic-app-id': text('a'), 'x-basic-priority': text('high') }),
+      data('a'),
+    ),
+  );
+  const headers = [['x-basic-priority', { t: 'S', v: 'high' }], offsetOf(7)];
+  const expected = { headers, deliveryMode: 2, priority: 3, expiration: '500', type: 't', appId: 'a' };
+  assert.deepEqual(propertiesOf(message), { ...NO_PROPERTIES, ...expected });
+});
+
 test('a dead letter keeps x-death for AMQP 0-9-1, and has x-opt-deaths for AMQP 1.0', () => {
   const death = ['x-death', { t: 'A', v: [{ t: 'F', v: [['queue', { t: 'S', v: 'q' }]] }] }] as const;
   const message = readBack(stored(of091({ headers: [death] })));
