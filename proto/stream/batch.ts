@@ -4,7 +4,7 @@
  *   batch   [kind u8] payload of the chunk (see chunk.ts), then for a named publisher the id (u64) of each entry
  *
  * The leader fills in the time, the epoch and the first offset. With the kind PLACED_CHUNK, the ids are the offsets that
- * the messages ask for. That needs the feature `stream_imports`.
+ * the messages ask for, and the time may be set. That needs the feature `stream_imports`.
  */
 import { crc32 } from 'node:zlib';
 import { ByteWriter } from '../base/byte-writer.ts';
@@ -16,6 +16,14 @@ import { addToFilter } from './filter.ts';
 /** A kind of batch that is stored as `EntryKind.chunk`. */
 export const PLACED_CHUNK = 0x80 | EntryKind.chunk;
 
+/** What a copy of a chunk keeps besides its offsets. */
+export interface Placement {
+  /** Its timestamp, or null for the present. */
+  readonly timeMs: number | null;
+  /** True if its messages have filter values that are unknown. */
+  readonly matchesAnyFilter: boolean;
+}
+
 const CHUNK_MAGIC = 0x50;
 /** Room in front of the data, for the kind and the longest beginning of a payload. */
 const HEAD_ROOM = 1 + 256 + 8 + 256 + CHUNK_HEADER_BYTES;
@@ -25,7 +33,7 @@ export class BatchBuilder {
   /** Write each entry here, and then call `added`. */
   readonly data: ByteWriter;
   entries = 0;
-  isPlaced = false;
+  private placement: Placement | null = null;
   private readonly name: string;
   private readonly filterBytes: number;
   private readonly ids: ByteWriter | null;
@@ -68,6 +76,12 @@ export class BatchBuilder {
     this.added(chunkEntryRecords(bytes, start), filterValue);
   }
 
+  /** Makes it a batch of the kind PLACED_CHUNK. */
+  place(placement: Placement): void {
+    this.placement = placement;
+    if (placement.matchesAnyFilter) this.filter = Buffer.alloc(this.filterBytes, 0xff);
+  }
+
   /** Returns the batch. No other call may follow. */
   finish(filter = this.filter): Buffer {
     const { data, name } = this;
@@ -80,7 +94,7 @@ export class BatchBuilder {
     const nameBytes = Buffer.byteLength(name);
     const start = filterAt - 11 - nameBytes;
     bytes.fill(0, start, HEAD_ROOM);
-    bytes[start] = this.isPlaced ? PLACED_CHUNK : EntryKind.chunk;
+    bytes[start] = this.placement === null ? EntryKind.chunk : PLACED_CHUNK;
     bytes[start + 1] = nameBytes;
     bytes.write(name, start + 2);
     ids?.copy(bytes, filterAt - 9, ids.length - 8);
@@ -89,6 +103,7 @@ export class BatchBuilder {
     bytes[header] = CHUNK_MAGIC;
     bytes.writeUInt16BE(this.entries, header + ChunkField.entries);
     bytes.writeUInt32BE(this.records, header + ChunkField.records);
+    if (this.placement !== null) bytes.writeUIntBE(this.placement.timeMs ?? 0, header + ChunkField.timeMs + 2, 6);
     bytes.writeUInt32BE(crc32(bytes.subarray(HEAD_ROOM, end)), header + ChunkField.crc);
     bytes.writeUInt32BE(end - HEAD_ROOM, header + ChunkField.data);
     return bytes.subarray(start, data.at);

@@ -84,15 +84,16 @@ export class Appender implements PublishSink, Flushable {
   }
 
   /** Hot path. */
-  append({ name, bytes, places, filterValues, isPlaced = false }: Append, sink: PublishSink, token: number): void {
+  append({ name, bytes, places, filterValues, placement }: Append, sink: PublishSink, token: number): void {
     // RabbitMQ's JavaScript client reads a sub-entry only if it is alone in its chunk.
     const isSubEntry = bytes[places[1]!]! >= 0x80;
-    const isSeparate = isSubEntry || isPlaced || (filterValues !== null && filterValues.length >= FILTERED_ENTRIES_MIN);
+    const isSeparate =
+      isSubEntry || placement !== undefined || (filterValues !== null && filterValues.length >= FILTERED_ENTRIES_MIN);
     if (isSeparate) this.close(name);
     const batch = this.batchFor(name, places.length / 3);
     const { builder } = batch;
     const before = builder.bytes;
-    builder.isPlaced = isPlaced;
+    if (placement !== undefined) builder.place(placement);
     for (let i = 0; i < places.length; i += 3) {
       builder.copy(bytes, places[i]!, places[i + 1]!, places[i + 2]!, filterValues?.[i / 3] ?? null);
     }

@@ -72,7 +72,7 @@ export class StreamContent {
   private oldest: Oldest | null = null;
   /** The positions below this one were removed, possibly by an operation that is not committed yet. */
   private first = 0;
-  /** The times of the last entry. Neither ever decreases. */
+  /** The timestamp of the last chunk, and the time of the last entry. Neither ever decreases. */
   private timestampMs = 0;
   private timeMs = 0;
   private hasMessageTime = false;
@@ -162,8 +162,10 @@ export class StreamContent {
     if (payload === null) return 0;
     const segmentBytes = Math.min(this.settings.segmentBytes ?? SEGMENT_BYTES_MAX, SEGMENT_BYTES_MAX);
     if (this.bytesSinceSnapshot >= Math.max(segmentBytes, SEGMENT_BYTES_MIN, this.snapshot.bytes)) this.beginSegment();
-    this.timestampMs = Math.max(this.timestampMs, Math.floor(wallMs));
-    this.timeMs = Math.max(this.timeMs, timeMs ?? this.timestampMs);
+    const nowMs = Math.floor(wallMs);
+    const chunkTimeMs = isPlaced ? Math.min(readChunk(batch.subarray(1)).timeMs || nowMs, nowMs) : nowMs;
+    if (kind === EntryKind.chunk) this.timestampMs = Math.max(this.timestampMs, chunkTimeMs);
+    this.timeMs = Math.max(this.timeMs, timeMs ?? Math.max(this.timestampMs, nowMs));
     this.hasMessageTime = timeMs !== null;
     const asked = isPlaced ? Number(lastIdOf(payload)) + 1 - readChunk(payload).records : 0;
     const offset = Math.max(this.appended.nextOffset, asked);

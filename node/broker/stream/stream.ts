@@ -6,6 +6,7 @@
  *
  * Promises are rejected with a Refusal: not-found after a deletion, unavailable if no replica can lead.
  */
+import type { Placement } from '../../../proto/stream/batch.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { CancelReason, ConsumerDescription, HolderId, PublishSink, Queue } from '../queue/queue.ts';
@@ -51,10 +52,10 @@ export interface Append {
   /** The filter value of each entry, or null if none has one. */
   readonly filterValues: readonly (string | null)[] | null;
   /**
-   * For a named copy of a stream: the ids are consecutive, and each message gets its id as its offset unless the stream has
-   * passed that. Skipped offsets stay unused. Needs the feature `stream_imports`.
+   * For a named copy of a stream. Each id is the offset of the entry's last message, without gaps. The messages get these
+   * offsets unless the stream has passed them, and skipped ones stay unused. Needs the feature `stream_imports`.
    */
-  readonly isPlaced?: boolean;
+  readonly placement?: Placement;
 }
 
 export interface ReadRequest {

@@ -47,7 +47,7 @@ describe('publishing', () => {
     const remote = scene.on(scene.two.b);
     const copy = (...ids: readonly number[]) => {
       const items = ids.map((id) => [`m${id}`, id] as const);
-      remote.append({ ...appendOf('copy', items), isPlaced: true }, scene, 0);
+      remote.append({ ...appendOf('copy', items), placement: { timeMs: null, matchesAnyFilter: false } }, scene, 0);
     };
     copy(1000, 1001);
     copy(1005);
@@ -67,6 +67,27 @@ describe('publishing', () => {
     assert.equal((await scene.all({ type: 'offset', offset: 1003 }))[0], '1005:m1005');
     const { firstOffset, nextOffset } = await scene.result(remote.streamStatus());
     assert.deepEqual([firstOffset, nextOffset, scene.on().counters.publish], [1000, 1009, 6]);
+  });
+
+  test('a copy keeps its timestamps, and a chunk with unknown filter values reaches every filter', async () => {
+    const scene = new Scene();
+    const stream = scene.on();
+    const nowMs = scene.two.a.clock.wallMs();
+    stream.storeOffset('reader', 1n);
+    await scene.settle();
+    for (const [id, timeMs] of [nowMs - 900, nowMs - 500, nowMs - 700, nowMs + 5000].entries()) {
+      stream.append({ ...appendOf('copy', [['m', id]]), placement: { timeMs, matchesAnyFilter: id === 1 } }, scene, 0);
+    }
+    await scene.settle();
+    const chunks = await scene.result(stream.browse(FIRST, 10_000));
+    assert.deepEqual(
+      chunks.map(({ timeMs }) => nowMs - timeMs),
+      [900, 500, 500, 0],
+    );
+    const { reader } = await scene.reader(scene.two.b, FIRST, {
+      filter: { values: ['any'], matchesUnfiltered: false },
+    });
+    assert.deepEqual(await scene.take(reader), ['1:m']);
   });
 
   test('a new leader finds the offsets of a copy', async () => {
