@@ -1,15 +1,21 @@
 /** `migrate check`: reads the old broker, verifies our access to it, and previews the copy. It changes nothing. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
+import { ChunkReader } from './chunk-reader.ts';
 import { Copy } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
-import { type Access, allStored } from './plan.ts';
+import { type Access, allStored, textOf } from './plan.ts';
 import { canRelay, type Finding, findingOf, findingsOf, findingsOfCopies } from './review.ts';
 import { ClosedVhost, inVhost, MigrationFault, type Source, type SourceQueue } from './source.ts';
+import { trackingOf } from './streams.ts';
 import { messagesOnWarren } from './usage.ts';
+
+const PROBE_MS = 3000;
 
 interface Overview {
   readonly cluster_name?: string;
@@ -54,11 +60,46 @@ export async function accessTo(node: ServedNode, source: Source, given: GivenUrl
     throw new MigrationFault(`--${protocol}-url: expected ${protocol}[s]://HOST:PORT.`);
   };
   const mayImpersonate = user === source.user && tags?.includes('impersonator') === true;
-  return { url: source.url.href, targets: { amqp, mqtt: urlOf('mqtt'), stomp: urlOf('stomp') }, mayImpersonate };
+  const targets = { amqp, mqtt: urlOf('mqtt'), stomp: urlOf('stomp') };
+  return { url: source.url.href, targets, streamPort: await streamPortOf(node, overview, amqp), mayImpersonate };
+}
+
+/** Returns null if the port that the old broker reports is closed to us, or leads to another cluster. */
+async function streamPortOf(node: ServedNode, overview: Overview, amqpUrl: string): Promise<number | null> {
+  const uri = parseUri(amqpUrl);
+  const port = overview.listeners?.find(({ protocol }) => protocol === (uri.isTls ? 'stream/ssl' : 'stream'))?.port;
+  if (port === undefined) return null;
+  const socket = connect({ host: uri.host!, port, signal: AbortSignal.timeout(PROBE_MS) });
+  const peer = await once(socket, 'connect')
+    .then(() => ChunkReader.greet(socket, uri, node.config.values.linkTls))
+    .catch(() => null); // a finding names the consequence
+  socket.destroy();
+  return peer !== null && peer.clusterName === overview.cluster_name ? port : null;
+}
+
+async function findingsOfStreams(source: Source, streamPort: number | null, streams: readonly SourceQueue[]) {
+  if (streams.length === 0) return [];
+  const { listeners = [] } = await source.get<Overview>('overview');
+  const hasProtocol = listeners.some(({ protocol }) => protocol.startsWith('stream'));
+  const names = streams.map(textOf);
+  return [
+    ...findingOf(
+      hasProtocol ? 'stays' : 'differs',
+      streamPort === null ? names : [],
+      "Without the old broker's stream port, streams get new timestamps, and messages of stream clients can be missed.",
+      'Enable rabbitmq_stream there, let Warren reach its port, and run migrate start.',
+    ),
+    ...findingOf(
+      'stays',
+      hasProtocol && (await trackingOf(source, streams[0]!)) === null ? names : [],
+      'The stored offsets and publishing ids of these streams cannot be read out.',
+      'Enable rabbitmq_stream_management on RabbitMQ 3.13 or later, or give the consumers their offsets.',
+    ),
+  ];
 }
 
 /** @throws MigrationFault, AdminRefusal */
-export async function check(node: ServedNode, source: Source, { targets }: Access): Promise<Checked> {
+export async function check(node: ServedNode, source: Source, { targets, streamPort }: Access): Promise<Checked> {
   const { view } = node.metadata;
   const [all, live, connections] = await Promise.all([source.definitions(), source.queues(), source.connections()]);
   checkPermissions(parseUri(targets.amqp).user, all);
@@ -90,6 +131,11 @@ export async function check(node: ServedNode, source: Source, { targets }: Acces
         'Consume or purge them before the start.',
       ),
       ...findingsOf(all, live),
+      ...(await findingsOfStreams(
+        source,
+        streamPort,
+        live.filter((queue) => typeOf(queue) === 'stream'),
+      )),
       ...findingOf(
         'stays',
         [...new Set(connections.filter((it) => !canRelay(it, targets)).map((it) => `${it.name} (${it.protocol})`))],

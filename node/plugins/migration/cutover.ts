@@ -35,6 +35,10 @@ const POLL_MS = 20;
 const HELD_MAX = 2000;
 const DESCRIBED_MAX = 500;
 const RATE_MS = 1000;
+/** The streams that are copied at a time. With the stream protocol, each needs a connection. */
+const STREAMS_MAX = 3;
+
+type DestinationOf = (queue: string) => Promise<Destination | null>;
 
 export type CutoverDetail = {
   readonly side: Wish['side'];
@@ -57,7 +61,7 @@ export class Cutover {
   private readonly access: Access;
   private readonly wish: Wish;
   private readonly source: Source;
-  /** The streams that are not copied yet. */
+  /** The progress of the streams, while they are being copied. */
   private readonly streams = new Map<string, { moved: number; left: number }>();
   private sample = { atMs: 0, moved: new Map<string, number>(), rates: new Map<string, number>() };
 
@@ -82,6 +86,7 @@ export class Cutover {
     const isClosing = this.progress.phase !== 'serving';
     // The first call also keeps the clients from being closed for a cutover that cannot follow.
     if (!(await source.list<QueueName>('vhosts?columns=name')).some(({ name }) => name === vhost)) return this.skip();
+    if (this.progress.phase === 'relaying' && !this.wish.isForced) await this.copyStreamsAhead();
     if (isClosing) {
       await this.store({ phase: 'closing', held: 'all' });
       await this.untilSourceIsUnused();
@@ -97,10 +102,45 @@ export class Cutover {
       await task.whenOwner();
       await new Copy(node, vhost, itemsOf(await withoutDying(definitions, old))).toWarren();
       await adoptSessions(node, vhost, definitions);
+      await this.copyStreams(this.streamsIn(definitions), old, null);
     }
     const exists = (queue: string): boolean => node.metadata.view.get('queues', rowKey(vhost, queue)) !== null;
     const queues = (definitions.queues ?? []).filter(({ name }) => exists(name));
     await this.move(queues, old, null, async (queue) => (exists(queue) ? { to: { queue }, change: () => ({}) } : null));
+  }
+
+  /** Copies the streams while their clients still run, so that the pause covers only the latest messages. */
+  private async copyStreamsAhead(): Promise<void> {
+    const names = this.streamsIn(await this.source.definitions(this.task.vhost));
+    // The clients may have all connections that the old broker allows.
+    const old = names.length === 0 ? null : await this.open(this.access.targets.amqp).catch(() => null);
+    if (old === null) return;
+    await this.copyStreams(names, old, null);
+    old.close();
+  }
+
+  /** Returns the streams that both brokers have. */
+  private streamsIn({ queues = [] }: Definitions): readonly string[] {
+    const own = (name: string) => this.node.metadata.view.get('queues', rowKey(this.task.vhost, name));
+    return queues.filter((it) => typeOf(it) === 'stream' && own(it.name)?.type === 'stream').map(({ name }) => name);
+  }
+
+  /** No client may use the destination meanwhile: a consumer would take the backlog for new messages. */
+  private async copyStreams(names: readonly string[], old: api.Broker, backOf: DestinationOf | null): Promise<void> {
+    const { node, task, source, access, streams } = this;
+    const waiting = [...names];
+    const copyNext = async (): Promise<void> => {
+      for (let name = waiting.pop(); name !== undefined; name = waiting.pop()) {
+        const onProgress = (moved: number, left: number): void => {
+          streams.set(name, { moved, left });
+          this.describe([]);
+        };
+        const back = (await backOf?.(name))?.change ?? null;
+        await copyStream({ node, task, source, access, old, name, back, onProgress });
+      }
+    };
+    await Promise.all(Array.from({ length: STREAMS_MAX }, copyNext));
+    streams.clear();
   }
 
   private async skip(): Promise<void> {
@@ -118,15 +158,17 @@ export class Cutover {
       await task.whenOwner();
       const definitions = { old: await source.definitions(vhost), warren: topologyOnWarren(node, vhost) };
       await new Copy(node, vhost, itemsOf(definitions.old)).toSource(source, new Set([vhost]));
-      const { queues, bindings } = sessionsForSource(node.metadata.view, vhost, definitions);
+      const { queues, bindings, outdated } = sessionsForSource(node.metadata.view, vhost, definitions);
+      if (outdated.length > 0) await this.deleteIfEmpty(outdated);
       await source.send('POST', 'definitions', { queues, bindings });
     }
     const properties = access.mayImpersonate ? undefined : { userId: null };
-    const existing = new Set((await source.definitions(vhost)).queues?.map(({ name }) => name));
+    const definitions = await source.definitions(vhost);
+    const existing = new Set(definitions.queues?.map(({ name }) => name));
     const queues = (topologyOnWarren(node, vhost).queues ?? []).filter(({ name }) => existing.has(name));
     if (queues.length === 0) return this.store(RELAYING);
     const old = await this.open(access.targets.amqp);
-    await this.move(queues, old, await this.open('amqp://'), async (queue) => {
+    const destinationOf: DestinationOf = async (queue) => {
       // AMQP cannot put a message into one queue under the name of another exchange. This one leads only to the queue, and
       // it stays, because Celery sends a retry to the exchange that the message names.
       const exchange = returnExchangeOf(queue);
@@ -144,7 +186,19 @@ export class Cutover {
         prefetch: mayRefuse ? 1 : undefined,
         change: (it) => ({ exchange: isDirect(it) ? '' : exchange, properties }) as api.MessageChanges,
       };
-    });
+    };
+    if (this.progress.held === 'all') await this.copyStreams(this.streamsIn(definitions), old, destinationOf);
+    await this.move(queues, old, await this.open('amqp://'), destinationOf);
+  }
+
+  /** A quorum queue does not know the flag `ifEmpty`. No client is connected. */
+  private async deleteIfEmpty(queues: readonly string[]): Promise<void> {
+    const old = await this.open(this.access.targets.amqp);
+    for (const queue of queues) {
+      const { messageCount } = await old.call('queue.declare', { queue, passive: true });
+      if (messageCount === 0) await old.call('queue.delete', { queue });
+    }
+    old.close();
   }
 
   /** @param warren the local connection of the way back */
@@ -152,28 +206,16 @@ export class Cutover {
     queues: readonly SourceQueue[],
     old: api.Broker,
     warren: api.Broker | null,
-    destinationOf: (queue: string) => Promise<Destination | null>,
+    destinationOf: DestinationOf,
   ): Promise<void> {
-    const { node, task, streams } = this;
+    const { task } = this;
     const isReturning = warren !== null;
-    const [delayQueues, { held }] = [new Set(this.wish.delayQueues), this.progress];
-    const all: Backlog[] = [];
-    for (const queue of queues) {
-      const { name } = queue;
-      if (typeOf(queue) !== 'stream') all.push(new Backlog(name, queue.auto_delete === true, delayQueues.has(name)));
-      else if (held === 'all' || held.includes(name)) streams.set(name, { moved: 0, left: 0 });
-    }
+    const delayQueues = new Set(this.wish.delayQueues);
+    const all = queues
+      .filter((queue) => typeOf(queue) !== 'stream')
+      .map(({ name, auto_delete }) => new Backlog(name, auto_delete === true, delayQueues.has(name)));
     const backlogs = new Backlogs(task, warren ?? old, all);
     await backlogs.count();
-    task.after(0, async () => {
-      for (const name of [...streams.keys()]) {
-        const onProgress = (moved: number, left: number) => void streams.set(name, { moved, left });
-        const back = isReturning ? (await destinationOf(name))!.change : null;
-        await copyStream({ node, task, source: this.source, old, name, back, onProgress });
-        streams.delete(name);
-        await onCounts();
-      }
-    });
     const onCounts = async (): Promise<void> => {
       this.describe(all);
       // On the way back, only the consumers that wait could make room in a full queue.
@@ -181,7 +223,7 @@ export class Cutover {
         !it.isDone && this.wish.isOrdered && !(isReturning && it.isStuck(task.nowMs()));
       const { held: before } = this.progress;
       const stillHeld = before === 'all' ? null : new Set(before);
-      const names = [...streams.keys(), ...all.filter(isWaitedFor).map(({ name }) => name)];
+      const names = all.filter(isWaitedFor).map(({ name }) => name);
       const held = names.filter((name) => stillHeld?.has(name) ?? true);
       await this.store({ phase: isReturning ? 'returning' : 'serving', held: held.length > HELD_MAX ? 'all' : held });
       this.describe(all);

@@ -28,6 +28,8 @@ export interface QueueName {
 export interface Access {
   readonly url: string;
   readonly targets: Targets;
+  /** Its port for the stream protocol, on the host and with the TLS of `targets.amqp`. Null if Warren reaches none. */
+  readonly streamPort: number | null;
   /** True if the old broker lets our user publish with the `user_id` of others. */
   readonly mayImpersonate: boolean;
 }

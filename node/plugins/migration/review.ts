@@ -1,5 +1,5 @@
 /** Lists the findings of `migrate check`. Pure. */
-import { type Definitions, type Differences, isSession, labelOf, typeOf } from './items.ts';
+import { type Definitions, type Differences, isSession, isWill, labelOf } from './items.ts';
 import { type QueueName, textOf } from './plan.ts';
 import type { Targets } from './relays.ts';
 import type { SourceConnection, SourceQueue } from './source.ts';
@@ -101,15 +101,9 @@ export function findingsOf(all: Definitions, live: readonly SourceQueue[]): read
     ),
     findingOf(
       'stays',
-      named(live, (queue) => typeOf(queue) === 'stream'),
-      'Streams move with their offsets, but the offsets that consumers have stored in the broker cannot be read out.',
-      'Note them with rabbitmq-streams list_stream_tracking, and start the consumers there.',
-    ),
-    findingOf(
-      'stays',
-      named(live, ({ name }) => isSession(name)),
-      'Persistent MQTT sessions move, but retained messages cannot be read out.',
-      'Publish the retained messages again after the cutover.',
+      named(live, ({ name }) => isSession(name) || isWill(name)),
+      'Persistent MQTT sessions move, but retained messages, delayed wills and in 3.13 the options of subscriptions do not.',
+      'Publish the retained messages again after the cutover, and let clients with such options subscribe again.',
     ),
     findingOf(
       'stays',

@@ -54,7 +54,7 @@ export function accessOf({ metadata: { view } }: ServedNode): Access | null {
   const bridging = stored(view, 'state');
   if (bridging === null) return stored(view, 'access');
   const { url, amqpUrl: amqp, mayImpersonate } = bridging;
-  return { url, mayImpersonate, targets: { amqp, mqtt: null, stomp: null } };
+  return { url, mayImpersonate, streamPort: null, targets: { amqp, mqtt: null, stomp: null } };
 }
 
 export async function statusOf(node: ServedNode, relays: Relays): Promise<Status> {

@@ -85,7 +85,7 @@ export class Steps {
     const { node } = this;
     const { view } = node.metadata;
     const source = this.sourceAt(url);
-    for (const feature of ['broker_links', 'relayed_clients'] as const) {
+    for (const feature of ['broker_links', 'relayed_clients', 'stream_imports'] as const) {
       if (hasFeature(view, feature)) continue;
       throw new MigrationFault(`A migration needs the feature '${feature}': upgrade all nodes first.`);
     }

@@ -5,29 +5,30 @@
  * the offsets. Back, two stored offsets pair a place in each stream, and the old broker's messages after its place are
  * those that have returned.
  */
-import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
 import { contentFramesBytes, methodFrame, writeContent } from '../../../proto/amqp091/frame-writer.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
-import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { MessageValidator } from '../../broker/message-validator.ts';
+import { chunkEntryRecords } from '../../../proto/stream/chunk.ts';
 import { PublishOutcome } from '../../broker/queue/queue.ts';
-import { chunkMessages, codec } from '../../broker/stream/chunk-messages.ts';
-import { isStream, type Stream } from '../../broker/stream/stream.ts';
+import { chunkMessages } from '../../broker/stream/chunk-messages.ts';
+import { APPEND_ENTRIES_MAX, type Append, isStream, type Stream } from '../../broker/stream/stream.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { ForwardedMessage } from '../../plugin-host/links/changes.ts';
-import { admitted } from '../../plugin-host/listener/values.ts';
-import { OWN_PREFIX } from './plan.ts';
-import { type Source, UnknownRoute } from './source.ts';
-import { messagesAfter, type StreamMessage } from './stream-reader.ts';
+import { parseUri } from '../../plugin-host/links/uri.ts';
+import { ChunkReader, type Run } from './chunk-reader.ts';
+import { readMessages } from './message-reader.ts';
+import { type Access, OWN_PREFIX, type QueueName } from './plan.ts';
+import { pathOf, type Source, UnknownRoute } from './source.ts';
 
 /** The names of the stored offsets of the way back. */
 const HERE = `${OWN_PREFIX}.here`;
 const THERE = `${OWN_PREFIX}.there`;
-const CHUNK_BYTES = 64 * 1024;
+/** Limits of the appends that wait for their commit. */
+const APPENDS_MAX = 1000;
+const APPENDED_BYTES = 4 * 1024 * 1024;
 /** Limits of one transaction of the way back. */
 const RETURNED_BYTES = 256 * 1024;
 const RETURNED_MAX = 1000;
@@ -40,7 +41,8 @@ const CHANNEL_NAME = /^<\d+\.\d+\.\d+>_/;
 export interface StreamMove {
   readonly node: ServedNode;
   readonly task: api.Task;
-  readonly source: Pick<Source, 'get'>;
+  readonly source: Source;
+  readonly access: Access;
   readonly old: api.Broker;
   readonly name: string;
   /** On the way back, chooses the exchange that leads a message to the old stream. Otherwise null. */
@@ -52,7 +54,6 @@ export interface StreamMove {
 /** Resolves when the destination has all messages of the source. It can be repeated, and continues where it was ended. */
 export async function copyStream(move: StreamMove): Promise<void> {
   const { node, task, name, back } = move;
-  if (!hasFeature(node.metadata.view, 'stream_imports')) throw new Error('copying a stream needs upgraded nodes');
   const stream = node.broker.topology.vhosts.get(task.vhost)?.queues.get(name)?.queue;
   if (stream === undefined || !isStream(stream)) throw new Error(`'${name}' is not a stream on Warren`);
   const copied = Number((await stream.querySequence(OWN_PREFIX)) ?? -1);
@@ -61,17 +62,25 @@ export async function copyStream(move: StreamMove): Promise<void> {
   const isPaired = Number(offsets.get(THERE) ?? -1) > copied;
   const pair = isPaired ? { here: Number(offsets.get(HERE)), there: Number(offsets.get(THERE)) } : null;
   if (back !== null) return toSource(move, back, stream, copied, pair);
+  // No client has reached the old broker since a way back that is unfinished.
+  if (pair !== null && pair.here < (await stream.streamStatus()).nextOffset) return;
   await copyTracking(move, stream);
   await toWarren(move, stream, pair === null ? copied : pair.there - 1);
 }
 
-/** Copies the stored offsets and the ids of named publishers, unless Warren's are higher. */
-async function copyTracking({ source, task, name }: StreamMove, stream: Stream): Promise<void> {
-  const path = `stream/${encodeURIComponent(task.vhost)}/${encodeURIComponent(name)}/tracking`;
-  const old = await source.get<Record<'offsets' | 'writers', Record<string, number>>>(path).catch((error: unknown) => {
-    if (error instanceof UnknownRoute) return { offsets: {}, writers: {} }; // it needs rabbitmq_stream_management
+/** Returns null unless the old broker has the route, which comes with rabbitmq_stream_management. */
+export function trackingOf(source: Source, { vhost, name }: QueueName) {
+  const path = pathOf('stream', vhost, name, 'tracking');
+  return source.get<Record<'offsets' | 'writers', Record<string, number>>>(path).catch((error: unknown) => {
+    if (error instanceof UnknownRoute) return null;
     throw error;
   });
+}
+
+/** Copies the stored offsets and the ids of named publishers, unless Warren's are higher. */
+async function copyTracking({ source, task, name }: StreamMove, stream: Stream): Promise<void> {
+  const old = await trackingOf(source, { vhost: task.vhost, name });
+  if (old === null) return;
   const own = await stream.tracking();
   for (const [key, offset] of Object.entries(old.offsets)) {
     if (offset > (own.offsets.get(key) ?? -1)) stream.storeOffset(key, BigInt(offset));
@@ -82,71 +91,85 @@ async function copyTracking({ source, task, name }: StreamMove, stream: Stream):
   await stream.tracking(); // it answers after their commit
 }
 
-async function toWarren(
-  { node, task, old, name, onProgress }: StreamMove,
-  stream: Stream,
-  after: number,
-): Promise<void> {
-  const validator = new MessageValidator('rmq-internal', ['impersonator']);
-  const messageOf = ({ shown, body }: StreamMessage): Message => {
-    const properties = shown.changedProperties({ headers: WITHOUT_OFFSET });
-    return admitted(validator, new Address(shown.exchange, shown.routingKey), properties, body);
-  };
+async function toWarren(move: StreamMove, stream: Stream, after: number): Promise<void> {
+  const { node, task, old, name, onProgress } = move;
   const { messageCount } = await old.call('queue.declare', { queue: name, passive: true });
   const { firstOffset, nextOffset } = await stream.streamStatus();
-  let moved = nextOffset - firstOffset;
-  for await (const messages of messagesAfter(old, name, after)) {
-    while (node.broker.alarms.reason !== null) await new Promise<void>((resolve) => task.after(ALARM_MS, resolve));
-    const appends: Promise<PublishOutcome>[] = [];
-    for (let at = 0; at < messages.length; ) {
-      const run = runOf(messages, at);
-      appends.push(append(stream, run[0]!.offset, run.map(messageOf)));
-      at += run.length;
-    }
-    const isRefused = (await Promise.all(appends)).some((outcome) => outcome !== PublishOutcome.accepted);
-    if (isRefused) throw new Error(`the stream '${name}' is unavailable on Warren`);
-    moved += messages.length;
+  const appends: Promise<PublishOutcome>[] = [];
+  let [moved, bytes] = [nextOffset - firstOffset, 0];
+  const confirm = async (): Promise<void> => {
+    const outcomes = await Promise.all(appends.splice(0));
+    if (outcomes.some((it) => it !== PublishOutcome.accepted)) throw new Error(`the stream '${name}' is unavailable`);
+    bytes = 0;
     onProgress(moved, Math.max(0, messageCount - moved));
+  };
+  for await (const piece of piecesAfter(move, after)) {
+    while (node.broker.alarms.reason !== null) await new Promise<void>((resolve) => task.after(ALARM_MS, resolve));
+    if (appends.length >= APPENDS_MAX || bytes >= APPENDED_BYTES) await confirm();
+    appends.push(
+      new Promise((done) => stream.append(piece, { onPublished: (_q, _t, it) => done(it), onFlow() {} }, 0)),
+    );
+    moved += piece.count;
+    bytes += piece.bytes.length;
   }
+  await confirm();
 }
 
-/** Returns the messages for one chunk. Its offsets have no gap, whereas RabbitMQ uses some for its own entries. */
-function runOf(messages: readonly StreamMessage[], first: number): readonly StreamMessage[] {
-  let end = first + 1;
-  for (let bytes = 0; bytes < CHUNK_BYTES && messages[end]?.offset === messages[end - 1]!.offset + 1; end++) {
-    bytes += messages[end]!.body.length;
+/** Yields the old stream's messages after an offset. @param after -1, or at most the offset of the last message */
+async function* piecesAfter(move: StreamMove, after: number): AsyncGenerator<Append & { count: number; last: number }> {
+  let isFound = after < 0;
+  for await (const { firstOffset, entries, filterValues, ...placement } of runsFrom(move, after)) {
+    isFound = true;
+    for (let at = 0, last = firstOffset - 1; at < entries.length; ) {
+      const [out, places]: [ByteWriter, number[]] = [new ByteWriter(), []];
+      let count = 0;
+      for (; at < entries.length && places.length < 3 * APPEND_ENTRIES_MAX; at++) {
+        const entry = entries[at]!;
+        last += chunkEntryRecords(entry, 0);
+        if (last <= after) continue;
+        count += chunkEntryRecords(entry, 0);
+        after = last;
+        places.push(out.at, out.at + 8, out.at + 8 + entry.length);
+        out.u64(last);
+        out.raw(entry);
+      }
+      const values = filterValues?.slice(at - places.length / 3, at) ?? null;
+      if (count > 0)
+        yield { name: OWN_PREFIX, bytes: out.finish(), places, filterValues: values, placement, count, last };
+    }
   }
-  return messages.slice(first, end);
+  if (isFound) return;
+  const remedy = 'if it was declared anew there, delete it on Warren';
+  throw new Error(`the stream '${move.name}' of the old broker no longer has offset ${after}: ${remedy}`);
 }
 
-function append(stream: Stream, firstOffset: number, messages: readonly Message[]): Promise<PublishOutcome> {
-  const writer = new ByteWriter();
-  const places = messages.flatMap((message, index) => {
-    const idAt = writer.at;
-    writer.u64(firstOffset + index);
-    const start = writer.reserve(4);
-    codec.write(writer, message, 'string'); // a copy needs the same feature level
-    writer.bytes.writeUInt32BE(writer.at - start - 4, start);
-    return [idAt, start, writer.at];
-  });
-  const values = messages.map((message) => codec.filterValueOf(message));
-  const entries = { name: OWN_PREFIX, bytes: writer.finish(), places, filterValues: values, isPlaced: true };
-  return new Promise((resolve) => stream.append(entries, { onPublished: (_q, _t, it) => resolve(it), onFlow() {} }, 0));
+async function* runsFrom({ node, task, access, old, name }: StreamMove, from: number): AsyncGenerator<Run> {
+  if (access.streamPort === null) return yield* readMessages(old, name, from);
+  const uri = parseUri(access.targets.amqp);
+  const socket = await task.connect({ host: uri.host!, port: access.streamPort, isFromClient: false });
+  try {
+    const { reader } = await ChunkReader.greet(socket, uri, node.config.values.linkTls);
+    await reader.logIn(uri, task.vhost);
+    yield* reader.read(name, from);
+  } finally {
+    socket.destroy();
+  }
 }
 
 /** @param pair the next message here, and the offset from which it is to be found there once it has returned */
 async function toSource(
-  { task, old, name, onProgress }: StreamMove,
+  move: StreamMove,
   change: api.Forwarding['change'],
   stream: Stream,
   copied: number,
   pair: { here: number; there: number } | null,
 ): Promise<void> {
+  const { task, old, name, onProgress } = move;
   let { here, there } = pair ?? { here: copied + 1, there: copied + 1 };
   for (let moved = 0, isResumed = pair !== null; ; isResumed = false) {
-    for await (const messages of messagesAfter(old, name, there - 1)) {
-      if (isResumed) here += messages.length;
-      there = messages.at(-1)!.offset + 1;
+    for await (const { count, last } of piecesAfter(move, there - 1)) {
+      if (isResumed) here += count;
+      there = last + 1;
     }
     const messages = await nextRun(stream, here);
     here = messages[0]?.offset ?? here;

@@ -1,5 +1,5 @@
 /**
- * Reads a stream of RabbitMQ to its end over AMQP 0-9-1, which has no exact count.
+ * Reads a stream of RabbitMQ to its end over AMQP 0-9-1, for a broker without the stream protocol. There is no exact count.
  *
  * Once its first message is on the way, a consumer gets all that its prefetch allows before the channel answers another
  * method. So a read that stays below its prefetch has reached the end. Each read begins with a message that is known to
@@ -10,9 +10,15 @@
 
 import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
 import type { BasicDeliver } from '../../../proto/amqp091/methods.generated.ts';
+import { ByteWriter } from '../../../proto/base/byte-writer.ts';
+import { Address } from '../../../proto/entry/address.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
+import { codec } from '../../broker/stream/chunk-messages.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { ForwardedMessage, typedTable } from '../../plugin-host/links/changes.ts';
+import { admitted } from '../../plugin-host/listener/values.ts';
+import type { Run } from './chunk-reader.ts';
 
 /** One read keeps about this size. It drops further messages, and the next one asks for fewer. */
 const READ_BYTES = 4 * 1024 * 1024;
@@ -24,33 +30,53 @@ const STEP_MS = 25;
 const EMPTY_STEPS = 10;
 const SILENT_STEPS = 400;
 const FLAGS = { noLocal: false, noAck: false, exclusive: false, noWait: false };
+const CHUNK_BYTES = 64 * 1024;
 
-export interface StreamMessage {
+interface Delivered {
   readonly offset: number;
   readonly shown: ForwardedMessage;
   readonly body: Buffer;
 }
 
-/** Yields the messages after an offset, some at a time. @param after -1, or at most the offset of the last message */
-export async function* messagesAfter(old: api.Broker, queue: string, after: number): AsyncGenerator<StreamMessage[]> {
-  const isCounted = after >= 0 || (await old.call('queue.declare', { queue, passive: true })).messageCount > 0;
+/** Yields the messages from an offset on, or with -1 all. */
+export async function* readMessages(old: api.Broker, queue: string, from: number): AsyncGenerator<Run> {
+  const validator = new MessageValidator('rmq-internal', ['impersonator']);
+  const isCounted = from >= 0 || (await old.call('queue.declare', { queue, passive: true })).messageCount > 0;
   for (let prefetch = PREFETCH_FIRST; ; ) {
-    const { messages, bytes, isAll } = await read(old, queue, after, prefetch, isCounted ? SILENT_STEPS : EMPTY_STEPS);
-    if (messages.length === 0 && after >= 0) {
-      const remedy = 'if it was declared anew there, delete it on Warren';
-      throw new Error(`the stream '${queue}' of the old broker no longer has offset ${after}: ${remedy}`);
+    const { messages, bytes, isAll } = await read(old, queue, from, prefetch, isCounted ? SILENT_STEPS : EMPTY_STEPS);
+    for (let at = 0; at < messages.length; ) {
+      const run = runOf(messages, at, validator);
+      at += run.entries.length;
+      yield run;
     }
-    const added = messages.filter(({ offset }) => offset > after);
-    if (added.length > 0) yield added;
     if (isAll) return;
-    after = messages.at(-1)!.offset;
+    from = messages.at(-1)!.offset;
     prefetch = Math.min(Math.max(Math.floor((READ_BYTES * messages.length) / bytes), PREFETCH_MIN), PREFETCH_MAX);
   }
 }
 
+/** Encodes the messages up to the next gap. RabbitMQ uses offsets for its own entries too. */
+function runOf(messages: readonly Delivered[], first: number, validator: MessageValidator): Run {
+  const firstOffset = messages[first]!.offset;
+  const [entries, filterValues]: [Buffer[], (string | null)[]] = [[], []];
+  for (let at = first, bytes = 0; bytes < CHUNK_BYTES && messages[at]?.offset === firstOffset + entries.length; at++) {
+    const { shown, body } = messages[at]!;
+    const properties = shown.changedProperties({ headers: { [OFFSET_HEADER]: undefined } });
+    const message = admitted(validator, new Address(shown.exchange, shown.routingKey), properties, body);
+    const entry = new ByteWriter();
+    entry.reserve(4);
+    codec.write(entry, message, 'string'); // a copy needs the same feature level
+    entry.bytes.writeUInt32BE(entry.at - 4, 0);
+    entries.push(entry.finish());
+    filterValues.push(codec.filterValueOf(message));
+    bytes += entry.at;
+  }
+  return { firstOffset, entries, filterValues, timeMs: null, matchesAnyFilter: false };
+}
+
 async function read(old: api.Broker, queue: string, from: number, prefetchCount: number, stepsMax: number) {
   const { connection } = old as LinkedBroker;
-  const messages: StreamMessage[] = [];
+  const messages: Delivered[] = [];
   let [count, bytes] = [0, 0];
   let wake = (): void => {};
   const channel = connection.openChannel({
