@@ -25,12 +25,14 @@ import type { BestEffortWriter } from './best-effort.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from './peer-alarms.ts';
 import { PublishTarget } from './publish-target.ts';
+import { deadLettersRefused } from './queue/arguments.ts';
 import type { DeadlineItem, Deadlines } from './queue/context.ts';
 import { DYING_BYTES_MAX, DYING_COUNT_MAX } from './queue/dying.ts';
 import type { PublishSink, Queue } from './queue/queue.ts';
 import { PublishOutcome } from './queue/queue.ts';
 import type { PublisherSink } from './session.ts';
 import { PublishResult } from './session.ts';
+import { UnusableQueue } from './unusable-queue.ts';
 import type { QueueDestination } from './vhost.ts';
 
 /**
@@ -90,6 +92,8 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private lastTarget: PublishTarget | null = null;
   private pruneAt = TARGETS_BEFORE_PRUNING;
   private closedTargets = 0;
+  /** True once a message has had several queues. */
+  private hasFanOut = false;
   private isOverLimit = false;
   private isFlowOpen = true;
   private isClosed = false;
@@ -116,6 +120,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   /** Publishes a message. @param targets at least one, without duplicates */
   write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
     if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(target);
+    if (targets.length > 1) this.hasFanOut = true;
     let isPending = false;
     let isRejected = false;
     for (let i = 0; i < targets.length; i++) {
@@ -155,10 +160,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
     const target = queue === this.lastQueue ? this.lastTarget! : this.targetOf(queue);
     target.outstanding--;
-    const told = outcome === PublishOutcome.unavailable ? this.whileAway(target, this.tracker.message(token)) : outcome;
+    const told = isRefusal(outcome) ? this.afterRefusal(target, outcome, this.tracker.message(token)) : outcome;
     if (told === PublishOutcome.moved) {
       const message = this.tracker.message(token);
-      if (told !== outcome) message.isRepeated = true; // the failed leader may have accepted the message
+      // The failed leader may have accepted the message.
+      if (outcome === PublishOutcome.unavailable) message.isRepeated = true;
       target.buffer(token, message);
       this.markMoved(target);
     } else {
@@ -202,7 +208,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     const told = target.destination.queue.publish(message, this, token);
     if (told === PublishOutcome.pending) return told;
     target.outstanding--;
-    const outcome = told === PublishOutcome.unavailable ? this.whileAway(target, message) : told;
+    const outcome = isRefusal(told) ? this.afterRefusal(target, told, message) : told;
     if (outcome !== PublishOutcome.moved) return outcome;
     target.buffer(token, message);
     this.markMoved(target);
@@ -278,16 +284,27 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     target.outstanding++;
     const outcome = target.destination.queue.publish(message, this, token);
     if (outcome !== PublishOutcome.pending) target.outstanding--;
-    return outcome === PublishOutcome.unavailable ? this.whileAway(target, message) : outcome;
+    return isRefusal(outcome) ? this.afterRefusal(target, outcome, message) : outcome;
   }
 
   private mayWait(message: Message): boolean {
-    return message.isPersistent || this.sink.waitsWithTransient === true;
+    return this.sink.isLink === true || (this.sink.waitsForLeaders === true && message.isPersistent);
+  }
+
+  /** Returns `moved` to retry a publish that a queue has not taken, or its final outcome. */
+  private afterRefusal(target: PublishTarget, outcome: PublishOutcome, message: Message): PublishOutcome {
+    if (outcome === PublishOutcome.unavailable) return this.whileAway(target, message);
+    const { sink } = this;
+    const willRetry = sink.isLink === true || sink.willRetry?.(message) === true;
+    const { queue } = target.destination;
+    if (willRetry && deadLettersRefused(queue.settings) && !(queue instanceof UnusableQueue))
+      return PublishOutcome.accepted;
+    return sink.isLink === true && this.hasFanOut && !this.isClosed ? PublishOutcome.moved : outcome;
   }
 
   /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */
   private whileAway(target: PublishTarget, message: Message): PublishOutcome {
-    if (this.sink.waitsForLeaders === true && !this.isClosed && this.mayWait(message)) {
+    if (!this.isClosed && this.mayWait(message)) {
       target.isAway = true;
       return PublishOutcome.moved;
     }
@@ -416,4 +433,8 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.lastTarget = null;
     this.pruneAt = Math.max(TARGETS_BEFORE_PRUNING, this.targets.size * 2);
   }
+}
+
+function isRefusal(outcome: PublishOutcome): boolean {
+  return outcome === PublishOutcome.rejected || outcome === PublishOutcome.unavailable;
 }

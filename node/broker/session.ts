@@ -91,8 +91,13 @@ export interface PublisherSink {
    * closed. For protocols that cannot report a rejection.
    */
   readonly waitsForLeaders?: boolean;
-  /** If true, `waitsForLeaders` also applies to transient messages, so that all messages keep their order. */
-  readonly waitsWithTransient?: boolean;
+  /**
+   * True for a publisher that forwards the messages of another queue. All its messages wait for a queue without a leader, so
+   * that they keep their order. If they go to several queues, they also wait for a full one: a retry would reach them all.
+   */
+  readonly isLink?: boolean;
+  /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */
+  willRetry?(message: Message): boolean;
   /**
    * Called once for each pending publish, when all its queues have answered. Tokens may complete in any order, also
    * during a later call of `publish`.

@@ -70,6 +70,7 @@ export type AckMode = 'on-confirm' | 'on-publish' | 'no-ack';
 
 /**
  * A message that the destination refuses is sent again after a pause, which grows from 0.1 to 10 s. Later messages wait.
+ * In this cluster, a message that `reject-publish-dlx` has dead-lettered counts as forwarded.
  * A flow returns no message to its source, and begins to consume only when the destination has no alarm.
  *
  * The task gets the counters `forwarded`, `refused`, `unroutable` and `skipped`, and the gauges `unconfirmed`,
@@ -79,6 +80,8 @@ export interface Forwarding {
   readonly queue: string;
   /** A broker, or a queue in the task's virtual host. That queue gets the message without any routing. */
   readonly to: Broker | { readonly queue: string };
+  /** The queue of the broker `to` that gets all messages, if there is one. The flow can then foresee that it is blocked. */
+  readonly toQueue?: string | undefined;
   /** When the source may forget a message. Only `on-confirm` loses none. */
   readonly ackMode: AckMode;
   /** 0 means 1000. The flow uses less for large messages, and 1 while the destination takes nothing. */

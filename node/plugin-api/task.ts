@@ -137,7 +137,8 @@ export interface ExchangeTask extends Task {
    * above 100,000 unfinished calls or 256 MiB.
    *
    * A stored message keeps its exchange, routing key and bytes. Each queue accepts it only once, also from a later run,
-   * within 60 minutes and 100,000 such messages. So it is safe to repeat the call after `rejected`.
+   * within 60 minutes and 100,000 such messages. So it is safe to repeat the call after `rejected`. It counts as
+   * confirmed if a queue with `reject-publish-dlx` has dead-lettered it.
    */
   publish(
     message: StoredMessage | Omit<OutgoingMessage, 'exchange'>,
@@ -157,6 +158,8 @@ export interface ReleaseOptions {
   readonly headers?: Fields;
   /** A queue accepts a stored message once for each value of this integer. Default: 0. */
   readonly copy?: number;
+  /** If true and the message is 30 minutes old, queues that have it remember it anew, and others mark it as redelivered. */
+  readonly isRetry?: boolean;
 }
 
 /** A hidden, durable, replicated queue. Its first message creates it, and it is deleted with its exchange. */

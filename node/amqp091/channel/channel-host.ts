@@ -33,7 +33,10 @@ export interface ChannelHost {
   readonly unfinished: UnfinishedShare;
   readonly context: Pick<FrontEndContext, 'unfinished'>;
   readonly maxMessageBytes: number;
-  readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax' | 'defaultPrefetch'>;
+  readonly settings: Pick<
+    FrontEndSettings,
+    'consumerTimeoutMs' | 'channelConsumersMax' | 'defaultPrefetch' | 'isForLinks'
+  >;
   /** Whether memory is critically low. */
   readonly isMemoryCritical: boolean;
   nextHolderId(): HolderId;

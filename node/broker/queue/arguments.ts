@@ -59,6 +59,11 @@ export interface QueueSettings {
   readonly consumerTimeoutMs: number | null;
 }
 
+/** Returns true if the queue dead-letters the messages that it refuses. */
+export function deadLettersRefused({ overflow, deadLetterExchange }: QueueSettings): boolean {
+  return overflow === 'reject-publish-dlx' && deadLetterExchange !== null;
+}
+
 export interface StreamSettings {
   readonly maxAgeMs: number | null;
   readonly maxBytes: number | null;

@@ -138,7 +138,7 @@ export class Contents implements QueueLogListener, DyingOwner {
       if (this.repeats.has(message)) return this.repeats.confirm(sink, token);
     }
     if (eviction.limits.isSet && overflow !== 'drop-head' && eviction.wouldOverflow(bodyBytes)) {
-      return eviction.refuse(message);
+      return eviction.refuse(message, this.repeats);
     }
     if (message.isIdempotent) this.repeats?.add(message);
 

@@ -12,6 +12,7 @@
 import { TTL_SINCE_KEY } from '../../../cluster/metadata/policy-ttl.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { deadLettersRefused } from './arguments.ts';
 import type { Contents, ContentsOwner } from './contents.ts';
 import type { DeadLetters } from './context.ts';
 import { LengthLimits } from './length-limits.ts';
@@ -19,6 +20,7 @@ import type { EffectivePolicy } from './live-queue.ts';
 import { PublishOutcome } from './queue.ts';
 import type { ReadyLane } from './ready-lane.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
+import type { Repeats } from './repeats.ts';
 import type { ReturnRule } from './returns.ts';
 
 /** Maximum number of messages that one call evicts. The rest follows in the next turn. */
@@ -96,12 +98,9 @@ export class Eviction {
     return this.limits.isOver(this.lanes.count + count, this.lanes.bytes + bytes);
   }
 
-  refuse(message: Message): PublishOutcome {
+  refuse(message: Message, repeats: Repeats | null): PublishOutcome {
     this.queue.counters.dropped++;
-    if (
-      this.contents.settings.overflow === 'reject-publish-dlx' &&
-      this.contents.settings.deadLetterExchange !== null
-    ) {
+    if (deadLettersRefused(this.contents.settings) && repeats?.wasRefused(message) !== true) {
       this.queue.counters.deadLettered++;
       this.contents.meters.onDeath(this.queue, message, 0, 'maxlen', true);
       this.deadLetters.publish(this.queue, message, 'maxlen', message.isRepeated, null, 0);

@@ -4,7 +4,7 @@
  * store, or has not stored yet.
  */
 import { LastSequences } from '../../../proto/entry/last-sequences.ts';
-import type { Message } from '../../../proto/entry/message.ts';
+import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import { PublishOutcome, type PublishSink, type Queue, type QueueReply } from './queue.ts';
 
@@ -12,14 +12,27 @@ export class Repeats {
   private readonly queue: Queue;
   private readonly log: QueueLog;
   private readonly accepted = new LastSequences();
+  private readonly refused = new LastSequences();
 
   constructor(queue: Queue, log: QueueLog) {
     this.queue = queue;
     this.log = log;
   }
 
-  has({ publisherId, sequence }: Message): boolean {
-    return this.accepted.has(publisherId, sequence) || this.log.hasPublish?.(publisherId, sequence) === true;
+  has(message: Message): boolean {
+    const { publisherId, sequence } = message;
+    const isKnown = this.accepted.has(publisherId, sequence) || this.log.hasPublish?.(publisherId, sequence) === true;
+    // A key must not expire while its message is being retried for another queue.
+    if (isKnown && message.isRepeated && publisherId >= KEYED_ID_MIN) this.add(message);
+    return isKnown;
+  }
+
+  /** Records a refusal. Returns true if a message with this key was refused before. */
+  wasRefused({ publisherId, sequence }: Message): boolean {
+    if (publisherId < KEYED_ID_MIN) return false;
+    const isKnown = this.refused.has(publisherId, sequence);
+    this.refused.add(publisherId, sequence);
+    return isKnown;
   }
 
   add({ publisherId, sequence }: Message): void {

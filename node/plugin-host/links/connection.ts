@@ -52,6 +52,8 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
   private readonly parser = new FrameParser(this, RECEIVED_FRAME_MAX);
   private readonly control = new LinkChannel(this, 0, null);
   private readonly forget: () => void;
+  private channelMax = 65_535;
+  private lastNumber = 0;
   private silentTicks = 0;
   private hasInput = false;
 
@@ -88,6 +90,7 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
       locale: 'en_US',
     });
     if (tune.name !== 'connection.tune') throw this.fail(`unexpected ${tune.name}`);
+    this.channelMax = tune.channelMax || this.channelMax;
     const limits = [tune.frameMax, Number(query.get('frame_max')), FRAME_MAX];
     this.frameMax = Math.max(FRAME_MIN, Math.min(...limits.filter((limit) => limit > 0)));
     const heartbeat = host === null ? 0 : Number(query.get('heartbeat') ?? HEARTBEAT_SECONDS);
@@ -104,8 +107,13 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
 
   /** The channel can be used immediately. */
   openChannel(user: ChannelUser | null = null): LinkChannel {
-    let number = 1;
-    while (this.channels.has(number)) number++;
+    // Numbers are used in turn, because RabbitMQ can send a second channel.close for a number that is already free.
+    let number = this.lastNumber % this.channelMax;
+    for (let tried = 0; tried < this.channelMax && this.channels.has(number + 1); tried++) {
+      number = (number + 1) % this.channelMax;
+    }
+    if (this.channels.has(++number)) throw new BrokerError(`${this.uri}: all ${this.channelMax} channels are in use`);
+    this.lastNumber = number;
     const channel = new LinkChannel(this, number, user);
     channel.error = this.control.error;
     this.channels.set(number, channel);

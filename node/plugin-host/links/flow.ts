@@ -37,6 +37,8 @@ const PREFETCH_DEFAULT = 1000;
 const CALM_CONFIRMS = 100;
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
+/** A flow counts as blocked when a confirm takes this long. */
+const STUCK_MS = 5000;
 /** Pause between two checks of a missing lease. */
 const LEASE_MS = 5;
 /** Pause between two checks whether the outlet is blocked. */
@@ -102,7 +104,8 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
   }
 
   get isBlocked(): boolean {
-    return this.wasBlocked || (this.pauseMs > PAUSE_MS_MIN && this.unconfirmed.size > 0);
+    const isRefused = this.pauseMs > PAUSE_MS_MIN && this.unconfirmed.size > 0;
+    return this.wasBlocked || isRefused || this.oldestUnconfirmedMs >= STUCK_MS;
   }
 
   stop(): Promise<void> {
@@ -238,7 +241,8 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
   private acknowledge(): void {
     const { unacknowledged, confirmedCount } = this;
     let deliveryTag = 0;
-    while (unacknowledged.peek()?.isDone === true) deliveryTag = unacknowledged.shift()!.tag;
+    // During a change of the consumer, an acknowledgement would give credit to one that is about to go.
+    while (!this.intake.isResizing && unacknowledged.peek()?.isDone === true) deliveryTag = unacknowledged.shift()!.tag;
     if (deliveryTag > 0) this.intake.acknowledge(deliveryTag, true);
     if (confirmedCount === 0) return;
     this.confirmedCount = 0;

@@ -53,6 +53,10 @@ export class Intake implements ChannelUser {
     if (this.left === 0) this.cancel();
   }
 
+  get isResizing(): boolean {
+    return this.resizing !== null;
+  }
+
   get isBusy(): boolean {
     // A node that is short of memory refuses a second consumer.
     const isRefusing = this.source.isLocal && this.source.run.context.broker.alarms.isMemoryCritical;
@@ -123,10 +127,13 @@ export class Intake implements ChannelUser {
       return this.consume(this.consumerTag, prefetch, channel, Number(this.last!.headers[OFFSET]) + 1);
     }
     const spareTag = this.consumerTag === 'spare' ? 'spare-2' : 'spare';
-    await Promise.all([this.consume(spareTag, 1, channel), this.unsubscribe(this.consumerTag, channel)]);
+    // One call at a time, because RabbitMQ can answer a cancel before an earlier consume.
+    await this.consume(spareTag, 1, channel);
+    await this.unsubscribe(this.consumerTag, channel);
     // If the spare consumer has no message yet, it may still get one.
     const rest = Math.min(prefetch, this.left - Number(this.lastConsumerTag !== spareTag));
-    return Promise.all([this.consume(this.consumerTag, rest, channel), this.unsubscribe(spareTag, channel)]);
+    await this.consume(this.consumerTag, rest, channel);
+    return this.unsubscribe(spareTag, channel);
   }
 
   /** Only a stream accepts a consumer with an offset. */

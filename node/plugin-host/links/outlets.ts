@@ -13,6 +13,7 @@ import type { TaskRun } from '../tasks/task-run.ts';
 import { TaskWriter } from '../tasks/task-writer.ts';
 import { BrokerError, type ChannelUser, type Content, type LinkChannel } from './channel.ts';
 import type { LinkConnection } from './connection.ts';
+import { FullQueue } from './full-queue.ts';
 
 /** Frame overhead, class, weight and body size. */
 const HEADER_FRAME_BYTES = 20;
@@ -24,7 +25,7 @@ const PROBE: Outgoing = {
 };
 
 /** A broker whose connection is replaced when it is lost. */
-export interface Destination {
+export interface Destination extends Pick<api.Broker, 'vhost' | 'call'> {
   readonly connection: LinkConnection;
 }
 
@@ -54,7 +55,6 @@ export interface Outlet<Item> {
 
 /** An error of the channel or its connection refuses all unconfirmed messages. The next message opens another channel. */
 export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, ChannelUser {
-  readonly mayBeFull = false;
   private readonly destination: Destination;
   private readonly options: api.Forwarding;
   private readonly user: OutletUser<Item>;
@@ -62,6 +62,8 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   /** The plugin has prepared the first connection. */
   private phase: 'unprepared' | 'prepared' | 'preparing' | 'probing' | 'ready' = 'prepared';
   private failureCount = 0;
+  /** Set after a queue of another broker has refused a message. */
+  private full: FullQueue | null = null;
   private channel: LinkChannel | null = null;
   /** By delivery tag. */
   private readonly pending = new Map<number, Item>();
@@ -77,6 +79,10 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
     this.connection = destination.connection;
   }
 
+  get mayBeFull(): boolean {
+    return this.full !== null;
+  }
+
   poll(): 'open' | 'checking' | 'blocked' {
     if (this.phase === 'preparing') return 'blocked';
     if (this.phase !== 'probing' && this.connection !== this.destination.connection) {
@@ -84,14 +90,16 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
       this.phase = 'unprepared';
     }
     const { run, error, isBlocked, isLocal } = this.connection;
-    if (error !== null || isBlocked || (isLocal && run.context.broker.alarms.reason !== null)) return 'blocked';
+    if (error !== null || isBlocked || (isLocal && hasAlarm(run, this.localQueue))) return 'blocked';
     if (this.phase === 'unprepared') {
       run.guard(() => this.prepare());
       return 'blocked';
     }
     if (this.phase === 'prepared' && isLocal) this.phase = 'ready';
     if (this.phase === 'prepared') run.guard(() => this.probe());
-    return this.phase === 'ready' ? 'open' : 'checking';
+    if (this.phase !== 'ready') return 'checking';
+    if (this.full?.isOver === true) this.full = null;
+    return this.full?.poll(this.pending.size > 0) ?? 'open';
   }
 
   send(item: Item): void {
@@ -102,11 +110,13 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
     }
     this.write(number, this.last.frame, item.content);
     this.pending.set(++this.lastTag, item);
+    this.full?.onSent();
   }
 
   /** Does not wait, because a blocked broker does not answer. */
   close(): void {
     this.channel?.abandon();
+    if (this.full !== null) this.full.isOver = true;
   }
 
   onConfirm(tag: number, isMultiple: boolean, isAck: boolean): void {
@@ -114,7 +124,12 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
     const refusal = isAck ? null : `${this.connection.uri} has refused a message, for example because a queue is full`;
     for (let each = isMultiple ? this.answeredTag + 1 : tag; each <= tag; each++) {
       const item = this.pending.get(each);
-      if (item !== undefined && this.pending.delete(each)) this.user.onOutcome(item, refusal);
+      if (item === undefined) continue;
+      this.pending.delete(each);
+      if (!isAck && item.exchange === '' && !this.connection.isLocal) {
+        this.full = new FullQueue(this.connection.run, this.destination, item.routingKey, () => this.user.schedule());
+      }
+      this.user.onOutcome(item, refusal);
     }
     if (isMultiple || tag === this.answeredTag + 1) this.answeredTag = Math.max(this.answeredTag, tag);
   }
@@ -136,6 +151,12 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
     this.pending.clear();
     this.channel = null;
     for (const item of items) this.user.onOutcome(item, error.message);
+  }
+
+  private get localQueue(): QueueDestination | null {
+    const { run, isLocal } = this.connection;
+    const { toQueue } = this.options;
+    return isLocal && toQueue !== undefined ? queueOf(run, this.destination.vhost, toQueue) : null;
   }
 
   private async prepare(): Promise<void> {
@@ -210,15 +231,11 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   }
 
   get mayBeFull(): boolean {
-    const settings = this.destination?.queue.settings;
-    return (
-      settings !== undefined && settings.overflow !== 'drop-head' && (settings.maxLength ?? settings.maxBytes) !== null
-    );
+    return canRefuse(this.destination);
   }
 
   poll(): 'open' | 'blocked' {
-    const { alarms, peerAlarms } = this.run.context.broker;
-    return (alarms.reason ?? peerAlarms.reasonFor(this.destination)) === null ? 'open' : 'blocked';
+    return hasAlarm(this.run, this.destination) ? 'blocked' : 'open';
   }
 
   send(item: Item): void {
@@ -237,7 +254,7 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   }
 
   private get destination(): QueueDestination | null {
-    return this.run.context.broker.topology.vhosts.get(this.run.vhost)?.queues.get(this.queue) ?? null;
+    return queueOf(this.run, this.run.vhost, this.queue);
   }
 
   private messageOf({ exchange, routingKey, content: { properties, parts } }: Item): Message {
@@ -253,6 +270,20 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     const { destination } = this;
     return destination === null ? null : [destination];
   };
+}
+
+function queueOf({ context }: TaskRun, vhost: string, name: string): QueueDestination | null {
+  return context.broker.topology.vhosts.get(vhost)?.queues.get(name) ?? null;
+}
+
+function hasAlarm({ context: { broker } }: TaskRun, queue: QueueDestination | null): boolean {
+  return (broker.alarms.reason ?? broker.peerAlarms.reasonFor(queue)) !== null;
+}
+
+function canRefuse(destination: QueueDestination | null): boolean {
+  if (destination === null) return false;
+  const { overflow, maxLength, maxBytes } = destination.queue.settings;
+  return overflow !== 'drop-head' && (maxLength ?? maxBytes) !== null;
 }
 
 function publishFrame(channel: number, { exchange, routingKey }: Outgoing): Buffer {

@@ -5,7 +5,7 @@ import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, headersOf, rewriteProperties } from '../../../proto/amqp091/properties.ts';
 import { type Label, labelOf, SERIALS, unwrap } from '../../../proto/entry/envelope.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
+import { KEY_MINUTES, keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
 import { fieldsOf } from '../../broker/exchange/plugin-route.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { Held } from './task-consumer.ts';
@@ -101,7 +101,7 @@ export class StoredMessage implements api.StoredDelivery, Label {
   }
 
   /** Returns the message with an idempotency key (decision 0037) that follows from its id and `copy`. */
-  released({ headers, copy = 0 }: api.ReleaseOptions, nowMs: number): Message {
+  released({ headers, copy = 0, isRetry = false }: api.ReleaseOptions, nowMs: number): Message {
     const message = headers === undefined ? this.original() : withHeaders(this.original(), headers);
     const key = Buffer.allocUnsafe(10);
     // The odd factor spreads the copies of a message, so that they do not take the serials of its neighbours.
@@ -110,7 +110,8 @@ export class StoredMessage implements api.StoredDelivery, Label {
     message.publisherId = keyedIdOf(key);
     message.sequence = keyedSequenceOf(key, nowMs);
     // The queues may have forgotten the key since an earlier run published the message.
-    message.isRepeated = copy === 0 && this.held?.isRedelivered === true;
+    const isOld = nowMs - this.storedAtMs > KEY_MINUTES * 30_000; // half of the key's lifetime
+    message.isRepeated = (isRetry && isOld) || (copy === 0 && this.held?.isRedelivered === true);
     return message;
   }
 }

@@ -15,8 +15,7 @@ const CALL_BYTES_MAX = 256 * 1024 * 1024;
 export class TaskWriter implements PublisherSink {
   /** True while a message waits because of the alarm of another node. */
   isBlocked = false;
-  readonly waitsForLeaders: boolean;
-  readonly waitsWithTransient = true;
+  readonly isLink: boolean;
   private readonly forget: () => void;
   private hasRoom = true;
   private readonly run: TaskRun;
@@ -27,8 +26,8 @@ export class TaskWriter implements PublisherSink {
   private callCount = 0;
   private callBytes = 0;
 
-  constructor(run: TaskRun, waitsForLeaders = false) {
-    this.waitsForLeaders = waitsForLeaders;
+  constructor(run: TaskRun, isLink = false) {
+    this.isLink = isLink;
     this.run = run;
     this.line = new Line(run);
     this.writer = new QueueWriter(run.context.broker.exchangeQueues.context, this);
@@ -73,6 +72,11 @@ export class TaskWriter implements PublisherSink {
         else finish(result === PublishResult.accepted ? 'confirmed' : 'rejected');
       });
     });
+  }
+
+  /** Only a stored message has a key. */
+  willRetry(message: Message): boolean {
+    return message.isIdempotent;
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {

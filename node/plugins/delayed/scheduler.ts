@@ -114,7 +114,8 @@ export class Scheduler {
     if (stage < NEAR) await this.queues[Math.max(stage, stageFor(dueAtMs - nowMs))]!.add(message);
     else {
       // With the negated header, a further delayed exchange routes the message at once.
-      const outcome = await this.task.publish(message, { headers: { 'x-delay': message.storedAtMs - dueAtMs } });
+      const headers = { 'x-delay': message.storedAtMs - dueAtMs };
+      const outcome = await this.task.publish(message, { headers, isRetry: stage > NEAR });
       this.task.count(outcome === 'confirmed' ? 'released' : outcome);
       if (outcome === 'rejected') await this.retry(entry, nowMs);
     }

@@ -22,6 +22,7 @@ export async function runQueueLink(task: api.Task, link: Link): Promise<void> {
     ...rest,
     queue,
     to,
+    toQueue: object.name,
     consumerTag,
     arguments: { 'x-priority': -1 },
     isRouteRequired: true,

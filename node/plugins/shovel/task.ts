@@ -28,7 +28,7 @@ export class ShovelTask {
     const { source, destination, deleteAfter, ackMode, prefetch, consumerArguments } = this.config;
     // The destination comes first, so that its faults cause no redeliveries.
     const to = await this.open(task, destination);
-    const hasQueue = await prepareDestination(to, destination);
+    const toQueue = await prepareDestination(to, destination);
     const from = await this.open(task, source);
     const { queue, messageCount } = (await prepare(from, source)) ?? (await this.bind(task, from));
     task.describe({ src_uri: from.uri, dest_uri: to.uri });
@@ -43,7 +43,8 @@ export class ShovelTask {
       // A stream stores the offset under the tag, which two shovels must not share.
       ...(consumerArguments['x-stream-automatic-offset-tracking'] === true && { consumerTag: `shovel-${task.name}` }),
       limit: this.remaining ?? Number.POSITIVE_INFINITY,
-      isRouteRequired: hasQueue,
+      toQueue,
+      isRouteRequired: toQueue !== undefined,
       prepare: () => prepareDestination(to, destination),
       change: this.changeOf(task, from, to),
       onForwarded: (count) => {
@@ -122,15 +123,15 @@ export class ShovelTask {
   }
 }
 
-/** Returns true if the messages go to one queue, which then exists. */
-async function prepareDestination(to: api.Broker, side: Side): Promise<boolean> {
+/** Returns the queue that gets all messages, if there is one. It then exists. */
+async function prepareDestination(to: api.Broker, side: Side): Promise<string | undefined> {
   const target = (await prepare(to, side))?.queue ?? (side.exchange === '' && side.key);
   if (target && side.queue === undefined) {
     await to.call('queue.declare', { queue: target, passive: true }).catch((error: api.BrokerError) => {
       if (error.code !== 403 && error.code !== 405) throw error; // the user may still be able to publish to it
     });
   }
-  return Boolean(target);
+  return target || undefined;
 }
 
 /** Runs the declarations of a side. Returns its queue, or null if it names none. */

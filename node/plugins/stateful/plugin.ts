@@ -17,7 +17,8 @@ const settings = {
     type: 'integer',
     default: 1024 * 1024 * 1024,
     min: 1,
-    summary: 'Size of the messages that one exchange has not routed yet. Above it, publishers get a nack.',
+    summary:
+      'Size of the messages that one exchange has not routed yet. Above it, publishers get a nack. The same limit applies to the messages that wait for full queues.',
   },
 } as const;
 
@@ -40,7 +41,10 @@ function pluginOf(name: string, kind: Kind) {
         createTable: () => ({ add() {}, remove() {}, match: (_routingKey, route) => route.store('in', limit) }),
         async run(task) {
           const { StatefulTask } = await import('./task.ts');
-          await new StatefulTask(task, kind, host.settings.max_bytes).start();
+          await new StatefulTask(task, kind, {
+            bytesMax: host.settings.max_bytes,
+            backlogBytesMax: limit.bytesMax,
+          }).start();
         },
       });
       if (kind === lastValueKind) addLastValueOperations(host);

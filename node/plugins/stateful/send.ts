@@ -1,15 +1,17 @@
 /**
- * Publishes stored messages until all of their queues have them. The publishers already have their confirms, so a
- * rejected message is retried for as long as its binding exists. The list of tasks names the destination meanwhile.
+ * Publishes stored messages until all of their queues have them. The publishers already have their confirms, so a rejected
+ * message goes to a backlog of its destination, and so do the later ones. Only if the backlogs have no room, all messages wait.
  */
 import type { ExchangeTask, StoredMessage, TaskBinding } from '../../plugin-api/index.ts';
+import { ALTERNATE, Backlog, destinationOf, RETRY_MS_MAX } from './backlog.ts';
 import { pause } from './journal.ts';
+import type { Kind } from './kinds.ts';
 
 /** Limits of the messages that are published without waiting for their results. */
 const WINDOW_COUNT_MAX = 4096;
 const WINDOW_BYTES_MAX = 16 * 1024 * 1024;
-const RETRY_MS_MIN = 20;
-const RETRY_MS_MAX = 1000;
+/** Each one is a replicated queue, from its first use until the exchange is deleted. */
+const BACKLOGS_MAX = 30;
 const SLOW_MS = 5000;
 
 export interface Sending {
@@ -19,52 +21,91 @@ export interface Sending {
   readonly copy: number;
 }
 
-export async function send(task: ExchangeTask, sendings: Iterable<Sending>): Promise<void> {
-  let window: Sending[] = [];
-  let bytes = 0;
-  for (const sending of sendings) {
-    bytes += sending.message.memoryBytes;
-    if (window.push(sending) < WINDOW_COUNT_MAX && bytes < WINDOW_BYTES_MAX) continue;
-    await sendWindow(task, window);
-    window = [];
-    bytes = 0;
-  }
-  if (window.length > 0) await sendWindow(task, window);
-}
+export class Sender {
+  private readonly task: ExchangeTask;
+  private readonly backlogs: readonly Backlog[];
+  /** For all backlogs together. */
+  private readonly bytesMax: number;
 
-async function sendWindow(task: ExchangeTask, window: readonly Sending[]): Promise<void> {
-  const rejected = await attempt(task, window);
-  // An outcome does not name the queue, so each binding is tried alone. Queues ignore the messages that they have.
-  const bindings = new Set<TaskBinding>();
-  for (const sending of rejected) for (const binding of sending.bindings) bindings.add(binding);
-  const failed: Sending[][] = [rejected.filter((sending) => sending.bindings.length === 0)];
-  for (const binding of bindings) {
-    const own = rejected.flatMap((it) => (it.bindings.includes(binding) ? { ...it, bindings: [binding] } : []));
-    failed.push(await attempt(task, own));
+  constructor(task: ExchangeTask, kind: Kind, bytesMax: number) {
+    this.task = task;
+    this.bytesMax = bytesMax;
+    this.backlogs = Array.from({ length: BACKLOGS_MAX }, (_, index) => new Backlog(task, kind, `backlog-${index}`));
   }
-  for (const sendings of failed) await retry(task, sendings);
-}
 
-/** Retries the messages of one destination one by one, so that they stay in order. */
-async function retry(task: ExchangeTask, sendings: readonly Sending[]): Promise<void> {
-  for (const sending of sendings) {
-    for (let ms = RETRY_MS_MIN; (await attempt(task, [sending])).length > 0; ms = Math.min(ms * 2, RETRY_MS_MAX)) {
-      task.count('retries');
-      task.warn(`all messages wait for ${destinationText(sending.bindings[0])}, which is full or unavailable`);
-      await pause(task, ms);
+  async open(): Promise<void> {
+    await Promise.all(this.backlogs.map((backlog) => backlog.open()));
+    this.task.gauge('postponed', async () => {
+      const counts = await Promise.all(this.used.map((backlog) => backlog.count()));
+      return counts.reduce((sum, count) => sum + count, 0);
+    });
+  }
+
+  /** Resolves when each queue, or its backlog, has the messages. Calls must not overlap. */
+  async send(sendings: Iterable<Sending>): Promise<void> {
+    let window: Sending[] = [];
+    let bytes = 0;
+    for (const sending of sendings) {
+      bytes += sending.message.memoryBytes;
+      if (window.push(sending) < WINDOW_COUNT_MAX && bytes < WINDOW_BYTES_MAX) continue;
+      await this.sendWindow(window);
+      window = [];
+      bytes = 0;
+    }
+    if (window.length > 0) await this.sendWindow(window);
+  }
+
+  private get used(): Backlog[] {
+    return this.backlogs.filter(({ destination }) => destination !== null);
+  }
+
+  private async sendWindow(window: readonly Sending[]): Promise<void> {
+    for (const backlog of this.used) await backlog.freeIfEmpty();
+    const late = new Set(this.used.map(({ destination }) => destination!));
+    const rejected = await this.attempt(late.size === 0 ? window : only(window, (it) => !late.has(it)));
+    // An outcome does not name the queue, so each destination is tried alone. Queues ignore the messages that they have.
+    for (const destination of new Set([...late, ...rejected.flatMap(destinationsOf)])) {
+      const own = only(late.has(destination) ? window : rejected, (it) => it === destination);
+      await this.sendOrPostpone(destination, own);
     }
   }
+
+  private async sendOrPostpone(destination: string, sendings: readonly Sending[]): Promise<void> {
+    const { backlogs, task } = this;
+    while (sendings.length > 0) {
+      const own = backlogs.find((it) => it.destination === destination);
+      if (own === undefined) sendings = await this.attempt(sendings);
+      if (sendings.length === 0) return;
+      const backlog = own ?? backlogs.find((it) => it.destination === null);
+      if (backlog !== undefined && backlogs.reduce((sum, { bytes }) => sum + bytes, 0) < this.bytesMax) {
+        const messages = sendings.map(({ message }) => message);
+        return backlog.add(destination, messages);
+      }
+      task.warn(`all messages wait for ${destination}, which is full or unavailable`);
+      await pause(task, RETRY_MS_MAX);
+      for (const used of this.used) await used.freeIfEmpty();
+    }
+  }
+
+  /** Returns the rejected messages. */
+  private async attempt(sendings: readonly Sending[]): Promise<Sending[]> {
+    const { task } = this;
+    const cancel = task.after(SLOW_MS, () => task.warn('all messages wait for a queue that is slow or has no leader'));
+    const outcomes = await Promise.all(sendings.map((sending) => task.publish(sending.message, sending)));
+    cancel();
+    return sendings.filter((_, index) => outcomes[index] === 'rejected');
+  }
 }
 
-/** Returns the rejected messages. */
-async function attempt(task: ExchangeTask, sendings: readonly Sending[]): Promise<Sending[]> {
-  const cancel = task.after(SLOW_MS, () => task.warn('all messages wait for a queue that is slow or has no leader'));
-  const outcomes = await Promise.all(sendings.map((sending) => task.publish(sending.message, sending)));
-  cancel();
-  return sendings.filter((_, index) => outcomes[index] === 'rejected');
+function destinationsOf({ bindings }: Sending): string[] {
+  return bindings.length === 0 ? [ALTERNATE] : bindings.map(destinationOf);
 }
 
-function destinationText(binding: TaskBinding | undefined): string {
-  if (binding === undefined) return 'a queue of the alternate exchange';
-  return `${binding.destinationType === 'exchange' ? 'a queue of exchange' : 'queue'} '${binding.destination}'`;
+/** Reduces the messages to some of their destinations. */
+function only(sendings: readonly Sending[], isWanted: (destination: string) => boolean): Sending[] {
+  return sendings.flatMap((sending) => {
+    if (sending.bindings.length === 0) return isWanted(ALTERNATE) ? sending : [];
+    const bindings = sending.bindings.filter((binding) => isWanted(destinationOf(binding)));
+    return bindings.length === 0 ? [] : { ...sending, bindings };
+  });
 }

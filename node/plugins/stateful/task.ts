@@ -13,7 +13,7 @@ import { Cache } from './cache.ts';
 import { encode, Journal, NO_PROGRESS, noteOf, pause } from './journal.ts';
 import type { Kind } from './kinds.ts';
 import { type LastValueRequest, lastValues } from './last-values.ts';
-import { type Sending, send } from './send.ts';
+import { Sender, type Sending } from './send.ts';
 
 const BATCH_LIMITS = { prefetch: 4096, bytesMax: 16 * 1024 * 1024 };
 /** Interval between two removals of expired keys. They have no effect in the meantime, but count towards the limits. */
@@ -28,6 +28,7 @@ export class StatefulTask {
   private readonly kind: Kind;
   private readonly journal: Journal;
   private readonly cache: Cache;
+  private readonly sender: Sender;
   private readonly waiting: StoredDelivery[] = [];
   /** The unfinished commands of this run, by their text. */
   private readonly commands = new Map<string, () => void>();
@@ -40,11 +41,12 @@ export class StatefulTask {
   private routesSource: readonly TaskBinding[] | null = null;
   private newBindings: TaskBinding[] = [];
 
-  constructor(task: ExchangeTask, kind: Kind, bytesMax: number) {
+  constructor(task: ExchangeTask, kind: Kind, limits: { readonly bytesMax: number; readonly backlogBytesMax: number }) {
     this.task = task;
     this.kind = kind;
     this.journal = new Journal(task);
-    this.cache = new Cache(task, kind, this.journal, bytesMax);
+    this.cache = new Cache(task, kind, this.journal, limits.bytesMax);
+    this.sender = new Sender(task, kind, limits.backlogBytesMax);
   }
 
   async start(): Promise<void> {
@@ -52,6 +54,7 @@ export class StatefulTask {
     const { records, progress } = await this.journal.open();
     this.progress = progress;
     cache.load(records);
+    await this.sender.open();
     await this.commit([]);
     task.gauge('kept', () => cache.slots.size);
     task.gauge('kept_bytes', () => cache.bytes);
@@ -124,7 +127,7 @@ export class StatefulTask {
   }
 
   private async commit(sendings: Iterable<Sending>): Promise<void> {
-    await Promise.all([send(this.task, sendings), this.cache.save()]);
+    await Promise.all([this.sender.send(sendings), this.cache.save()]);
     await this.journal.commit(this.progress);
   }
 

@@ -88,6 +88,19 @@ test('a rejected message is listed as retrying, and its task shows a warning', a
   assert.match((await api.request('GET', '/api/tasks')).text, /has rejected a due message/);
 });
 
+test('a full queue dead-letters a message once, also while it is retried for another queue', async () => {
+  const { queue: dead } = await channel.assertQueue('');
+  const send = await declareDelayed(channel, 'twice', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+  const overflow = { 'x-overflow': 'reject-publish-dlx' };
+  const options = { maxLength: 1, deadLetterExchange: '', deadLetterRoutingKey: dead, arguments: overflow };
+  await channel.bindQueue((await channel.assertQueue('', options)).queue, 'twice', '*');
+  for (const body of bodies(2)) send(body, 1);
+  await eventually(['retrying'], async () => valuesOf(await api.ok('GET', `${LIST}twice`), 'state'));
+  await receive(channel, 'twice', 2);
+  await eventually([], () => api.ok('GET', `${LIST}twice`));
+  assert.equal((await channel.checkQueue(dead)).messageCount, 1);
+});
+
 test('messages are counted, listed in pages and cancelled, also beyond those that the task holds', async () => {
   const send = await declareDelayed(channel, 'many');
   for (const [i, body] of bodies(2400).entries()) send(body, i < 2300 ? 24 * HOUR_MS : HOUR_MS, `k${i % 2}`);

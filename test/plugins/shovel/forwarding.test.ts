@@ -113,6 +113,49 @@ test('shovels', { concurrency: 4 }, async (t) => {
     assert.equal(failures, 0);
   });
 
+  const deadLettering = (dead: string) => ({
+    ...{ 'x-max-length': 3, 'x-overflow': 'reject-publish-dlx' },
+    ...{ 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': dead },
+  });
+
+  it('a message that a full queue of this cluster dead-letters counts as forwarded', async () => {
+    const dead = uniqueName('dead');
+    const { channel, set, fill, holds, until } = await pair(deadLettering(dead));
+    await channel.declareQueue({ queue: dead });
+    await fill(...numbers(5));
+    await set();
+    await until({ forwarded: 5, refused: 0 });
+    await holds(dead, 2);
+  });
+
+  it('a full queue of another broker gets a message again only when it has room', async () => {
+    const dead = uniqueName('dead');
+    const { channel, name, to, set, fill, holds, until } = await pair(deadLettering(dead));
+    await channel.declareQueue({ queue: dead });
+    await fill(...numbers(5));
+    await set(remote);
+    await eventually(true, async () => (await statusOf(name)).oldest_unconfirmed_ms > 500);
+    await until({ refused: 2, blocked_status: 'blocked' });
+    for (const forwarded of [4, 5]) {
+      await channel.mustGet(to);
+      await until({ forwarded, refused: 2 });
+    }
+    await holds(dead, 2);
+  });
+
+  it('a message that waits for a full queue of an exchange is not repeated in its other queues', async () => {
+    const { channel, name, to, set, fill, holds, until } = await pair(FULL);
+    const [exchange, other] = [await channel.declareExchange('fanout'), await channel.declareQueue()];
+    for (const queue of [to, other]) await channel.bind(queue, exchange);
+    await fill(...numbers(5));
+    await set({ 'dest-queue': undefined, 'dest-exchange': exchange });
+    await eventually(true, async () => (await statusOf(name)).oldest_unconfirmed_ms > 300);
+    await holds(other, 5);
+    await channel.call('queue.purge', { queue: to });
+    await until({ forwarded: 5 });
+    assert.deepEqual([await channel.drain(to), await channel.drain(other)], [['3', '4'], numbers(5)]);
+  });
+
   it('a deleted destination queue is declared again, and gets the message', async () => {
     const { channel, to, set, fill, until } = await pair();
     await set(remote);

@@ -24,9 +24,12 @@ async function live(kind: Kind, option: string, countMax: number, seed: number):
   const host = new CrashingHost(random);
   const faults: unknown[] = [];
   const restart = () =>
-    void new StatefulTask(host.restart({ [option]: countMax }), kind, Infinity)
+    void new StatefulTask(host.restart({ [option]: countMax }), kind, { bytesMax: Infinity, backlogBytesMax: Infinity })
       .start()
       .catch((fault) => faults.push(fault));
+  // A queue that has room only at times can get a retried message after a later one.
+  const isSmall = (order: number) => seed % 2 === 0 && order % 3 === 0;
+  host.isFull = (order) => isSmall(order) && random.below(3) === 0;
   const anyKey = () => `${random.below(countMax * 2)}`;
   const kept = new Map<string, string>();
   const expected: string[][] = [[]];
@@ -64,12 +67,13 @@ async function live(kind: Kind, option: string, countMax: number, seed: number):
   while (await host.step());
   restart();
   while (await host.step());
+  const normal = (bodies: string[], order: number) => (isSmall(order) ? bodies.sort() : bodies);
   assert.deepEqual(
-    host.received.map((bodies) => [...bodies.values()]),
-    expected,
+    host.received.map((bodies, order) => normal([...bodies.values()], order)),
+    expected.map(normal),
     `seed ${seed}`,
   );
   assert.deepEqual(faults, [], `seed ${seed}`);
-  assert.equal(host.queues.in.size, 0, `seed ${seed}`);
-  assert.ok(host.queues.kept.size <= 7, `seed ${seed}: at most three messages, their notes and a checkpoint`);
+  assert.equal(host.queues['in']!.size, 0, `seed ${seed}`);
+  assert.ok(host.queues['kept']!.size <= 7, `seed ${seed}: at most three messages, their notes and a checkpoint`);
 }

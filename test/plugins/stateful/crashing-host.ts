@@ -12,10 +12,12 @@ import type {
 import type { SeededRandom } from '../../../proto/base/seeded-random.ts';
 
 export class CrashingHost {
-  readonly queues = { in: new Map<number, StoredMessage>(), kept: new Map<number, StoredMessage>() };
+  readonly queues: Record<string, Map<number, StoredMessage>> = { in: new Map(), kept: new Map() };
   /** The bodies by idempotency key, for each order of a binding. The alternate exchange has the order 0. */
   readonly received = [new Map<string, string>()];
   bindings: readonly TaskBinding[] = [];
+  /** Returns true if the destination with this order rejects a new message. */
+  isFull: (order: number) => boolean = () => false;
   private readonly random: SeededRandom;
   private lanes = new Map<string, (() => unknown)[]>();
   private consumers = new Map<string, (message: StoredMessage) => void>();
@@ -30,7 +32,7 @@ export class CrashingHost {
     const order = this.received.push(new Map()) - 1;
     this.bindings = [
       ...this.bindings,
-      { destination: 'q', destinationType: 'classic', routingKey, arguments: {}, order },
+      { destination: `q${order}`, destinationType: 'classic', routingKey, arguments: {}, order },
     ];
     this.onBindings();
   }
@@ -41,8 +43,9 @@ export class CrashingHost {
     return { ...label, isFromTask: true, properties: { expiration: null }, ...fields } as StoredMessage; // the fields in use
   }
 
-  append(name: 'in' | 'kept', given: StoredMessage): void {
+  append(name: string, given: StoredMessage): void {
     const message = { ...given, position: ++this.counter };
+    this.queues[name] ??= new Map();
     this.queues[name].set(message.position, message);
     this.consumers.get(name)?.(message);
   }
@@ -70,7 +73,12 @@ export class CrashingHost {
         });
       });
     const { consumers } = this;
-    const queue = (name: 'in' | 'kept'): Partial<ExchangeQueue> => ({
+    const queue = (name: string): Partial<ExchangeQueue> => ({
+      count: async () => {
+        if (name in this.queues) await later(name, () => {});
+        return this.queues[name]?.size ?? 0;
+      },
+      purge: () => later(name, () => {}).then(() => 0),
       add: (given) =>
         later(name, () =>
           this.append(name, given instanceof Uint8Array ? this.message({ body: Buffer.from(given) }) : given),
@@ -78,11 +86,11 @@ export class CrashingHost {
       consume: (_limits, onDelivery) => {
         const deliver = (message: StoredMessage): void => {
           const settle = () =>
-            void later(name, () => this.lanes === lanes && this.queues[name].delete(message.position));
+            void later(name, () => this.lanes === lanes && this.queues[name]!.delete(message.position));
           void later(`from ${name}`, () => onDelivery({ ...message, settle }));
         };
         consumers.set(name, deliver);
-        this.queues[name].forEach(deliver);
+        this.queues[name]?.forEach(deliver);
       },
     });
     const task: Partial<ExchangeTask> = {
@@ -90,22 +98,27 @@ export class CrashingHost {
       queue: queue as ExchangeTask['queue'],
       count() {},
       gauge() {},
+      warn() {},
       nowMs: () => ++this.counter,
       whenOwner: () => later('lease', () => {}),
       bindings: () => this.bindings,
       onBindings: (listener) => void (this.onBindings = listener),
       onRequest() {},
       after(delayMs, run) {
-        if (delayMs < 1000) void later('timers', run);
+        if (delayMs <= 1000) void later('timers', run);
         return () => {};
       },
       publish: async (message, { bindings = [], copy } = {}) => {
         const orders = bindings.length === 0 ? [0] : bindings.map(({ order }) => order);
         const body = String(message.body);
-        await Promise.all(
-          orders.map((order) => later(`to ${order}`, () => this.received[order]!.set(`${body} ${copy}`, body))),
-        );
-        return 'confirmed';
+        let outcome: 'confirmed' | 'rejected' = 'confirmed';
+        const receive = (order: number): void => {
+          const key = `${body} ${copy}`;
+          if (!this.received[order]!.has(key) && this.isFull(order)) outcome = 'rejected';
+          else this.received[order]!.set(key, body);
+        };
+        await Promise.all(orders.map((order) => later(`to ${order}`, () => receive(order))));
+        return outcome;
       },
     };
     return task as ExchangeTask; // the members in use

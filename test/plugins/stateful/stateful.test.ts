@@ -132,21 +132,54 @@ test('above max_bytes the oldest value is evicted, and a larger message only rem
   assert.match((await taskOf('large')).last_error, /300000 bytes was routed but not kept/);
 });
 
-test('a full queue is named and loses nothing, and publishers get a nack above max_waiting_bytes', async () => {
+test('a full queue loses nothing, and stops the others only when its backlog exceeds max_waiting_bytes', async () => {
   await declare('jam', HISTORY);
   const free = await bind('jam');
   const full = await bind('jam', [''], { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
-  const bodies = ['a', 'b', 'c'.repeat(50_000)];
-  for (const body of bodies) await send('jam', body);
-  const reason = `all messages wait for queue '${full}', which is full or unavailable`;
+  const reason = `messages wait for queue '${full}', which is full or unavailable`;
+  const bodies = ['a', 'b', 'c'.repeat(50_000), 'd'.repeat(50_000)];
+  for (const body of bodies.slice(0, 3)) await send('jam', body);
+  await eventually([2, 0], () => taskOf('jam').then(({ gauges }) => [gauges.postponed, gauges.waiting]));
   await eventually(reason, async () => (await taskOf('jam')).last_error);
-  await assert.rejects(send('jam', 'd'), /nacked/);
+  await send('jam', bodies[3]!);
+  await eventually(`all ${reason}`, async () => (await taskOf('jam')).last_error);
+  await assert.rejects(send('jam', 'e'), /nacked/);
   await eventually('a', async () => String(((await channel.get(full, { noAck: true })) || null)?.content));
   await eventually(1, async () => (await channel.checkQueue(full)).messageCount);
   await channel.unbindQueue(full, 'jam', '');
-  await eventually(0, async () => (await taskOf('jam')).gauges.waiting);
+  await eventually([0, 0], () => taskOf('jam').then(({ gauges }) => [gauges.postponed, gauges.waiting]));
   assert.deepEqual(await read('jam', free), bodies);
 });
+
+for (const [type, fields] of [
+  [HISTORY, {}],
+  ['x-lvc', {}],
+  [DEDUPLICATION, { 'x-cache-size': 100 }],
+] as const) {
+  test(`full queues of ${type} delay no other queue, and dead-letter a message once`, async () => {
+    const name = `crowd-${type}`;
+    await declare(name, type, fields);
+    const { queue: dead } = await channel.assertQueue('');
+    const limited = (overflow: string) =>
+      bind(name, [''], {
+        ...{ maxLength: 2, deadLetterExchange: '', deadLetterRoutingKey: dead },
+        arguments: { 'x-overflow': overflow },
+      });
+    const [free, full] = [await bind(name), await limited('reject-publish'), await limited('reject-publish-dlx')];
+    const countOf = async (queue: string) => (await channel.checkQueue(queue)).messageCount;
+    const bodies = Array.from({ length: 30 }, (_, index) => String(index));
+    for (const body of bodies) await send(name, body);
+    await eventually(28, async () => (await taskOf(name)).gauges.postponed);
+    await eventually(true, async () => (await taskOf(name)).counters.retries >= 2);
+    assert.deepEqual([await countOf(free), await countOf(dead)], [30, 28]);
+
+    // A new policy starts a new run of the task.
+    const definition = { 'alternate-exchange': 'amq.match' };
+    await api.ok('PUT', `/api/policies/%2F/${name}`, { pattern: `^${name}$`, priority: 1, definition });
+    assert.deepEqual(await read(name, full), bodies);
+    assert.deepEqual([await countOf(free), await countOf(dead)], [31, 29]);
+  });
+}
 
 test('last values are listed in pages and deleted, with the permissions of their exchange', async () => {
   await declare('values', 'x-lvc');

@@ -37,7 +37,7 @@ export function typesOf(onDue: (body: Buffer) => void): readonly ExchangeType[] 
         remove() {},
         match: (_key, route) => route.store('in', { bytesMax: BYTES_MAX }),
       }),
-      run: (task) => new StatefulTask(task, kind, BYTES_MAX).start(),
+      run: (task) => new StatefulTask(task, kind, { bytesMax: BYTES_MAX, backlogBytesMax: BYTES_MAX }).start(),
     }),
   );
   return [delayed, ...stateful];
