@@ -10,7 +10,7 @@ import type { QueueDestination } from '../../broker/vhost.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { admitted } from '../listener/values.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
-import { TaskWriter } from '../tasks/task-writer.ts';
+import type { TaskWriter } from '../tasks/task-writer.ts';
 import { BrokerError, type ChannelUser, type Content, type LinkChannel } from './channel.ts';
 import type { LinkConnection } from './connection.ts';
 import { FullQueue } from './full-queue.ts';
@@ -227,7 +227,7 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     this.run = run;
     this.queue = queue;
     this.user = user;
-    this.writer = new TaskWriter(run, true);
+    this.writer = run.linkWriter();
   }
 
   get mayBeFull(): boolean {

@@ -9,6 +9,7 @@ import type { TaskContext } from './context.ts';
 import { askDemand } from './demand.ts';
 import { Line } from './line.ts';
 import { TaskConsumer } from './task-consumer.ts';
+import { TaskWriter } from './task-writer.ts';
 
 const FIGURE_NAME = /^[a-z][a-z0-9_]{0,63}$/;
 const FIGURES_MAX = 32;
@@ -165,6 +166,11 @@ export class TaskRun implements api.Task {
 
   async openBroker(options: api.BrokerOptions): Promise<api.Broker> {
     return this.whileRunning((await this.context.links()).open(this, options));
+  }
+
+  /** Returns a new writer for a flow. */
+  linkWriter(): TaskWriter {
+    return new TaskWriter(this, true);
   }
 
   async watchBindings(exchange: string, listener: api.BindingsListener): Promise<void> {
