@@ -86,6 +86,7 @@ export interface Forwarding {
   readonly ackMode: AckMode;
   /** 0 means 1000. The flow uses less for large messages, and 1 while the destination takes nothing. */
   readonly prefetch: number;
+  /** The flow replaces its consumer to change the prefetch, and then appends `.1`, `.2` and so on. */
   readonly consumerTag?: string | undefined;
   readonly arguments?: Fields;
   /** The flow ends after this many messages. */

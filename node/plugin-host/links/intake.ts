@@ -2,8 +2,8 @@
  * The consumer of a flow at its source. The prefetch is the only back-pressure: a paused socket would lose its connection,
  * and every returned message counts towards the delivery limit of its queue.
  *
- * A prefetch is fixed for the life of a consumer, so `resize` replaces the consumer. A spare one with a prefetch of 1 fills
- * the gap, because a queue without consumers may delete itself. A stream needs none: it continues at the next offset.
+ * A prefetch is fixed for the life of a consumer, so `resize` replaces the consumer. The new one comes first, because a queue
+ * without consumers may delete itself. For a stream it comes second, and continues at the next offset.
  */
 import type { BasicDeliver, BasicReturn } from '../../../proto/amqp091/methods.generated.ts';
 import type * as api from '../../plugin-api/index.ts';
@@ -12,6 +12,8 @@ import type { BrokerError, ChannelUser, Content, LinkChannel } from './channel.t
 import type { LinkConnection } from './connection.ts';
 
 const OFFSET = 'x-stream-offset';
+/** Leaves room for a number in the 255 bytes of a tag. */
+const TAG_CHARACTERS_MAX = 80;
 
 export interface IntakeUser {
   onDelivery(tag: number, message: ForwardedMessage, content: Content): void;
@@ -32,22 +34,23 @@ export class Intake implements ChannelUser {
   private readonly options: api.Forwarding;
   private readonly user: IntakeUser;
   private channel: LinkChannel;
+  private readonly firstTag: string;
   private consumerTag: string;
   /** The number of deliveries that are still wanted. The source takes back further ones when the channel closes. */
   private left: number;
   private resizing: Promise<void> | null = null;
   private isCancelling = false;
   private last: ForwardedMessage | null = null;
-  private lastConsumerTag = '';
   private isStream: boolean | null = null;
-  private streamConsumerCount = 0;
+  private replacedCount = 0;
 
   constructor(source: LinkConnection, options: api.Forwarding, user: IntakeUser) {
     this.source = source;
     this.options = options;
     this.user = user;
     this.channel = source.openChannel(this);
-    this.consumerTag = options.consumerTag || `task-${source.run.kind}`;
+    this.firstTag = options.consumerTag || `task-${source.run.kind}`;
+    this.consumerTag = this.firstTag;
     this.isResizable = options.arguments?.['x-stream-automatic-offset-tracking'] !== true;
     this.left = options.limit ?? Number.POSITIVE_INFINITY;
     if (this.left === 0) this.cancel();
@@ -97,7 +100,6 @@ export class Intake implements ChannelUser {
   onMessage(method: BasicDeliver | BasicReturn, content: Content): void {
     if (this.left === 0 || method.name !== 'basic.deliver') return;
     if (--this.left === 0) this.cancel();
-    this.lastConsumerTag = method.consumerTag;
     this.last = new ForwardedMessage(method, content.properties);
     this.user.onDelivery(method.deliveryTag, this.last, content);
   }
@@ -120,20 +122,16 @@ export class Intake implements ChannelUser {
     const { channel } = this;
     // A message that was copied from a stream to a queue also has an offset.
     this.isStream ??= this.last?.headers[OFFSET] !== undefined && (await this.askIsStream());
+    // A quorum queue of RabbitMQ with a single active consumer stalls if a tag with unacknowledged messages is used again.
+    const formerTag = this.consumerTag;
+    this.consumerTag = `${this.firstTag.slice(0, TAG_CHARACTERS_MAX)}.${++this.replacedCount}`;
+    // One call at a time, because RabbitMQ can answer a cancel before an earlier consume.
     if (this.isStream) {
-      await this.unsubscribe(this.consumerTag, channel);
-      // With the same tag, RabbitMQ would add the acknowledgements of the former consumer to the prefetch.
-      this.consumerTag = `${this.source.run.kind}-${++this.streamConsumerCount}`;
+      await this.unsubscribe(formerTag, channel);
       return this.consume(this.consumerTag, prefetch, channel, Number(this.last!.headers[OFFSET]) + 1);
     }
-    const spareTag = this.consumerTag === 'spare' ? 'spare-2' : 'spare';
-    // One call at a time, because RabbitMQ can answer a cancel before an earlier consume.
-    await this.consume(spareTag, 1, channel);
-    await this.unsubscribe(this.consumerTag, channel);
-    // If the spare consumer has no message yet, it may still get one.
-    const rest = Math.min(prefetch, this.left - Number(this.lastConsumerTag !== spareTag));
-    await this.consume(this.consumerTag, rest, channel);
-    return this.unsubscribe(spareTag, channel);
+    await this.consume(this.consumerTag, prefetch, channel);
+    return this.unsubscribe(formerTag, channel);
   }
 
   /** Only a stream accepts a consumer with an offset. */
