@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { connect } from 'amqplib';
 import { shuffled } from '../chaos/world.ts';
-import { control, LocalCluster, type LocalNode } from '../clustered/support/local-cluster.ts';
+import { control, LocalCluster, type LocalNode, PATIENT_CLUSTER } from '../clustered/support/local-cluster.ts';
 import { Random } from '../fuzz/core/random.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { freePort } from '../support/broker/ports.ts';
@@ -17,8 +17,11 @@ import { type Arrivals, amqpUrlOf, Shop } from './support/shop.ts';
 
 const SEED = Number(process.env['WARREN_MIGRATION_SEED'] ?? 1);
 const BACKLOG = 20_000;
-/** What clients report when a broker stops, or does not listen yet. */
-const RESTART = /CONNECTION.FORCED|ECONNREFUSED|ECONNRESET|EPIPE|Socket closed|Unexpected close|channel closed/i;
+/** What clients report when a broker stops, or does not serve yet. */
+const RESTART =
+  /CONNECTION.FORCED|ECONNREFUSED|ECONNRESET|EPIPE|Socket closed|Unexpected close|channel closed|Server unavailable/i;
+/** RabbitMQ also refuses a message in transit to an exclusive queue whose subscriber leaves. */
+const SUBSCRIBER_LEFT = 'news publisher: Error: message nacked';
 
 const shop = new Shop();
 after(() => Promise.all(shop.applications.map((application) => application.stop())));
@@ -34,7 +37,7 @@ const [rabbit, nodes] = await Promise.all([
     {},
     ['rabbitmq_management', 'rabbitmq_mqtt'],
   ),
-  cluster.start(),
+  cluster.start(...PATIENT_CLUSTER),
 ]);
 after(() => rabbit.stop());
 const old = new ApiClient(management);
@@ -152,7 +155,7 @@ async function ledgerOnRabbit(): Promise<number> {
 
 function faults(): readonly string[] {
   const own = shop.applications.flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`));
-  return [...new Set([...own, ...shop.celeryFaults])];
+  return [...new Set([...own, ...shop.celeryFaults])].filter((fault) => fault !== SUBSCRIBER_LEFT);
 }
 
 /** Returns the first numbers of each place that has any. */
