@@ -14,7 +14,12 @@ import { AMQP_WORDS } from './samples.ts';
 
 const timers = { after: () => ({ cancel() {} }) };
 const buffers = new BufferPool(timers);
-const broker = { turn: { markDirty() {} }, clock: { monotonicMs: () => 0 }, alarms: { reason: null } };
+const broker = {
+  turn: { markDirty() {} },
+  clock: { monotonicMs: () => 0 },
+  alarms: { reason: null },
+  peerAlarms: { reasonFor: () => null },
+};
 // A link uses only these parts of its node and of its socket.
 const context = { timers, broker, maxMessageBytes: 1000 } as unknown as TaskContext;
 const socket = { listen() {}, write() {}, pause() {}, resume() {}, end() {}, destroy() {} } as unknown as ClientSocket;
