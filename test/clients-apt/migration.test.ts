@@ -208,9 +208,9 @@ test('abort after the cutover takes back the messages and definitions, and relay
   await warren().ok('PUT', '/api/permissions/shop/joined', ALL);
   await served.send('orders', 'order.new', bodies(300));
   await served.send('', 'added', ['direct']);
-  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is cut over/);
+  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is back on the old broker/);
   const relayed = await application(context, 'shop', nodes[2]!, 'new user', 'joined:joined');
-  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is cut over/);
+  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is back on the old broker/);
   await relayed.close();
   const direct = await application(context, 'shop', null);
   await direct.send('orders', 'order.new', ['new']);
@@ -234,6 +234,20 @@ test('40 queues move although the applications have taken all of max-connections
   await migrate('finish', '-p', 'narrow');
   const after = await application(context, 'narrow', nodes[0]!);
   for (const queue of queues) await eventually(bodies(5), (await after.consume(queue)).texts);
+});
+
+test('a virtual host with an unusual name moves, with a binding that asks for the presence of a header', async (context) => {
+  const vhost = encodeURIComponent('a b/ü');
+  await addVhost(vhost);
+  await migrate('start', url);
+  const before = await application(context, vhost, nodes[0]!);
+  await before.channel.assertQueue('sized');
+  await before.channel.bindQueue('sized', 'amq.headers', '', { 'x-match': 'all', small: null });
+  await before.send('amq.headers', '', ['old']);
+  await migrate('finish', '-p', 'a b/ü');
+  const after = await application(context, vhost, nodes[0]!);
+  await after.send('amq.headers', '', ['new']);
+  await eventually(['old', 'new'], (await after.consume('sized')).texts);
 });
 
 test('a full queue holds only its own publishers, and loses nothing of its backlog', async (context) => {

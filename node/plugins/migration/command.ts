@@ -80,7 +80,8 @@ async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<v
     if (ending.state === 'none') return show(context, ending, () => [NONE]);
     if (ending.state !== 'running') {
       const verdict = left.length === 0 ? ` No application and no message is left on ${side}.` : '';
-      const result = ending.state === 'ended' ? 'The migration has ended.' : `'${vhost}' is cut over.`;
+      const turned = `'${vhost}' is ${step === 'abort' ? 'back on the old broker' : 'cut over'}.`;
+      const result = ending.state === 'ended' ? 'The migration has ended.' : turned;
       return show(context, ending, () => [result + verdict, ...left]);
     }
     const messages = ending.waiting.reduce((sum, each) => sum + each.messages, 0);
@@ -91,7 +92,7 @@ async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<v
           ? 'Switch these applications'
           : ending.is_refused
             ? 'Correct these'
-            : 'See migrate status. With --unordered, no client waits for these messages';
+            : 'A full queue needs a consumer or a higher limit. With --unordered, no client waits; migrate abort turns back';
       const head = ending.is_refused ? 'The cutover has not begun.' : 'The migration continues.';
       const lines = [head, ...left, `${remedy}. Then repeat migrate ${step}, or add --force.`];
       throw new CommandFailure(ExitCode.unavailable, linesText(lines));

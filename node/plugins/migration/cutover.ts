@@ -76,15 +76,21 @@ export class Cutover {
   async run(): Promise<void> {
     await this.node.metadata.catchUp();
     const { phase } = this.progress;
-    if (this.wish.side === 'warren') return this.toWarren();
-    return phase === 'serving' || phase === 'returning' ? this.toSource() : this.store(RELAYING);
+    if (this.wish.side === 'source')
+      return phase === 'serving' || phase === 'returning' ? this.toSource() : this.store(RELAYING);
+    try {
+      await this.toWarren();
+    } catch (fault) {
+      // Warren has not served anybody yet, so the clients can use the old broker until the next attempt.
+      if (this.progress.phase === 'closing') await this.store(RELAYING);
+      throw fault;
+    }
   }
 
   private async toWarren(): Promise<void> {
     const { node, source, task } = this;
     const { vhost } = task;
     const isClosing = this.progress.phase !== 'serving';
-    // The first call also keeps the clients from being closed for a cutover that cannot follow.
     if (!(await source.list<QueueName>('vhosts?columns=name')).some(({ name }) => name === vhost)) return this.skip();
     if (this.progress.phase === 'relaying' && !this.wish.isForced) await this.copyStreamsAhead();
     if (isClosing) {

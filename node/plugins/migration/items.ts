@@ -221,8 +221,13 @@ function normalized(kind: Kind, json: Fields, all: Definitions): Fields | null {
       return { ...pick('vhost', 'name', 'durable', 'auto_delete'), type: typeOf(json), arguments: table };
     case 'bindings':
       if (json['source'] === '' || isSession(String(json['destination']))) return null;
-      return { ...pick(...IDENTITIES.bindings), arguments: table };
+      return { ...pick(...IDENTITIES.bindings), arguments: withVoids(table) };
   }
+}
+
+/** RabbitMQ exports a void value, which asks only for the presence of a header, as the text `undefined`. */
+function withVoids(table: Fields): Fields {
+  return Object.fromEntries(Object.entries(table).map(([name, value]) => [name, value === 'undefined' ? null : value]));
 }
 
 /** The nodes of the old broker do not exist in Warren, so a list of them becomes a number. */

@@ -89,6 +89,16 @@ export function findingsOf(all: Definitions, live: readonly SourceQueue[]): read
     ),
     findingOf(
       'differs',
+      (all.bindings ?? [])
+        .filter(({ arguments: table = {} }) =>
+          Object.values(table).some((it) => typeof it === 'number' && it % 1 !== 0),
+        )
+        .map(({ vhost, destination: name }) => textOf({ vhost, name })),
+      'Bindings of these have a fraction in their arguments. RabbitMQ exports a decimal wrongly, so it would not match.',
+      'If it is a decimal, let the application bind again when it reconnects.',
+    ),
+    findingOf(
+      'differs',
       ofType('x-consistent-hash', 'x-modulus-hash'),
       'A hash exchange may choose another queue for a key in Warren.',
       'Cut over when its queues are empty, if the order for each key matters.',

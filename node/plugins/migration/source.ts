@@ -5,7 +5,7 @@ import { HttpClient, type HttpRequest } from '../../access/backends/http-client.
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
-import { type Definitions, type Item, keyIn } from './items.ts';
+import { type Definitions, type Item, itemsOf } from './items.ts';
 import { keyOf, OWN_PREFIX, type QueueName, textOf } from './plan.ts';
 
 const CONNECT_MS = 5000;
@@ -127,9 +127,11 @@ export class Source {
   /** @param vhost null for all */
   async definitions(vhost: string | null = null): Promise<Definitions> {
     if (vhost === null) return this.get('definitions');
-    const { exchanges = [], queues = [], bindings = [] } = await this.get<Definitions>(pathOf('definitions', vhost));
-    const within = <Each>(all: readonly Each[]) => all.map((each) => ({ ...each, vhost }));
-    return { exchanges: within(exchanges), queues: within(queues), bindings: within(bindings) };
+    // RabbitMQ 4.2 fails to export a single virtual host whose name is not ASCII.
+    const all = await this.get<Definitions>(/^[ -~]*$/.test(vhost) ? pathOf('definitions', vhost) : 'definitions');
+    const own = <Each extends { readonly vhost?: string }>(items: readonly Each[] = []) =>
+      items.filter((item) => (item.vhost ?? vhost) === vhost).map((item) => ({ ...item, vhost }));
+    return { exchanges: own(all.exchanges), queues: own(all.queues), bindings: own(all.bindings) };
   }
 
   queues(): Promise<readonly SourceQueue[]> {
@@ -160,8 +162,10 @@ export class Source {
     const { vhost, name, user, exchange, source, destination, destination_type: type } = json;
     if (kind === 'bindings') {
       const path = pathOf('bindings', vhost, 'e', source, String(type)[0], destination);
-      const found = (await this.list<Record<string, unknown>>(path)).find((it) => keyIn(kind, it) === key);
-      if (found !== undefined) await this.send('DELETE', pathOf(path, found['properties_key']));
+      const found = (
+        await this.list<NonNullable<Definitions['bindings']>[number] & { properties_key: string }>(path)
+      ).find((it) => itemsOf({ bindings: [it] })[0]?.key === key);
+      if (found !== undefined) await this.send('DELETE', pathOf(path, found.properties_key));
     } else if (kind === 'permissions') await this.send('DELETE', pathOf(kind, vhost, user));
     else if (kind === 'topic_permissions')
       await this.send('DELETE', pathOf('topic-permissions', vhost, user, exchange));

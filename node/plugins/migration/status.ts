@@ -84,7 +84,8 @@ export async function statusOf(node: ServedNode, relays: Relays): Promise<Status
       held: held === 'all' ? null : held.length,
       error: tasks.find((task) => task.vhost === name && task.state === 'failed')?.lastError ?? null,
     }));
-  const isReturning = [...allStored(view, 'wish').values()].some(({ side }) => side === 'source');
+  const wishes = allStored(view, 'wish');
+  const isReturning = wishes.size > 0 && [...wishes.values()].every(({ side }) => side === 'source');
   const phase = stored(view, 'state')?.phase ?? (isReturning ? 'returning' : 'moving');
   queues.sort((a, b) => leftOf(b) - leftOf(a));
   return { phase, source: source.shown, ...nothing, ...clients, vhosts, queues };
