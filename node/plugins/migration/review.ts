@@ -84,7 +84,7 @@ export function findingsOf(all: Definitions, live: readonly SourceQueue[]): read
     findingOf(
       'differs',
       named(live, (queue) => limitOf(queue) >= 0 && limitOf(queue) < DELIVERIES_MIN),
-      'Each interruption of the cutover uses one delivery of the messages in flight, and these queues allow few.',
+      'These queues allow few deliveries. The cutover uses one of each unacknowledged message, and so does each interruption.',
       'Raise their delivery limit on the old broker until the end.',
     ),
     findingOf(
