@@ -60,6 +60,11 @@ export class PeerAlarms {
     return this.heldBytes > HELD_BYTES_MAX;
   }
 
+  get firstAlarm(): string | null {
+    const [first] = this.reasons.values();
+    return first?.asLeader ?? null;
+  }
+
   /** Replaces the alarms of another node. */
   set(
     { nodeId, name, kind }: Pick<NodeDefinition, 'nodeId' | 'name' | 'kind'>,

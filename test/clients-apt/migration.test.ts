@@ -326,3 +326,14 @@ test('--force cuts over beside a direct application, and a later start leaves Wa
     ['orders'],
   );
 });
+
+test('after a rehearsal, a virtual host that is deleted in Warren is relayed again, and waits out an alarm', async (context) => {
+  await warren().ok('DELETE', '/api/vhosts/full');
+  assert.match(await migrate('start', url), /already in charge of these virtual hosts.*\n(?!.*'full')/);
+  await (await application(context, 'full', nodes[0]!)).send('', 'other', ['again']);
+  await control(nodes[1]!, 'set_disk_free_limit', '1000000GB');
+  await assert.rejects(control(nodes[1]!, 'migrate', 'finish'), /has not begun.*Warren is low on disk/s);
+  await control(nodes[1]!, 'set_disk_free_limit', '50MB');
+  await eventually(true, () => migrate('finish').then(Boolean, () => false));
+  await eventually(['again'], (await (await application(context, 'full', nodes[0]!)).consume('other')).texts);
+});

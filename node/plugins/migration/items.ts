@@ -52,7 +52,7 @@ export interface Differences {
   readonly removals: readonly Item[];
   /** Items that were changed or deleted on the destination, and stay so. */
   readonly kept: readonly Item[];
-  /** Queues and exchanges that were deleted on the destination, and are in `puts` because applications use them. */
+  /** Virtual hosts, queues and exchanges that were deleted on the destination, and are in `puts` because applications use them. */
   readonly restored: readonly Item[];
 }
 
@@ -143,7 +143,7 @@ export function differencesOf(
     const [other, before] = [present.get(key), agreed.get(key)];
     const needs = needsOf(item);
     const isNeeded = needs.some((need) => created.has(need));
-    const isDeclared = kind === 'queues' || kind === 'exchanges';
+    const isDeclared = kind === 'queues' || kind === 'exchanges' || (kind === 'vhosts' && other === undefined);
     if (other?.content === item.content && !isNeeded) continue;
     if (needs.some((need) => !present.has(need) && !created.has(need))) continue;
     const isChanged = other?.content !== before && other?.content !== item.content;
@@ -152,7 +152,7 @@ export function differencesOf(
       continue;
     }
     if (isDeclared && other !== undefined) removals.push(other);
-    if (isDeclared && isChanged && item.json['durable'] === true) restored.push(item);
+    if (isDeclared && isChanged && item.json['durable'] !== false) restored.push(item);
     if (isDeclared || other === undefined) created.add(key);
     puts.push(item);
   }
@@ -173,9 +173,10 @@ export function agreedBetween(one: readonly Item[], other: readonly Item[], befo
   return agreed;
 }
 
-/** Returns the keys of the items without which this one cannot exist, apart from its virtual host. */
+/** Returns the keys of the items without which this one cannot exist, among those that are compared with it. */
 function needsOf({ kind, json, vhost }: Item): readonly string[] {
-  if ('user' in json) return [keyIn('users', { name: json['user'] })];
+  if ('user' in json) return [keyIn('users', { name: json['user'] }), keyIn('vhosts', { name: vhost })];
+  if (kind === 'policies' || kind === 'parameters') return [keyIn('vhosts', { name: vhost })];
   if (kind !== 'bindings') return [];
   const ends = [
     ['exchanges', json['source']],

@@ -98,15 +98,27 @@ export class Steps {
       const kinds = ['progress', 'copied'] as const;
       await this.store(kinds.flatMap((kind) => [...allStored(view, kind).keys()].map((id) => storing(kind, id, null))));
     }
+    // A virtual host that was deleted in Warren, as after a rehearsal, begins again.
+    const deleted = [...allStored(view, 'progress').keys()].filter((vhost) => view.get('vhosts', vhost) === null);
+    const rows = deleted.flatMap((id) => (['progress', 'wish'] as const).map((kind) => ({ kind, id })));
+    await this.store(
+      rows.filter(({ kind, id }) => stored(view, kind, id)).map(({ kind, id }) => storing(kind, id, null)),
+    );
     const checked = await check(node, source, access);
     await this.copy(source, access, checked);
+    const served = findingOf(
+      'differs',
+      checked.vhosts.filter((it) => stored(view, 'progress', it)?.phase === 'serving').map((it) => `'${it}'`),
+      'Warren is already in charge of these virtual hosts. It serves their clients, and takes what arrives on the old broker.',
+      'To relay one again, use migrate abort. After a rehearsal, delete it in Warren and repeat this command.',
+    );
     const shadowed = findingOf(
       'differs',
       this.withOtherPolicy(checked).map(({ text }) => text),
       'These queues have another policy in Warren. Only one policy applies to a queue.',
       'Give the policies different priorities, or merge their keys.',
     );
-    return { ...checked.report, findings: [...shadowed, ...checked.report.findings] };
+    return { ...checked.report, findings: [...served, ...shadowed, ...checked.report.findings] };
   }
 
   /** Begins to relay the new virtual hosts, and copies the definitions of all that the old broker still serves. */
@@ -218,7 +230,9 @@ export class Steps {
     const [vhosts, clients] = [turning(), await ender.clients()];
     const own = <Each extends { vhost: string }>(all: readonly Each[]) => all.filter(({ vhost }) => vhosts.has(vhost));
     const [applications, live] = [own(clients.applications), own(checked.live)];
+    const alarm = node.broker.alarms.reason ?? node.broker.peerAlarms.firstAlarm;
     const errors = [
+      ...(alarm === null ? [] : [`Warren is ${alarm}, and would take no message`]),
       ...own(clients.relayed).flatMap(({ name, user, problem }) =>
         problem ? `${name} (user '${user}'): ${problem}` : [],
       ),

@@ -28,8 +28,12 @@ for (const [onSource, onWarren, unusedMs, phase, direction] of [
   });
 }
 
-const policy = (length: number) => ({ policies: [{ vhost, name: 'p', definition: { 'max-length': length } }] });
-const user = { users: [{ name: 'u' }] };
+const root = { vhosts: [{ name: vhost }] };
+const policy = (length: number) => ({
+  ...root,
+  policies: [{ vhost, name: 'p', definition: { 'max-length': length } }],
+});
+const user = { ...root, users: [{ name: 'u' }] };
 const permitted = { ...user, permissions: [{ vhost, user: 'u', configure: '', write: '', read: '.*' }] };
 const queue = (table = {}) => ({ queues: [{ vhost, name: 'q', durable: true, arguments: table }] });
 const bound = (table = {}) => ({
@@ -40,16 +44,23 @@ const BINDING = "binding from 'amq.topic' to 'q'";
 
 /** What happened, then the definitions at the last copy, on the old broker and on Warren, then the differences. */
 const CASES: readonly (readonly [string, Definitions, Definitions, Definitions, object])[] = [
-  ['a new policy is copied', {}, policy(1), {}, { puts: ["policy 'p'"] }],
+  ['a new policy is copied', root, policy(1), root, { puts: ["policy 'p'"] }],
   ['an equal policy is left alone', {}, policy(1), policy(1), {}],
   ['a policy that Warren had before stays', {}, policy(1), policy(2), { kept: ["policy 'p'"] }],
-  ['a policy that only Warren has is not mentioned', {}, {}, policy(2), {}],
+  ['a policy that only Warren has is not mentioned', root, root, policy(2), {}],
   ['a change on the old broker is copied', policy(1), policy(2), policy(1), { puts: ["policy 'p'"] }],
   ['a change on Warren stays', policy(1), policy(1), policy(2), { kept: ["policy 'p'"] }],
   ['of two changes, the one on Warren stays', policy(1), policy(3), policy(2), { kept: ["policy 'p'"] }],
-  ['a deletion on the old broker is copied', policy(1), {}, policy(1), { removals: ["policy 'p'"] }],
-  ['a deletion does not undo a change on Warren', policy(1), {}, policy(2), { kept: ["policy 'p'"] }],
-  ['a deleted user does not return, nor its permission', permitted, permitted, {}, { kept: ["user 'u'"] }],
+  ['a deletion on the old broker is copied', policy(1), root, policy(1), { removals: ["policy 'p'"] }],
+  ['a deletion does not undo a change on Warren', policy(1), root, policy(2), { kept: ["policy 'p'"] }],
+  ['a deleted user does not return, nor its permission', permitted, permitted, root, { kept: ["user 'u'"] }],
+  [
+    'a deleted virtual host returns with its policy',
+    policy(1),
+    policy(1),
+    {},
+    { puts: ["vhost '/'", "policy 'p'"], restored: ["vhost '/'"] },
+  ],
   ['a binding that was deleted on Warren does not return', bound(), bound(), queue(), { kept: [BINDING] }],
   [
     'a deleted queue returns with its binding',
