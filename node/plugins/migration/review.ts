@@ -31,6 +31,10 @@ export function isDelayQueue(queue: SourceQueue): boolean {
   return settingOf(queue, 'dead-letter-exchange') !== undefined && !queue.consumers;
 }
 
+export function dropsUnacknowledged(queue: SourceQueue): boolean {
+  return settingOf(queue, 'delivery-limit') === 0 && (queue.consumers ?? 0) + (queue.messages_unacknowledged ?? 0) > 0;
+}
+
 export function canRelay({ protocol, hasCertificateLogin }: SourceConnection, targets: Targets): boolean {
   if (hasCertificateLogin) return false;
   if (/MQTT|STOMP/.test(protocol)) return targets[protocol.includes('MQTT') ? 'mqtt' : 'stomp'] !== null;

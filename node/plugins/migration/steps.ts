@@ -23,7 +23,7 @@ import {
   type Wish,
 } from './plan.ts';
 import type { Relays } from './relays.ts';
-import { findingOf, isDelayQueue } from './review.ts';
+import { dropsUnacknowledged, findingOf, isDelayQueue } from './review.ts';
 import { MigrationFault, Source } from './source.ts';
 import { accessOf, type Status, statusOf } from './status.ts';
 import { clientsOfWarren } from './usage.ts';
@@ -237,6 +237,9 @@ export class Steps {
         problem ? `${name} (user '${user}'): ${problem}` : [],
       ),
       ...own(this.withOtherPolicy(checked)).flatMap(({ isTie, text }) => (isTie ? `${text}: equal priorities` : [])),
+      ...live
+        .filter(dropsUnacknowledged)
+        .map((it) => `${textOf(it)} would drop what its consumers hold: raise its delivery limit of 0`),
       ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${textOf(it)} is ${it.state}`),
     ];
     const refusal: Ending = { state: 'running', applications, waiting: [], errors, is_refused: true };

@@ -10,6 +10,7 @@ import {
   itemsOf,
   labelOf,
 } from '../../../node/plugins/migration/items.ts';
+import { dropsUnacknowledged } from '../../../node/plugins/migration/review.ts';
 import { others } from '../../../node/plugins/migration/usage.ts';
 
 const vhost = '/';
@@ -89,6 +90,12 @@ for (const [fact, copied, old, warren, expected] of CASES) {
     assert.deepEqual(Object.fromEntries(labels), expected);
   });
 }
+
+test('a delivery limit of 0 stands against a cutover only while consumers may hold messages', () => {
+  const drops = (limit: number, consumers: number) =>
+    dropsUnacknowledged({ vhost, name: 'q', consumers, effective_policy_definition: { 'delivery-limit': limit } });
+  assert.deepEqual([drops(0, 1), drops(0, 0), drops(1, 1)], [true, false, false]);
+});
 
 test('links and the identity of the cluster are not copied, and a policy keeps its keys of federation', () => {
   const linked = { vhost, name: 'linked', pattern: '^a', priority: 9, 'apply-to': 'queues' };
