@@ -61,6 +61,7 @@ test('aggregated and per-object metrics show the work of a client', async (conte
     // The redelivery is not counted.
     assert.equal(scraped.sum('warren_queue_wait_seconds_count', { queue_type: 'rabbit_classic_queue' }), 7);
     assert.ok(scraped.sum('warren_commit_size_bytes_sum')! >= 2000);
+    assert.ok(scraped.sum('warren_commit_keys_total')! > scraped.sum('rabbitmq_io_write_ops_total')!);
     assert.ok(scraped.sum('warren_commit_duration_seconds_sum')! > 0);
   }
   const expected = { queue_messages: 8, queue_head_message_timestamp: 77, channel_get_ack_total: 2 };

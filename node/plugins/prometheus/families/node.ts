@@ -89,7 +89,7 @@ export function limitMetrics({ status }: NodeReading): Metric[] {
 
 export function storeMetrics({ stores, scrubber, peers }: NodeReading): Metric[] {
   if (stores.messageCommits === null) return [];
-  const { commits, syncedCommits, bytesWritten, commitBytes, commitMs } = stores.messageCommits;
+  const { commits, syncedCommits, keysChanged, bytesWritten, commitBytes, commitMs } = stores.messageCommits;
   const { isRunning, completedAtMs, damageCount } = scrubber.status();
   const repairCount = peers?.replicas.damaged.repairCount ?? 0;
   return [
@@ -97,6 +97,7 @@ export function storeMetrics({ stores, scrubber, peers }: NodeReading): Metric[]
     counter('rabbitmq_io_write_bytes_total', 'Bytes in group commits', bytesWritten),
     counter('rabbitmq_io_write_time_seconds_total', 'Time to write and sync group commits', commitMs.sum / 1000),
     counter('rabbitmq_io_sync_ops_total', 'Group commits that were synced', syncedCommits),
+    counter('warren_commit_keys_total', 'Keys that group commits have put or deleted', keysChanged),
     histogram('warren_commit_size_bytes', 'Size of a group commit', bucketSamples(commitBytes, 'bytes')),
     histogram('warren_commit_duration_seconds', 'Time to write and sync a group commit', bucketSamples(commitMs, 'ms')),
     gauge('warren_unwritten_bytes', 'Message data that waits for the disk', stores.messages.unwrittenBytes),
