@@ -6,8 +6,8 @@
  * The leader fills in the time, the epoch and the first offset. With the kind PLACED_CHUNK, the ids are the offsets that
  * the messages ask for, and the time may be set. That needs the feature `stream_imports`.
  */
-import { crc32 } from 'node:zlib';
 import { ByteWriter } from '../base/byte-writer.ts';
+import { crc32 } from '../base/crc32.ts';
 import { readU32BE } from '../base/integers.ts';
 import { CHUNK_HEADER_BYTES, ChunkField, chunkEntryEnd, chunkEntryRecords, readChunk } from './chunk.ts';
 import { EntryKind } from './entry.ts';
