@@ -38,6 +38,7 @@ import { Adoption } from './peer/adoption.ts';
 import { type OwnNode, PeerConnections } from './peer/connections.ts';
 import { DrainCallbacks } from './peer/drain-callbacks.ts';
 import { LinkHealth } from './peer/link-health.ts';
+import { SentCounts } from './peer/outbox.ts';
 import { OwnPauses } from './peer/own-pauses.ts';
 import type { LinkEnd, LinkHost, PeerLink } from './peer/peer-link.ts';
 import type { PeerLog } from './peer/refusal-log.ts';
@@ -130,6 +131,7 @@ const TOLD_WITHIN_MS = 500;
 
 export class PeerLinks implements PeerNetwork, LinkHost {
   readonly turn: TurnQueue;
+  readonly sent = { control: new SentCounts(), bulk: new SentCounts() };
   private readonly options: PeerLinksOptions;
   private readonly connections: PeerConnections;
   private readonly adoption: Adoption;

@@ -252,6 +252,7 @@ export class ClusterNode {
       questions: new PeerQuestions(this.network),
       replicas: this.replication.driver,
       placement: this.replication.placement,
+      sent: this.links.sent,
       forget: (name, done) => membership.forget(name, done),
       handOver: () => this.handOver(),
       isLeaseCurrent: () => this.member.liveness.isLeaseCurrent(this.parts.options.clock.monotonicMs()),

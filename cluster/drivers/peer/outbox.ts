@@ -28,9 +28,18 @@ export const PART_HEADER_BYTES = MESSAGE_HEADER_BYTES + 8;
 const PACK_BYTES = 64 * 1024;
 const LENGTH_BYTES = 4;
 
+/** What a node has sent on one channel of all its links. */
+export class SentCounts {
+  frames = 0;
+  /** One write has all messages that were packed together. */
+  writes = 0;
+  bytes = 0;
+}
+
 export class PeerOutbox {
   private readonly stream: PeerStream;
   private readonly onTakenBytes: () => void;
+  private readonly counts: SentCounts;
   private readonly frames = new RingQueue<Uint8Array>();
   /** If the first frame is sent in parts: the number of its bytes that are already in messages. */
   private partOffset = 0;
@@ -42,8 +51,9 @@ export class PeerOutbox {
   pushedBytes = 0;
 
   /** @param onTakenBytes called when `queuedBytes` has decreased */
-  constructor(stream: PeerStream, onTakenBytes: () => void) {
+  constructor(stream: PeerStream, onTakenBytes: () => void, counts = new SentCounts()) {
     this.stream = stream;
+    this.counts = counts;
     this.onTakenBytes = onTakenBytes;
     stream.onRoom = () => this.onRoom();
   }
@@ -56,13 +66,17 @@ export class PeerOutbox {
     this.frames.push(frame);
     this.waitingBytes += frame.length;
     this.pushedBytes += frame.length;
+    this.counts.frames++;
   }
 
   flush(): void {
+    const sentBefore = this.sentMessages;
     for (let message = this.nextMessage(); message !== null; message = this.nextMessage()) {
       writeSum(message);
       this.sentMessages++;
+      this.counts.bytes += message.length;
     }
+    if (this.sentMessages > sentBefore) this.counts.writes++;
     this.stream.sendReserved();
   }
 

@@ -20,7 +20,7 @@ import { Delivery } from './delivery.ts';
 import type { PassedHandshake } from './handshake.ts';
 import { PeerInbox } from './inbox.ts';
 import type { LinkCodec, LinkMessage, PeerCard } from './link-codec.ts';
-import { PeerOutbox } from './outbox.ts';
+import { PeerOutbox, type SentCounts } from './outbox.ts';
 import { farewellOf, malformed, protocolVersionOf, type Refusal } from './refusals.ts';
 import type { PeerStream, StreamSink } from './stream.ts';
 
@@ -34,6 +34,7 @@ const PROBES_VERSION = 2;
 export interface LinkHost {
   readonly codec: LinkCodec;
   readonly turn: TurnQueue;
+  readonly sent: { readonly control: SentCounts; readonly bulk: SentCounts };
   monotonicMs(): number;
   /** See `LinkHealth.causeOfLoss`. */
   causeOfLoss(name: string, ms: number, networkCause: string): string;
@@ -102,7 +103,10 @@ export class PeerLink implements Flushable {
     this.bulk = bulk.stream;
     this.lastHeardMs = host.monotonicMs();
     this.hasProbes = this.identity.protocolVersion >= PROBES_VERSION;
-    this.outboxes = [new PeerOutbox(this.control, () => {}), new PeerOutbox(this.bulk, () => this.host.onTaken(this))];
+    this.outboxes = [
+      new PeerOutbox(this.control, () => {}, host.sent.control),
+      new PeerOutbox(this.bulk, () => host.onTaken(this), host.sent.bulk),
+    ];
   }
 
   /**

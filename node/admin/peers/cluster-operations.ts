@@ -4,6 +4,7 @@
  *
  * Source: rabbitmqctl cluster_status, await_online_nodes, forget_cluster_node.
  */
+import type { SentCounts } from '../../../cluster/drivers/peer/outbox.ts';
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { NodeFault } from '../../alarms/warnings.ts';
@@ -21,6 +22,8 @@ export interface ClusterPeers {
   readonly questions: PeerQuestions;
   readonly replicas: ReplicaControl;
   readonly placement: MemberPlacement;
+  /** What this node has sent to the others, by channel. */
+  readonly sent: Readonly<Record<string, SentCounts>>;
   /** Removes a member. Calls `done` with null, or with the reason for the failure. */
   forget(name: string, done: (why: string | null) => void): void;
   /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */

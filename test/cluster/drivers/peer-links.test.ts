@@ -66,6 +66,19 @@ test('the frames of a channel arrive once and in order, whatever their sizes', w
   }
 });
 
+test('a node counts the frames of a turn as one write', withinMs, async (context) => {
+  const a = new TestNode();
+  const b = new TestNode();
+  await startNodes(context, a, b);
+  a.know(b);
+  await untilLinked(a, b);
+  const before = { ...a.links.sent.bulk };
+  for (const text of ['one', 'two', 'six']) a.send(b, text, PeerChannel.bulk);
+  await new Promise(setImmediate);
+  const { frames, writes, bytes } = a.links.sent.bulk;
+  assert.deepEqual([frames - before.frames, writes - before.writes, bytes - before.bytes], [3, 1, 6 + 3 * (4 + 5)]);
+});
+
 test('a frame for a link that is not the current one is dropped', withinMs, async (context) => {
   const a = new TestNode();
   const b = new TestNode();

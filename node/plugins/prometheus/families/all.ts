@@ -5,7 +5,15 @@ import { type ListedMetric, listed } from '../object-metric.ts';
 import { channelRows, connectionRows, exchangeRows, queueRows, vhostRows } from '../rows.ts';
 import { channelMetrics, connectionCoarseMetrics, connectionMetrics, publishOutcomeMetrics } from './clients.ts';
 import { loginMetrics } from './logins.ts';
-import { churnMetrics, limitMetrics, type NodeReading, raftMetrics, storeMetrics, usageMetrics } from './node.ts';
+import {
+  churnMetrics,
+  limitMetrics,
+  linkMetrics,
+  type NodeReading,
+  raftMetrics,
+  storeMetrics,
+  usageMetrics,
+} from './node.ts';
 import {
   deliveryMetrics,
   queueCoarseMetrics,
@@ -20,7 +28,7 @@ import { exchangeBindings, exchangeName, exchangePublished, vhostStatus } from '
 /** Families that describe the node as a whole. */
 export const nodeFamilies: ReadonlyMap<string, (node: NodeReading) => readonly Metric[]> = new Map([
   ['connection_churn_metrics', churnMetrics],
-  ['node_coarse_metrics', usageMetrics],
+  ['node_coarse_metrics', (node) => [...usageMetrics(node), ...linkMetrics(node)]],
   ['node_metrics', limitMetrics],
   ['node_persister_metrics', storeMetrics],
   ['auth_attempt_metrics', loginMetrics],

@@ -112,6 +112,17 @@ export function storeMetrics({ stores, scrubber, peers }: NodeReading): Metric[]
   ];
 }
 
+export function linkMetrics({ peers }: NodeReading): Metric[] {
+  if (peers === null) return [];
+  const samples = (name: 'frames' | 'writes' | 'bytes') =>
+    Object.entries(peers.sent).map(([channel, counts]) => ({ labels: { channel }, value: counts[name] }));
+  return [
+    counter('warren_cluster_sent_frames_total', 'Frames sent to other nodes', samples('frames')),
+    counter('warren_cluster_writes_total', 'Writes to other nodes, each with one or more frames', samples('writes')),
+    counter('warren_cluster_sent_bytes_total', 'Bytes sent to other nodes', samples('bytes')),
+  ];
+}
+
 /** Returns the Raft metrics. Only the metadata uses Raft. Queues have the metrics of their replicas instead. */
 export function raftMetrics({ metadata }: NodeReading): Metric[] {
   const { status, appliedIndex } = metadata;
