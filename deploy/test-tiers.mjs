@@ -55,6 +55,7 @@ export const nightlyTests = [
 
   // Deployments. Kept: upgrade/rolling-upgrade, and the life of the StatefulSet, which builds the image and scales it.
   'upgrade/middle-releases',
+  'upgrade/bridged-migration',
   'clients-apt/provisioning',
   'deploy/image',
   'deploy/help',

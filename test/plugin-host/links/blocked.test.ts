@@ -123,7 +123,8 @@ test('a link whose destination takes nothing', async (t) => {
     channel.publishTo(to, 'a', 'b');
     await fill(...numbers(3));
     await set();
-    await until({ last_error: /timed out/ });
+    await eventually(true, async () => (await here.statusOf(name))?.refused > 0);
+    await eventually(3, ready); // the source has taken its delivery back
     const { refused } = await here.statusOf(name);
     await eventually(true, async () => (await here.statusOf(name)).refused > refused);
     assert.equal(await ready(), 3);
