@@ -1,0 +1,42 @@
+// The workloads of bench/everyday.mjs: options for amqpbench, and the figures to report. All use quorum queues with
+// persistent messages, and unless they say otherwise, bodies of 1 KiB that are acknowledged one by one.
+
+const quorum = ['--durable', '--persistent', '--queue-args', 'x-queue-type=quorum,x-queue-leader-locator=balanced'];
+
+const figure = (name, unit, isCost, read) => ({ name, unit, isCost, read });
+const rate = figure('rate', '/s', false, (it) => it.consumed_per_s);
+const share = figure('share of a core', ' %', true, (it) => (100 * it.broker_cpu_s) / it.seconds);
+const cpu = figure('CPU per message', ' us', true, (it) => (it.broker_cpu_s * 1e6) / (it.consumed_per_s * it.seconds));
+const memory = figure('RSS of the nodes', ' MB', true, (it) => it.broker_peak_rss_kb / 1024);
+const backlog = [
+  figure('fill', '/s', false, (it) => it.fill_per_s),
+  figure('drain', '/s', false, (it) => it.drain_per_s),
+  figure('written', ' MB', true, (it) => it.writtenBytes / 1e6),
+];
+
+/** @param clients queues, publishers and consumers */
+function workload(name, figures, [queues, publishers, consumers], options) {
+  const all = { size: 1024, 'ack-every': 1, queues, publishers, consumers, ...options };
+  const load = [...quorum, ...Object.entries(all).flatMap(([option, value]) => [`--${option}`, value])];
+  return { name, figures, load, isSteady: !('preload' in options) };
+}
+
+export const workloads = {
+  W0: workload('30 queues, one message a second', [share], [30, 1, 30], { confirm: 100, prefetch: 10, rate: 1 }),
+  W1: workload('30 queues, each confirm awaited', [rate], [30, 30, 30], { confirm: 1, prefetch: 10 }),
+  W3: workload('30 queues, 300 messages a second', [cpu, memory], [30, 1, 30], {
+    confirm: 100,
+    prefetch: 10,
+    rate: 300,
+  }),
+  W4: workload('30 workers with prefetch 1', [rate], [1, 3, 30], { confirm: 5, prefetch: 1 }),
+  MQ: workload('one queue, 200 unconfirmed', [rate], [1, 1, 1], { confirm: 200, 'ack-every': 50, prefetch: 500 }),
+  W2: workload('500 queues, 100 publishers', [rate], [500, 100, 100], { confirm: 10, prefetch: 10 }),
+  W6: workload('bodies of 256 KiB', [rate], [1, 1, 1], { size: 262_144, confirm: 8, prefetch: 16 }),
+  WB: workload('backlog of 500 MB in 10 queues', backlog, [10, 10, 10], {
+    confirm: 100,
+    'ack-every': 50,
+    prefetch: 500,
+    preload: 500_000,
+  }),
+};
