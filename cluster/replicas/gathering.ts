@@ -18,7 +18,7 @@ export class Gathering {
   private isAwaited = true;
   private isDelayRunning = false;
   /** Position up to which everything was sent. */
-  private sent = -1;
+  sent = -1;
   private readonly startDelay: () => void;
 
   /** @param startDelay arranges a call of `onDelayEnded` */
@@ -31,6 +31,11 @@ export class Gathering {
     this.isAwaited = true;
   }
 
+  /** Returns true if no client waits for the new operations, and they are few. */
+  isPatient(last: number): boolean {
+    return !this.isAwaited && last - this.sent < DELAYED_MAX;
+  }
+
   /**
    * Returns true if new operations are delayed.
    * @param last the end of the log
@@ -38,7 +43,7 @@ export class Gathering {
    */
   delays(last: number, awaited = -1): boolean {
     if (awaited > this.sent) return false;
-    if (this.isAwaited || last <= this.sent || last - this.sent >= DELAYED_MAX) return false;
+    if (last <= this.sent || !this.isPatient(last)) return false;
     if (!this.isDelayRunning) {
       this.isDelayRunning = true;
       this.startDelay();

@@ -19,6 +19,10 @@ export interface CommitListener {
    * messages. The watermark never decreases.
    */
   onCommitted(watermark: number): void;
+  /** True if the queue has settles that can wait for a later batch. */
+  readonly hasHeldSettles?: boolean;
+  /** Appends these settles, because a batch is about to be sent. */
+  releaseSettles?(): void;
   /** The leadership is about to end. This is the last call in which the log accepts operations. */
   onEnding?(): void;
 }

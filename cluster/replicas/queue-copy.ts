@@ -20,6 +20,7 @@ import type { DamagedCopies } from './damaged-copies.ts';
 import type { Disputes } from './disputes.ts';
 import { Gathering } from './gathering.ts';
 import type { CommitListener, LeadershipListener } from './leaderships.ts';
+import { Held } from './piggyback.ts';
 
 /** What a replica needs from its node. */
 export interface CopyHost {
@@ -49,6 +50,8 @@ export interface CopyHost {
   wake(copy: QueueCopy): void;
   /** Requests a call of `onDelayEnded` a moment later. */
   startDelay(copy: QueueCopy): void;
+  /** Requests a call of `sendHeld`, when another queue writes or after a while. */
+  hold(copy: QueueCopy, nowMs: number): void;
   /** Requests a call of `join` when there is a link to the leader. */
   wantJoin(copy: QueueCopy, wasRefused: boolean): void;
   warn(text: string): void;
@@ -67,6 +70,7 @@ export class QueueCopy implements LeaderOutput {
   isWoken = false;
   /** Used by JoinPlan only: the delay after the last refusal. */
   refusedMs = 0;
+  readonly held = new Held();
   private readonly host: CopyHost;
   /** Null while the broker does not serve this queue. */
   private commits: CommitListener | null = null;
@@ -168,20 +172,45 @@ export class QueueCopy implements LeaderOutput {
     this.replica.log.remove();
   }
 
-  /** Sends new operations. Called at the end of a turn in which the replica was woken, or after a delay. */
-  flush(nowMs: number, advanceAfterMs: number): void {
-    const { leader } = this;
-    if (leader === null) return;
+  /**
+   * Sends new operations. Called at the end of a turn in which the replica was woken, or after a delay.
+   * @returns true if operations were sent
+   */
+  flush(nowMs: number, advanceAfterMs: number): boolean {
+    const { leader, gathering } = this;
+    if (leader === null) return false;
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);
+    const { sent } = gathering;
+    if (this.mayHold(leader)) {
+      const hasNews = this.replica.last > sent || leader.isWatermarkDue || this.commits?.hasHeldSettles === true;
+      if (hasNews) this.host.hold(this, nowMs);
+      return false;
+    }
+    if (this.commits?.hasHeldSettles === true) this.commits.releaseSettles?.();
     // Consumers of other types get only committed messages, so only their settles are delayed.
-    if (this.gathering.delays(this.replica.last, this.queue.type === 'classic' ? -1 : leader.lastPublish)) return;
-    this.feed(leader);
-    if (this.tellWhenCommitted(leader)) this.feed(leader); // the flush has committed the remaining operations
+    if (gathering.delays(this.replica.last, this.queue.type === 'classic' ? -1 : leader.lastPublish)) return false;
+    this.feed(leader, nowMs);
+    if (this.tellWhenCommitted(leader)) this.feed(leader, nowMs); // the flush has committed the remaining operations
+    return gathering.sent > sent;
   }
 
-  private feed(leader: LeaderLog): void {
-    if (leader.flush()) this.gathering.onSent(this.replica.last);
+  /** Returns true if all that is left to send are settles and the watermark, and no client waits for them. */
+  private mayHold(leader: LeaderLog): boolean {
+    const { gathering } = this;
+    if (this.commits === null || this.queue.type === 'stream' || !gathering.isPatient(this.replica.last)) return false;
+    return leader.lastPublish <= gathering.sent && leader.hasSentToAll(gathering.sent);
+  }
+
+  private feed(leader: LeaderLog, nowMs: number): void {
+    if (!leader.flush()) return;
+    this.held.onSent(nowMs, leader.lastPublish > this.gathering.sent);
+    this.gathering.onSent(this.replica.last);
+  }
+
+  /** Makes the next `flush` send what was held. */
+  sendHeld(): void {
+    this.gathering.hurry();
   }
 
   onDelayEnded(): void {

@@ -3,8 +3,8 @@
  *
  *   append    -> an operation. `onStored` reaches its position when every required replica has stored it
  *                Without followers, it is deferred while a commit is running (see deferred-publishes)
- *   settle    -> collected, and sent with the next publish, or alone if no other settle is in progress, because
- *                every operation costs each replica a sync
+ *   settle    -> collected, and sent with the next publish or when `piggyback` releases it, because every operation
+ *                costs each replica a sync
  *   read      -> the live messages of one lane, with complete bodies
  *
  * Other operations also take positions in the leader's log, so the positions of messages have gaps. The log contains
@@ -43,10 +43,7 @@ const SLICED_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum number of unneeded messages that are read in order to avoid a second read. */
 const RUN_GAP_MAX = 256;
 
-/**
- * Maximum length of the list of settled ranges while an earlier settle is in progress. A longer list is sent
- * immediately.
- */
+/** Maximum length of the list of settled ranges that are held. A longer list is sent immediately. */
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
 
 /**
@@ -85,6 +82,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** Purged ranges that are not in the log yet, as pairs of first and last position. */
   private purging: number[] = [];
   private barriers: WaitingBarrier[] = [];
+  /** True if a client waits for a barrier that has no position yet. */
+  private isBarrierAwaited = false;
   /**
    * Large messages that are not completely in the log, and all messages that follow them. Their positions are already
    * assigned.
@@ -343,6 +342,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   barrier(barrier: LogBarrier, token: number, isPatient = false): void {
     if (!isPatient) this.leader.hurry();
+    this.isBarrierAwaited ||= !isPatient;
     this.barriers.push({ barrier, token, position: -1 });
     this.turn.markDirty(this);
   }
@@ -353,10 +353,23 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.writeWaiting();
     // The next positions are reserved for these messages, so no other operation can be appended yet.
     if (this.waiting.length > 0 || this.deferred.length > 0) return;
-    const { isAlone } = this.leader; // a single replica needs no extra sync for a settle
-    const isWorthIt = isAlone || this.hasPublished || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
+    const isUrgent = this.isBarrierAwaited || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
+    // A single replica does not write a message whose settle is in the log already.
+    const isHeld = this.settling.length > 0 && !isUrgent && !this.hasPublished && !this.leader.isAlone;
     this.hasPublished = false;
-    if (this.settling.length > 0 && this.settledAt > this.leader.watermark && !isWorthIt) return;
+    this.isBarrierAwaited = false;
+    if (isUrgent) this.leader.hurry();
+    if (isHeld) this.leader.wake();
+    else this.releaseSettles();
+  }
+
+  /** False while an earlier settle is in progress, so that settles alone cause one commit at a time. */
+  get hasHeldSettles(): boolean {
+    const isReserved = this.waiting.length > 0 || this.deferred.length > 0;
+    return this.settling.length > 0 && this.settledAt <= this.leader.watermark && !isReserved && !this.isEnded;
+  }
+
+  releaseSettles(): void {
     this.appendSettles();
     const last = this.leader.nextPosition - 1;
     for (const waiting of this.barriers) if (waiting.position < 0) waiting.position = last;
@@ -364,6 +377,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   private appendSettles(): void {
+    if (this.settling.length === 0 && this.purging.length === 0) return;
     const ranges = this.settling.length > 2 ? PositionSet.of(this.settling).toRanges() : this.settling;
     for (let i = 0; i < ranges.length; i += 2 * OPERATION_PAIRS_MAX) {
       const pairs = ranges.slice(i, i + 2 * OPERATION_PAIRS_MAX);
@@ -406,7 +420,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * a message that a quorum queue has moved to its end, by an append and a settle, is not there twice.
    */
   onEnding(): void {
-    if (this.deferred.length > 0 || this.hasPublished) this.end();
+    if (this.deferred.length > 0 || this.hasPublished || this.settling.length > 0) this.end();
   }
 
   /** The queue was deleted. The other replicas learn this from the metadata. */

@@ -25,6 +25,8 @@ export class FollowerSession implements FrameHead {
   /** Highest stored position that the follower has reported. While it is UNKNOWN, the watermark does not advance. */
   stored = UNKNOWN;
   sentWatermark = UNKNOWN;
+  /** No message was sent after this position. */
+  private sentPublish = UNKNOWN;
   /** Monotonic time since which the follower owes an answer, or -1 if it owes none. */
   owesSinceMs = -1;
   /**
@@ -68,11 +70,11 @@ export class FollowerSession implements FrameHead {
   }
 
   /**
-   * Returns true while the follower is storing a batch and few new operations have arrived since. A follower
-   * that has never answered is still syncing.
+   * Returns true while the follower is storing messages and few new operations have arrived since. Nothing waits
+   * for a batch of settles. A follower that has never answered is still syncing.
    */
   isStoring(last: number): boolean {
-    return this.stored !== UNKNOWN && this.stored + 1 < this.next && last - this.next < GATHERED_MAX;
+    return this.stored !== UNKNOWN && this.stored < this.sentPublish && last - this.next < GATHERED_MAX;
   }
 
   /**
@@ -80,13 +82,15 @@ export class FollowerSession implements FrameHead {
    * @param isWatermarkDue if true, does not wait for the answer to the previous batch, and sends a new watermark even
    *   without operations
    */
-  feed({ tail, watermark, last }: Replica, output: LeaderOutput, nowMs: number, isWatermarkDue: boolean): void {
+  feed(replica: Replica, output: LeaderOutput, nowMs: number, isWatermarkDue: boolean, lastPublish: number): void {
+    const { tail, watermark, last } = replica;
     if (!isWatermarkDue && this.isStoring(last)) return;
     for (let batch = tail.at(this.next); batch !== null && !this.isWithheld; batch = tail.at(this.next)) {
       if (!output.canSend(this.nodeId)) return;
       const { epoch, first, count, bytes } = batch;
       output.send(this.nodeId, encodeBatch(this, watermark, epoch, first, count, bytes));
       this.next = batch.last + 1;
+      this.sentPublish = Math.min(lastPublish, batch.last);
       this.sentWatermark = watermark;
       if (this.owesSinceMs < 0) this.owesSinceMs = nowMs;
     }

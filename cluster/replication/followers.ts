@@ -111,12 +111,17 @@ export class Followers {
   }
 
   /** Sends each follower the batches that it lacks, see `FollowerSession.feed`. */
-  feed(nowMs: number, isWatermarkDue: boolean): void {
+  feed(nowMs: number, isWatermarkDue: boolean, lastPublish: number): void {
     for (const session of this.sessions.values()) {
       if (session.next < this.replica.tail.first) {
         this.endSession(session.nodeId, 'the leader’s memory begins after what was sent');
-      } else session.feed(this.replica, this.output, nowMs, isWatermarkDue);
+      } else session.feed(this.replica, this.output, nowMs, isWatermarkDue, lastPublish);
     }
+  }
+
+  haveUpTo(position: number): boolean {
+    for (const { next } of this.sessions.values()) if (next <= position) return false;
+    return true;
   }
 
   /** True if all followers are storing a batch, so that new operations can wait. */

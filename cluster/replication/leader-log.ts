@@ -57,7 +57,7 @@ export class LeaderLog implements ReplicaOwner {
   private readonly followers: Followers;
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
-  private isWatermarkDue = false;
+  isWatermarkDue = false;
   /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
   private readonly reads: LogReads;
@@ -252,7 +252,7 @@ export class LeaderLog implements ReplicaOwner {
     this.batch.close();
     const isWatermarkDue = isUrgent || this.isWatermarkDue;
     this.isWatermarkDue = false;
-    this.followers.feed(this.nowMs, isWatermarkDue);
+    this.followers.feed(this.nowMs, isWatermarkDue, this.lastPublish);
     this.replica.evict();
     return true;
   }
@@ -260,6 +260,16 @@ export class LeaderLog implements ReplicaOwner {
   /** Ends the delay of new operations, because a client may be waiting until they are committed. */
   hurry(): void {
     this.output.hurry();
+  }
+
+  /** Requests a call of `flush`. */
+  wake(): void {
+    this.output.wake();
+  }
+
+  /** Returns whether the log was sent to all followers up to `position`. */
+  hasSentToAll(position: number): boolean {
+    return this.followers.haveUpTo(position);
   }
 
   // Frames of followers

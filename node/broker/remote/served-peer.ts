@@ -362,6 +362,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (this.mustWait(queueId, () => this.onRelease(queueId, holderId))) return;
     const holder = this.holders.get(holderId);
     if (holder !== undefined) this.drop(holder);
+    this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe
   }
 
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {

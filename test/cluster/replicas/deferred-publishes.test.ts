@@ -74,6 +74,7 @@ class OneCopy {
       }),
       wake: () => {},
       startDelay: () => {},
+      hold: () => {},
       severityOf: () => 0,
     } as unknown as CopyHost;
   }

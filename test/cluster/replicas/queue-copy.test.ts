@@ -38,6 +38,7 @@ function leading(
     isLeaseHeld,
     wake: () => {},
     startDelay: () => {},
+    hold: () => {},
   } as unknown as CopyHost;
   let log: SimReplicaLog | null = null;
   const replica = new Replica(7, { open: (_id, listener) => (log = new SimReplicaLog(listener, state())) }, 1000);

@@ -44,6 +44,14 @@ test('operations that arrive while followers store a message are sent to each fo
   assert.deepEqual(sent(world), [3, 3]);
 });
 
+test('a message does not wait for the answer to a batch of settles', () => {
+  const world = new ScriptedWorld(null);
+  world.node('a').leader!.settle(true, []);
+  world.node('a').flush();
+  publish(world, 1);
+  assert.deepEqual(sent(world), [1, 1]);
+});
+
 test('a large amount of data is sent before the answer', () => {
   const world = withOneUnderWay();
   publish(world, GATHERED_MAX);

@@ -10,10 +10,13 @@ const PLANS: readonly Pick<QueuePlan, 'name' | 'type' | 'policy'>[] = [
   { name: 'quorum', type: 'quorum', policy: null },
 ];
 
-export async function serve(
-  seed: number,
-  nodeCount = 3,
-): Promise<{ world: BrokerWorld; nodes: readonly SimNode[]; pulses: SimPulse[] }> {
+interface Served {
+  readonly world: BrokerWorld;
+  readonly nodes: readonly SimNode[];
+}
+
+/** Returns the brokers with their queues, without clients. */
+export async function serveQueues(seed: number, nodeCount: number): Promise<Served> {
   const world = new BrokerWorld(seed, {
     replicaLagMaxMs: 2000,
     tailBytesMax: 1_000_000,
@@ -36,6 +39,11 @@ export async function serve(
   }
   await world.liveUntil(() => world.plans.every(({ name }) => world.definitionOf(name) !== null), 5000, 'queues');
   await world.live(1000);
+  return { world, nodes };
+}
+
+export async function serve(seed: number, nodeCount = 3): Promise<Served & { pulses: SimPulse[] }> {
+  const { world, nodes } = await serveQueues(seed, nodeCount);
   const pulses = nodes.flatMap((node) =>
     world.plans.map(({ name }) => new SimPulse(world.connectTo(world.brokerOf(node)!), name, () => world.events.nowMs)),
   );
