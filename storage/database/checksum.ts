@@ -7,20 +7,33 @@
  * Source: crc32 of zlib (IEEE polynomial).
  */
 import { crc32 } from 'node:zlib';
+import { readU32LE, writeU32LE } from '../../proto/base/integers.ts';
 
 /** Version and checksum: the first bytes of every value. The creator of a value must leave them free. */
 export const VALUE_HEADER_BYTES = 5;
 export const VALUE_VERSION = 1;
+/** Up to this size, a loop in JavaScript is faster than a view and a call of zlib. */
+const SHORT_BYTES = 64;
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Buffer.of(byte), 0xffffffff));
 
 /** Writes the checksum into a complete value whose version byte is set. */
 export function sealValue(key: Buffer, value: Buffer): void {
-  value.writeUInt32LE(checksum(key, value), 1);
+  writeU32LE(value, 1, checksum(key, value));
 }
 
 export function isSealed(key: Buffer, value: Buffer): boolean {
-  return value.length >= VALUE_HEADER_BYTES && value.readUInt32LE(1) === checksum(key, value);
+  return value.length >= VALUE_HEADER_BYTES && readU32LE(value, 1) === checksum(key, value);
 }
 
 function checksum(key: Buffer, value: Buffer): number {
-  return crc32(value.subarray(VALUE_HEADER_BYTES), crc32(key, value[0]!));
+  const ofKey = shortCrc32(key, 0, value[0]!);
+  if (value.length <= SHORT_BYTES) return shortCrc32(value, VALUE_HEADER_BYTES, ofKey);
+  return crc32(value.subarray(VALUE_HEADER_BYTES), ofKey);
+}
+
+/** Returns the same as zlib's `crc32(bytes.subarray(start), before)`. */
+export function shortCrc32(bytes: Buffer, start: number, before: number): number {
+  let sum = ~before;
+  for (let at = start; at < bytes.length; at++) sum = CRC_TABLE[(sum ^ bytes[at]!) & 255]! ^ (sum >>> 8);
+  return ~sum >>> 0;
 }

@@ -3,21 +3,27 @@
  *
  *   file    frame frame ... and the remains of earlier generations
  *   frame   [stamp 12 bytes][bytes of changes u32][crc32 of stamp and changes u32] change change ...
- *   change  [key bytes u16][value bytes u32, 0 for a deletion] key value
+ *   change  see journal-index.ts
  *   stamp   [generation u48][6 random bytes], so that no message body can look like a frame
  *
- * Each generation overwrites the file from its beginning. A sync then changes no metadata of the file system.
+ * Each generation overwrites the file from its beginning, and the file grows in steps of zeros. So most syncs change no
+ * metadata of the file system, which would double their time.
  */
 import { randomBytes } from 'node:crypto';
-import { constants } from 'node:fs';
+import { constants, write } from 'node:fs';
 import { type FileHandle, open, truncate } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { ByteWriter } from '../../proto/base/byte-writer.ts';
-import type { WriteBatch } from './key-value.ts';
+import { copyBytes } from '../../proto/base/copy-bytes.ts';
+import { writeU32BE } from '../../proto/base/integers.ts';
+import { shortCrc32 } from './checksum.ts';
+import { CHANGE_HEAD_BYTES, changeEnd, compareKey, JournalIndex, keyEnd } from './journal-index.ts';
+import type { WriteBatch, WriteDone } from './key-value.ts';
 
 export const STAMP_BYTES = 12;
 const FRAME_HEAD_BYTES = STAMP_BYTES + 8;
-const CHANGE_HEAD_BYTES = 6;
+/** A file of at least this size grows to a multiple of it. */
+const GROWTH_BYTES = 64 * 1024;
 
 export interface Change {
   readonly key: Buffer;
@@ -45,10 +51,15 @@ export class Journal {
   /** The file is opened twice. A write to `synced` returns when its bytes are on disk. */
   private files: { readonly plain: FileHandle; readonly synced: FileHandle } | null = null;
   private frames = new ByteWriter(0);
+  private fileBytes = 0;
   private syncedBytes = 0;
   private lastFrameAt = 0;
-  /** The offset of the latest change of each key. The text of a key has one character per byte. */
-  private readonly offsets = new Map<string, number>();
+  private readonly index = new JournalIndex();
+  /** The running `append`: where its frame begins, and the offset up to which the file is written. */
+  private appendedAt = 0;
+  private writtenTo = 0;
+  private isSync = false;
+  private onAppended: WriteDone = () => {};
 
   constructor(path: string) {
     this.path = path;
@@ -59,7 +70,7 @@ export class Journal {
   }
 
   get keyCount(): number {
-    return this.offsets.size;
+    return this.index.offsets.length;
   }
 
   /** The first change of the last frame. The journal must not be empty. */
@@ -74,53 +85,96 @@ export class Journal {
       if (end >= 0) {
         const start = this.frames.at;
         this.frames.raw(file, at, end);
-        this.index(start);
+        this.indexFrame(start);
       }
       at = file.indexOf(stamp, end < 0 ? at + 1 : end);
     }
   }
 
-  /** Writes a frame. A sync includes all earlier frames. @throws the error of the system; do not append after it */
-  async append(stamp: Buffer, batch: WriteBatch, isSync: boolean): Promise<void> {
-    this.files ??= {
-      plain: await open(this.path, constants.O_WRONLY),
-      synced: await open(this.path, constants.O_WRONLY | constants.O_DSYNC),
-    };
-    const start = this.frames.at;
-    writeFrame(this.frames, stamp, batch);
-    const { bytes, at: end } = this.frames;
-    const file = isSync ? this.files.synced : this.files.plain;
-    for (let at = isSync ? this.syncedBytes : start; at < end; ) {
-      at += (await file.write(bytes, at, end - at, at)).bytesWritten;
+  /** Opens the file for `append`. @throws the error of the system */
+  async open(): Promise<void> {
+    if (this.files !== null) return;
+    const plain = await open(this.path, constants.O_WRONLY);
+    try {
+      this.fileBytes = (await plain.stat()).size;
+      this.files = { plain, synced: await open(this.path, constants.O_WRONLY | constants.O_DSYNC) };
+    } finally {
+      if (this.files === null) await plain.close();
     }
-    if (isSync) this.syncedBytes = end;
-    this.index(start);
   }
 
-  /**
-   * Returns the latest change of each key, as views that are valid until `clear`.
-   * @param range if given, only these keys are returned, in ascending order
-   */
-  changes(range?: { readonly from: Buffer; readonly until: Buffer }): Change[] {
-    if (range === undefined) return Array.from(this.offsets.values(), (at) => this.changeAt(at));
-    const [from, until] = [range.from.toString('latin1'), range.until.toString('latin1')];
-    const keys: string[] = [];
-    for (const key of this.offsets.keys()) if (key >= from && key < until) keys.push(key);
-    return keys.sort().map((key) => this.changeAt(this.offsets.get(key)!));
+  /** Writes a frame. A sync includes all earlier frames. Do not append before `done`, or after an error. */
+  append(stamp: Buffer, batch: WriteBatch, isSync: boolean, done: WriteDone): void {
+    this.appendedAt = this.frames.at;
+    this.writtenTo = isSync ? this.syncedBytes : this.appendedAt;
+    this.isSync = isSync;
+    this.onAppended = done;
+    writeFrame(this.frames, stamp, batch);
+    this.writeRest();
   }
 
-  /** Begins the next generation. @param keepsViews uses new memory, so that the results of `changes` stay valid */
+  private writeRest(): void {
+    const { frames, writtenTo } = this;
+    const { at } = frames;
+    const zeros = at > Math.max(this.fileBytes, GROWTH_BYTES) ? GROWTH_BYTES - (at % GROWTH_BYTES) : 0;
+    if (zeros > 0) {
+      frames.reserve(zeros);
+      frames.bytes.fill(0, at, at + zeros);
+      frames.at = at;
+    }
+    const { fd } = this.isSync ? this.files!.synced : this.files!.plain;
+    write(fd, frames.bytes, writtenTo, at + zeros - writtenTo, writtenTo, this.onWritten);
+  }
+
+  private readonly onWritten = (error: Error | null, bytes: number): void => {
+    if (error !== null) {
+      this.onAppended(error);
+      return;
+    }
+    this.writtenTo += bytes;
+    this.fileBytes = Math.max(this.fileBytes, this.writtenTo);
+    if (this.writtenTo < this.frames.at) {
+      this.writeRest();
+      return;
+    }
+    if (this.isSync) this.syncedBytes = this.frames.at;
+    this.indexFrame(this.appendedAt);
+    this.onAppended(null);
+  };
+
+  /** Returns the latest change of each key in a range, in ascending order, as views that are valid until `clear`. */
+  changesIn({ from, until }: { readonly from: Buffer; readonly until: Buffer }): Change[] {
+    const { bytes } = this.frames;
+    const found = this.index.offsets.filter(
+      (at) => compareKey(bytes, at, from, 0, from.length) >= 0 && compareKey(bytes, at, until, 0, until.length) < 0,
+    );
+    found.sort((a, b) => compareKey(bytes, a, bytes, b + CHANGE_HEAD_BYTES, keyEnd(bytes, b)));
+    return found.map((at) => this.changeAt(at));
+  }
+
+  /** Adds the latest change of each key to `batch`, except for the `replaced` keys. They are valid until `clear`. */
+  addChanges(batch: WriteBatch, replaced: readonly Buffer[]): void {
+    const skipped = new Set(replaced.map((key) => this.index.find(this.frames.bytes, key)));
+    for (const at of this.index.offsets) {
+      if (skipped.has(at)) continue;
+      const { key, value } = this.changeAt(at);
+      batch.add(key, value);
+    }
+  }
+
+  /** Begins the next generation. @param keepsViews uses new memory, so that the results of `changesIn` stay valid */
   clear(keepsViews: boolean): void {
     if (keepsViews) this.frames = new ByteWriter(0);
     this.frames.at = 0;
     this.syncedBytes = 0;
-    this.offsets.clear();
+    this.index.clear();
   }
 
   /** Frees the disk space and the memory of an empty journal. */
   async shrink(): Promise<void> {
     this.clear(true);
     await truncate(this.path);
+    this.fileBytes = 0;
   }
 
   async close(): Promise<void> {
@@ -130,22 +184,18 @@ export class Journal {
   }
 
   /** Notes the changes of the last frame, which begins at `start`. */
-  private index(start: number): void {
+  private indexFrame(start: number): void {
     const { bytes, at: end } = this.frames;
     this.lastFrameAt = start;
-    for (let at = start + FRAME_HEAD_BYTES; at < end; ) {
-      const keyEnd = at + CHANGE_HEAD_BYTES + bytes.readUInt16BE(at);
-      this.offsets.set(bytes.toString('latin1', at + CHANGE_HEAD_BYTES, keyEnd), at);
-      at = keyEnd + bytes.readUInt32BE(at + 2);
-    }
+    for (let at = start + FRAME_HEAD_BYTES; at < end; at = changeEnd(bytes, at)) this.index.add(bytes, at);
   }
 
   private changeAt(at: number): Change {
     const { bytes } = this.frames;
-    const keyEnd = at + CHANGE_HEAD_BYTES + bytes.readUInt16BE(at);
-    const end = keyEnd + bytes.readUInt32BE(at + 2);
-    const key = bytes.subarray(at + CHANGE_HEAD_BYTES, keyEnd);
-    return { key, value: end === keyEnd ? null : bytes.subarray(keyEnd, end) };
+    const valueAt = keyEnd(bytes, at);
+    const end = changeEnd(bytes, at);
+    const key = bytes.subarray(at + CHANGE_HEAD_BYTES, valueAt);
+    return { key, value: end === valueAt ? null : bytes.subarray(valueAt, end) };
   }
 }
 
@@ -159,17 +209,18 @@ function writeFrame(out: ByteWriter, stamp: Buffer, batch: WriteBatch): void {
   const { bytes } = out;
   let at = start + FRAME_HEAD_BYTES;
   for (let i = 0; i < batch.length; i++) {
-    const [key, value] = [batch.keys[i]!, batch.values[i]!];
-    at = bytes.writeUInt16BE(key.length, at);
-    at = bytes.writeUInt32BE(value?.length ?? 0, at);
-    bytes.set(key, at);
-    if (value !== null) bytes.set(value, at + key.length);
-    at += key.length + (value?.length ?? 0);
+    const key = batch.keys[i]!;
+    const value = batch.values[i]!;
+    bytes[at] = key.length >>> 8;
+    bytes[at + 1] = key.length;
+    at = copyBytes(bytes, writeU32BE(bytes, at + 2, value?.length ?? 0), key, 0, key.length);
+    if (value === null) continue;
+    bytes.set(value, at);
+    at += value.length;
   }
   const changes = bytes.subarray(start + FRAME_HEAD_BYTES, at);
-  bytes.set(stamp, start);
-  bytes.writeUInt32BE(changes.length, start + STAMP_BYTES);
-  bytes.writeUInt32BE(crc32(changes, crc32(stamp)), start + STAMP_BYTES + 4);
+  const sumAt = writeU32BE(bytes, copyBytes(bytes, start, stamp, 0, STAMP_BYTES), changes.length);
+  writeU32BE(bytes, sumAt, crc32(changes, shortCrc32(stamp, 0, 0)));
 }
 
 /** Returns the end of the frame at `at`, or -1 if it is incomplete or damaged. */

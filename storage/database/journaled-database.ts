@@ -60,8 +60,9 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   /** A fault that the next write must report, because LevelDB has to be reopened. */
   private fault: unknown = null;
   private runningReads = 0;
-  /** Writes run one after the other. */
-  private work = Promise.resolve();
+  /** The callback of the running step. Steps that write run one after the other. */
+  private running: WriteDone | null = null;
+  private readonly waiting: (() => void)[] = [];
 
   private constructor(level: Level, path: string, bytesMax: number) {
     this.level = level;
@@ -112,15 +113,22 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     invariant(batch.length > 0, 'a batch has a change');
     this.onWrite(batch.bytes);
-    this.run(done, async () => {
-      if (this.fault !== null) throw this.fault;
-      this.isLastWriteJournaled = this.takes(batch, isSync);
-      if (!this.isLastWriteJournaled) return this.writeThrough(batch, isSync);
-      this.needsCheckpoint = true;
-      await this.journal.append(this.stamp!, batch, isSync);
-      this.needsCheckpoint = false;
-    });
+    if (this.running === null) this.startWrite(batch, isSync, done);
+    else this.waiting.push(() => this.startWrite(batch, isSync, done));
   }
+
+  private startWrite(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
+    this.isLastWriteJournaled = this.fault === null && this.takes(batch, isSync);
+    if (this.isLastWriteJournaled) {
+      this.running = done;
+      this.journal.append(this.stamp!, batch, isSync, this.onAppended);
+    } else this.run(done, () => this.writeThrough(batch, isSync));
+  }
+
+  private readonly onAppended = (error: Error | null): void => {
+    this.needsCheckpoint = error !== null;
+    this.endStep(error);
+  };
 
   private takes(batch: WriteBatch, isSync: boolean): boolean {
     const { journal } = this;
@@ -131,6 +139,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   }
 
   private async writeThrough(batch: WriteBatch, isSync: boolean): Promise<void> {
+    if (this.fault !== null) throw this.fault;
     this.bypassBytes -= batch.bytes;
     if (this.journal.bytes > 0 || (this.isEnabled && this.needsCheckpoint)) return this.writeCheckpoint(batch);
     await called((done) => this.level.write(batch, isSync, done));
@@ -141,13 +150,13 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     const { checkpoint, journal } = this;
     this.needsCheckpoint = true;
     if (this.stamp === null) await writeFileSynced(this.path, '');
+    await journal.open();
     const stamp = stampAfter(this.stamp);
     checkpoint.clear();
     // lost-commits.ts expects the trace of the newest commit at the beginning of LevelDB's batch.
     const trace = batch === null ? journal.lastTrace : { key: batch.keys[0]!, value: batch.values[0]! };
     checkpoint.add(trace.key, trace.value);
-    const own = new Set(batch?.keys.map((key) => key.toString('latin1')));
-    for (const { key, value } of journal.changes()) if (!own.has(key.toString('latin1'))) checkpoint.add(key, value);
+    journal.addChanges(checkpoint, batch?.keys ?? []);
     if (checkpoint.bytes > this.bytesMax / 2) this.bypassBytes = BYPASS_FACTOR * this.bytesMax;
     for (let i = 1; batch !== null && i < batch.length; i++) checkpoint.add(batch.keys[i]!, batch.values[i]!);
     checkpoint.put(STAMP_KEY, Buffer.concat([Buffer.alloc(VALUE_HEADER_BYTES, VALUE_VERSION), stamp]));
@@ -160,7 +169,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   }
 
   read(range: KeyRange, done: ReadDone): void {
-    const changes = this.journal.keyCount === 0 ? [] : this.journal.changes(range);
+    const changes = this.journal.keyCount === 0 ? [] : this.journal.changesIn(range);
     if (changes.length === 0) {
       this.level.read(range, done);
       return;
@@ -217,10 +226,21 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   }
 
   private run(done: WriteDone, step: () => Promise<void>): void {
-    this.work = this.work.then(step).then(
-      () => done(null),
-      (error: unknown) => done(error instanceof Error ? error : new Error(String(error))),
+    if (this.running !== null) {
+      this.waiting.push(() => this.run(done, step));
+      return;
+    }
+    this.running = done;
+    step().then(
+      () => this.endStep(null),
+      (error: unknown) => this.endStep(error instanceof Error ? error : new Error(String(error))),
     );
+  }
+
+  private endStep(error: Error | null): void {
+    this.running!(error); // steps that it adds wait behind the earlier ones
+    this.running = null;
+    this.waiting.shift()?.();
   }
 }
 

@@ -18,6 +18,8 @@
  * Every commit writes the keys a and c again. They make the tables of LevelDB overlap, so the records of a growing
  * backlog are written about twice. Writing them less often would save little.
  */
+import { copyBytes } from '../../proto/base/copy-bytes.ts';
+import { readU48BE, writeU48BE } from '../../proto/base/integers.ts';
 import { DamageError } from './key-value.ts';
 
 export const Prefix = {
@@ -76,8 +78,7 @@ export class KeySpace {
   key(position: number): Buffer {
     const length = this.head.length;
     const key = Buffer.allocUnsafe(length + 6);
-    this.head.copy(key);
-    key.writeUIntBE(position, length, 6);
+    writeU48BE(key, copyBytes(key, 0, this.head, 0, length), position);
     return key;
   }
 
@@ -115,7 +116,7 @@ export function keysEnd(head: Buffer): Buffer {
 export function queueKey(queueId: number): Buffer {
   const key = Buffer.allocUnsafe(7);
   key[0] = Prefix.queue;
-  key.writeUIntBE(queueId, 1, 6);
+  writeU48BE(key, 1, queueId);
   return key;
 }
 
@@ -140,7 +141,7 @@ export function transientHead(prefix: Prefix, generation: number, queueId: numbe
  */
 export function queueIdOf(key: Buffer): number {
   if (key.length < 7) throw new DamageError(`message database: the key ${key.toString('hex')} is no queue's`);
-  return key.readUIntBE(1, 6);
+  return readU48BE(key, 1);
 }
 
 const REPLICA_PREFIXES: readonly Prefix[] = [

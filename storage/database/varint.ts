@@ -3,6 +3,7 @@
  * The top bit means that more bytes follow (as in LevelDB and protobuf). Used for small records that every
  * commit writes.
  */
+import { copyBytes } from '../../proto/base/copy-bytes.ts';
 import { VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
 import type { WriteBatch } from './key-value.ts';
 
@@ -32,7 +33,7 @@ export class VarintWriter {
   }
 
   copyTo(target: Buffer, start: number): void {
-    this.bytes.copy(target, start, 0, this.at);
+    copyBytes(target, start, this.bytes, 0, this.at);
   }
 
   private grow(): void {

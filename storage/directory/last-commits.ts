@@ -7,6 +7,7 @@
  * The first slot follows the commits, without a sync. So it may be behind them, or torn by a power failure, but it is
  * never ahead. The second slot replaces a torn one. A start replaces the file. A stop syncs one slot after the other.
  */
+import { write } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -52,10 +53,14 @@ export async function changedMinorFiles(dataDir: string, { sums }: CommitNote): 
 export class LastCommits {
   private readonly dataDir: string;
   private readonly file: FileHandle;
-  private note: CommitNote;
-  /** Set from a commit until its number is written. */
+  private readonly note: { -readonly [Field in keyof CommitNote]: CommitNote[Field] };
+  private readonly slot = Buffer.alloc(SLOT_BYTES);
+  /** Created once and restarted for each write. */
   private timer: NodeJS.Timeout | null = null;
-  private writing = Promise.resolve();
+  /** True from a commit until the write of its number begins. */
+  private isBehind = false;
+  private isWriting = false;
+  private onIdle: (() => void) | null = null;
   private isClosed = false;
 
   private constructor(dataDir: string, file: FileHandle, note: CommitNote) {
@@ -83,8 +88,9 @@ export class LastCommits {
       lastSynced,
       cause: `${join(this.dataDir, database)}, ${files} has lost its end or is an older copy`,
       onSynced: (number) => {
-        this.note = { ...this.note, [database]: number };
-        this.writeSoon();
+        this.note[database] = number;
+        if (!this.isBehind && !this.isWriting) this.writeSoon();
+        this.isBehind = true;
       },
     };
   }
@@ -93,7 +99,11 @@ export class LastCommits {
   async close(): Promise<void> {
     this.isClosed = true;
     if (this.timer !== null) clearTimeout(this.timer);
-    await this.writing;
+    if (this.isWriting) {
+      await new Promise<void>((resolve) => {
+        this.onIdle = resolve;
+      });
+    }
     try {
       const slot = encode({ ...this.note, sums: await minorSums(this.dataDir) });
       for (const at of [0, SLOT_BYTES]) {
@@ -107,23 +117,30 @@ export class LastCommits {
   }
 
   private writeSoon(): void {
-    if (this.isClosed || this.timer !== null) return;
-    this.timer = setTimeout(() => {
-      this.writing = this.follow();
-    }, WRITE_DELAY_MS).unref();
+    if (this.isClosed) return;
+    if (this.timer === null) this.timer = setTimeout(() => this.follow(), WRITE_DELAY_MS).unref();
+    else this.timer.refresh();
   }
 
-  private async follow(): Promise<void> {
-    const { note } = this;
-    await this.file.write(encode(note), 0, SLOT_BYTES, 0).catch(() => {}); // a fault: the earlier numbers stay valid
-    this.timer = null;
-    if (note !== this.note) this.writeSoon();
+  private follow(): void {
+    this.isBehind = false;
+    this.isWriting = true;
+    write(this.file.fd, encode(this.note, this.slot), 0, SLOT_BYTES, 0, this.onFollowed);
   }
+
+  /** Ignores a fault of the write, after which the earlier numbers stay valid. */
+  private readonly onFollowed = (): void => {
+    this.isWriting = false;
+    this.onIdle?.();
+    if (this.isBehind) this.writeSoon();
+  };
 }
 
-function encode(note: CommitNote): Buffer {
+function encode(note: CommitNote, slot: Buffer = Buffer.alloc(SLOT_BYTES)): Buffer {
   const json = JSON.stringify(note);
-  return Buffer.from(`${`${crc32(json)}`.padEnd(SUM_DIGITS)} ${json}`.padEnd(SLOT_BYTES - 1).concat('\n'), 'latin1');
+  slot.fill(' ', slot.write(`${`${crc32(json)}`.padEnd(SUM_DIGITS)} ${json}`, 'latin1'));
+  slot.write('\n', SLOT_BYTES - 1, 'latin1');
+  return slot;
 }
 
 function decode(slot: Buffer): CommitNote | null {

@@ -67,5 +67,5 @@ export async function putHoles(
   const holes = new RangePages();
   readPages(await readAll(kv, keys.key(0), keysEnd(keys.head)), RangeKind.lossy, holes);
   holes.addAll(lost);
-  putPages(batch, keys, holes, true);
+  putPages(batch, Prefix.replicaRanges, queueId, RangeKind.lossy, holes, true);
 }

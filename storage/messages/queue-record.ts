@@ -32,6 +32,10 @@ export interface LaneState {
   readonly sweeps: PositionRange[];
 }
 
+/** The settled positions of a lane as its record lists them. */
+export type ListedRanges = Pick<SettledSet, 'low' | 'isPaged' | 'rangeCount' | 'first' | 'last'>;
+export type WrittenLane = Readonly<Omit<LaneState, 'settled'>> & { readonly settled: ListedRanges };
+
 export interface QueueState {
   readonly nextPosition: number;
   readonly lastEpoch: number;
@@ -42,7 +46,7 @@ export function writeQueueState(
   writer: VarintWriter,
   nextPosition: number,
   lastEpoch: number,
-  lanes: readonly (LaneState | null)[],
+  lanes: readonly (WrittenLane | null)[],
 ): void {
   writer.start();
   writer.number(nextPosition);
@@ -53,7 +57,7 @@ export function writeQueueState(
   for (const lane of lanes) if (lane !== null) writeLane(writer, lane);
 }
 
-function writeLane(writer: VarintWriter, state: LaneState): void {
+function writeLane(writer: VarintWriter, state: WrittenLane): void {
   const settled = state.settled;
   writer.byte(state.lane);
   writer.number(settled.low + 1);

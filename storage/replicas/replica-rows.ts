@@ -12,10 +12,13 @@
  *
  * All numbers are varints, except in operations. Every value begins with version and checksum.
  */
-import { type EpochStart, type Operation, operationBytes, readOperations } from '../../proto/entry/operation.ts';
+import { ByteWriter } from '../../proto/base/byte-writer.ts';
+import { copyBytes } from '../../proto/base/copy-bytes.ts';
+import { writeU48BE } from '../../proto/base/integers.ts';
+import { type EpochStart, type Operation, readOperations, writeOperation } from '../../proto/entry/operation.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
-import { type KeySpace, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
+import { KeySpace, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
 import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import type { RangePages } from '../messages/range-pages.ts';
@@ -47,8 +50,9 @@ export class ReplicaRows {
   }
 }
 
-/** A shared buffer. Use it only within one call. */
+/** Shared buffers. Use them only within one call. */
 export const writer = new VarintWriter();
+const operationWriter = new ByteWriter();
 
 export function putHead(batch: WriteBatch, queueId: number, head: ReplicaHead): void {
   writer.start();
@@ -92,8 +96,7 @@ export function readHead(value: Buffer): ReplicaHead {
 export function rowKey(prefix: Prefix, queueId: number, number: number): Buffer {
   const key = Buffer.allocUnsafe(13);
   key[0] = prefix;
-  key.writeUIntBE(queueId, 1, 6);
-  key.writeUIntBE(number, 7, 6);
+  writeU48BE(key, writeU48BE(key, 1, queueId), number);
   return key;
 }
 
@@ -102,10 +105,11 @@ export function rowNumber(key: Buffer): number {
 }
 
 export function putOperation(batch: WriteBatch, queueId: number, operation: Operation): void {
-  const bytes = operationBytes(operation);
-  const value = batch.alloc(VALUE_HEADER_BYTES + bytes.length);
+  operationWriter.at = 0;
+  writeOperation(operationWriter, operation);
+  const value = batch.alloc(VALUE_HEADER_BYTES + operationWriter.at);
   value[0] = VALUE_VERSION;
-  bytes.copy(value, VALUE_HEADER_BYTES);
+  copyBytes(value, VALUE_HEADER_BYTES, operationWriter.bytes, 0, operationWriter.at);
   batch.put(rowKey(Prefix.operations, queueId, operation.position), value);
 }
 
@@ -113,9 +117,10 @@ export function readOperationRow(pair: KeyValue, epoch: number): Operation {
   return readOperations(pair.value, VALUE_HEADER_BYTES, pair.value.length, epoch, rowNumber(pair.key), 1)[0]!;
 }
 
-export function putNumbers(batch: WriteBatch, key: Buffer, ...numbers: readonly number[]): void {
+export function putNumbers(batch: WriteBatch, key: Buffer, first: number, second: number | null = null): void {
   writer.start();
-  for (const number of numbers) writer.number(number);
+  writer.number(first);
+  if (second !== null) writer.number(second);
   batch.put(key, writtenValue(batch, writer));
 }
 
@@ -124,10 +129,19 @@ export function readNumbers(value: Buffer): VarintReader {
 }
 
 /**
- * Writes the changed pages.
+ * Writes the changed pages of a lane or kind.
  * @param isSync false: they remain changed, because a later sync may not include this commit
  */
-export function putPages(batch: WriteBatch, keys: KeySpace, ranges: RangePages, isSync: boolean): void {
+export function putPages(
+  batch: WriteBatch,
+  prefix: Prefix,
+  queueId: number,
+  lane: number,
+  ranges: RangePages,
+  isSync: boolean,
+): void {
+  if (ranges.changedPages.size === 0) return;
+  const keys = KeySpace.persistent(prefix, queueId, lane);
   for (const page of ranges.changedPages) {
     if (ranges.writePage(writer, page)) {
       batch.put(keys.key(page), writtenValue(batch, writer));

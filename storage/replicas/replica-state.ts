@@ -3,13 +3,13 @@
  * queue-record. They contain only persistent messages, and are written only in synced commits.
  */
 
+import type { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix, queueKey } from '../database/message-keys.ts';
 import { writtenValue } from '../database/varint.ts';
-import { type LaneState, writeQueueState } from '../messages/queue-record.ts';
+import { type LaneState, type ListedRanges, type WrittenLane, writeQueueState } from '../messages/queue-record.ts';
 import { INLINE_RANGES_MAX } from '../messages/queue-state-writer.ts';
-import { SettledSet } from '../messages/settled-set.ts';
 import { type ChainStore, newChain, type ReplicaChain } from './replica-chain.ts';
 import { putPages, writer } from './replica-rows.ts';
 
@@ -20,41 +20,61 @@ export function writeState(
   history: readonly EpochStart[],
   all: readonly ReplicaChain[],
 ): void {
-  const chains = all.filter((chain) => chain.isPersistent);
   let ranges = 0;
-  for (const chain of chains) ranges += chain.settled.rangeCount;
-  for (const chain of chains) {
-    const keys = KeySpace.persistent(Prefix.settled, queueId, chain.lane);
-    choosePaging(batch, chain, keys, ranges);
-    if (chain.isPaged) putPages(batch, keys, chain.settled, true);
-    chain.settled.changedPages.clear();
-    putPages(batch, KeySpace.persistent(Prefix.uncollected, queueId, chain.lane), chain.uncollected, true);
+  for (const chain of all) if (chain.isPersistent) ranges += chain.settled.rangeCount;
+  for (const chain of all) {
+    if (!chain.isPersistent) continue;
+    choosePaging(batch, queueId, chain, ranges);
+    if (chain.isPaged) putPages(batch, Prefix.settled, queueId, chain.lane, chain.settled, true);
+    else chain.settled.changedPages.clear();
+    putPages(batch, Prefix.uncollected, queueId, chain.lane, chain.uncollected, true);
   }
-  writeQueueState(writer, last + 1, history.at(-1)?.epoch ?? 0, chains.map(laneState));
+  writeQueueState(writer, last + 1, history.at(-1)?.epoch ?? 0, all.map(writtenLane));
   batch.put(queueKey(queueId), writtenValue(batch, writer));
 }
 
-function choosePaging(batch: WriteBatch, chain: ReplicaChain, keys: KeySpace, ranges: number): void {
+function choosePaging(batch: WriteBatch, queueId: number, chain: ReplicaChain, ranges: number): void {
   const { settled } = chain;
   if (!chain.isPaged && ranges > INLINE_RANGES_MAX && settled.rangeCount > 1) {
     chain.isPaged = true;
     settled.changeAll();
   } else if (chain.isPaged && ranges < INLINE_RANGES_MAX / 4) {
     chain.isPaged = false;
+    const keys = KeySpace.persistent(Prefix.settled, queueId, chain.lane);
     for (const page of settled.storedPages) batch.delete(keys.key(page));
     settled.storedPages.clear();
   }
 }
 
-function laneState(chain: ReplicaChain): LaneState {
+function writtenLane(chain: ReplicaChain): WrittenLane | null {
+  if (!chain.isPersistent) return null;
   const { lane, settled, last, head, count, bodyBytes, sweeps, isPaged } = chain;
-  const set = new SettledSet(-1);
-  const ranges = isPaged ? Math.min(1, settled.rangeCount) : settled.rangeCount;
-  for (let i = 0; i < ranges; i++) {
-    if (!isPaged || settled.first(i) === 0) set.add(settled.first(i), settled.last(i));
+  return { lane, settled: new ListedSet(settled, isPaged), last, head, count, bodyBytes, sweeps };
+}
+
+/** A view of settled positions in which the range that begins at 0 is the low watermark. */
+class ListedSet implements ListedRanges {
+  readonly low: number;
+  readonly isPaged: boolean;
+  readonly rangeCount: number;
+  private readonly set: PositionSet;
+  private readonly skipped: number;
+
+  constructor(set: PositionSet, isPaged: boolean) {
+    this.set = set;
+    this.isPaged = isPaged;
+    this.skipped = !set.isEmpty && set.first(0) === 0 ? 1 : 0;
+    this.low = this.skipped === 0 ? -1 : set.last(0);
+    this.rangeCount = set.rangeCount - this.skipped;
   }
-  set.isPaged = isPaged;
-  return { lane, settled: set, last, head, count, bodyBytes, sweeps };
+
+  first(index: number): number {
+    return this.set.first(index + this.skipped);
+  }
+
+  last(index: number): number {
+    return this.set.last(index + this.skipped);
+  }
 }
 
 /** Creates the chain of a lane's persistent messages from its stored state. */

@@ -8,7 +8,7 @@
 import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import type { Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
-import { KeySpace, Prefix } from '../database/message-keys.ts';
+import { Prefix } from '../database/message-keys.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { putNumbers, putOperation, putPages, RangeKind, rowKey } from './replica-rows.ts';
 import type { DeliveryCount } from './replica-store.ts';
@@ -26,7 +26,7 @@ export class ReplicaTables {
   private readonly unsyncedRows = new Map<number, PublisherRow | null>();
   /** Positions of the operations that have a row, written or not, in rising order. */
   private operationsAt: number[];
-  private readonly goneOperations: number[] = [];
+  private goneOperations: number[] = [];
   private newOperations: Operation[] = [];
   /** Operations that were written without a sync. */
   private unsynced: Operation[] = [];
@@ -64,6 +64,7 @@ export class ReplicaTables {
   }
 
   dropOperations(first: number, last: number): void {
+    if (this.operationsAt.length === 0) return;
     const isKept = (position: number): boolean => position < first || position > last;
     if (this.operationsAt.every(isKept)) return;
     // The new operations are the last ones, and have no row to delete.
@@ -102,12 +103,13 @@ export class ReplicaTables {
 
   private writePublishers(batch: WriteBatch, isSync: boolean): void {
     const { changedRows, unsyncedRows } = this;
-    if (isSync) {
+    if (isSync && unsyncedRows.size > 0) {
       for (const [publisherId, row] of unsyncedRows) {
         if (!changedRows.has(publisherId)) changedRows.set(publisherId, row);
       }
       unsyncedRows.clear();
     }
+    if (changedRows.size === 0) return;
     for (const [publisherId, row] of changedRows) {
       const key = rowKey(Prefix.publishers, this.queueId, publisherId);
       if (row === null) batch.delete(key);
@@ -120,14 +122,18 @@ export class ReplicaTables {
     changedRows.clear();
   }
 
-  writeRows(batch: WriteBatch, isSync: boolean): void {
+  private writeOperations(batch: WriteBatch, isSync: boolean): void {
+    if (this.goneOperations.length + this.unsynced.length + this.newOperations.length === 0) return;
     for (const position of this.goneOperations) batch.delete(rowKey(Prefix.operations, this.queueId, position));
-    this.goneOperations.length = 0;
+    this.goneOperations = [];
     if (isSync) for (const operation of this.unsynced) putOperation(batch, this.queueId, operation);
     for (const operation of this.newOperations) putOperation(batch, this.queueId, operation);
     this.unsynced = isSync ? [] : this.unsynced.concat(this.newOperations);
     this.newOperations = [];
-    this.writePublishers(batch, isSync);
+  }
+
+  private writeCounts(batch: WriteBatch): void {
+    if (this.changedCounts.size === 0) return;
     for (const position of this.changedCounts) {
       const key = rowKey(Prefix.deliveryCounts, this.queueId, position);
       const count = this.deliveries.get(position);
@@ -135,7 +141,13 @@ export class ReplicaTables {
       else putNumbers(batch, key, count);
     }
     this.changedCounts.clear();
-    putPages(batch, KeySpace.persistent(Prefix.replicaRanges, this.queueId, RangeKind.lossy), this.lossy, isSync);
-    putPages(batch, KeySpace.persistent(Prefix.replicaRanges, this.queueId, RangeKind.wanted), this.wanted, isSync);
+  }
+
+  writeRows(batch: WriteBatch, isSync: boolean): void {
+    this.writeOperations(batch, isSync);
+    this.writePublishers(batch, isSync);
+    this.writeCounts(batch);
+    putPages(batch, Prefix.replicaRanges, this.queueId, RangeKind.lossy, this.lossy, isSync);
+    putPages(batch, Prefix.replicaRanges, this.queueId, RangeKind.wanted, this.wanted, isSync);
   }
 }

@@ -41,9 +41,11 @@ class World {
   readonly losses: string[] = [];
   level!: CountedLevel;
   kv!: JournaledDatabase;
+  private journalBytes = JOURNAL_BYTES;
 
-  static async open(context: TestContext): Promise<World> {
+  static async open(context: TestContext, journalBytes = JOURNAL_BYTES): Promise<World> {
     const world = new World();
+    world.journalBytes = journalBytes;
     await world.start();
     context.after(() => finished((done) => world.kv.close(done)));
     return world;
@@ -53,7 +55,7 @@ class World {
     const options = { writeBufferBytes: 1024 * 1024, createIfMissing: true };
     this.level = new CountedLevel(await LevelDatabase.open(this.folder, options));
     const policy = { acceptDamage, onLoss: (text: string) => this.losses.push(text) };
-    this.kv = await JournaledDatabase.open(this.level, this.folder, JOURNAL_BYTES, policy);
+    this.kv = await JournaledDatabase.open(this.level, this.folder, this.journalBytes, policy);
     this.kv.isEnabled = true;
   }
 
@@ -134,6 +136,39 @@ for (const seed of [1, 2, 3]) {
     assert.ok(journaled > 300, `only ${journaled} writes used the journal`);
   });
 }
+
+test('the journal grows in steps, and finds the latest change of thousands of keys', linuxOnly, async (t) => {
+  const world = await World.open(t, 1024 * 1024);
+  const expected: Record<string, string> = {};
+  const sizes = new Set<number>();
+  for (let step = 0; step < 60; step++) {
+    const keys = Array.from({ length: 100 }, (_, i) => `m${(step * 100 + i) % 3500}`);
+    const changes = Object.fromEntries(keys.map((key) => [key, `${key} in step ${step}`]));
+    await world.write(changes);
+    Object.assign(expected, changes);
+    sizes.add(statSync(world.file).size / 1024);
+  }
+  const largeSizes = [...sizes].filter((kib) => kib > 64);
+  assert.deepEqual(largeSizes, [128, 192]);
+  assert.deepEqual(await world.contents(), expected);
+  await world.crash().then(() => world.start());
+  assert.deepEqual(await world.contents(), expected);
+});
+
+test('writes, a compaction and a stop run in the order of their calls', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  await world.write({ m1: 'first' });
+  const steps = [
+    world.write({ m1: 'second' }),
+    world.write({ m2: 'third' }),
+    finished((done) => world.kv.compact(FIRST, LAST, done)),
+    world.write({ m1: 'last' }),
+  ];
+  await Promise.all(steps);
+  await Promise.all([world.write({ m2: null }), world.crash()]);
+  await world.start();
+  assert.deepEqual(await world.contents(), { m1: 'last' });
+});
 
 test('records that are deleted soon do not reach LevelDB', linuxOnly, async (t) => {
   const world = await World.open(t);

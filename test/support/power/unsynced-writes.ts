@@ -16,6 +16,6 @@ LevelDatabase.prototype.write = function (this: LevelDatabase, batch, isSync, do
 
 const append = Journal.prototype.append;
 
-Journal.prototype.append = function (this: Journal, stamp, batch, isSync): Promise<void> {
-  return append.call(this, stamp, batch, isSync && unsynced === 'raft');
+Journal.prototype.append = function (this: Journal, stamp, batch, isSync, done): void {
+  append.call(this, stamp, batch, isSync && unsynced === 'raft', done);
 };
