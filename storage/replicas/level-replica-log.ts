@@ -19,6 +19,7 @@ import { type ChainEntry, chainEntry } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
+import type { MarkedLog, MarkWriter } from './mark-writer.ts';
 import { newChain, type ReplicaChain } from './replica-chain.ts';
 import { ReplicaReadQueue } from './replica-read-queue.ts';
 import { versionOf } from './replica-reads.ts';
@@ -41,7 +42,7 @@ import { ReplicaUpkeep } from './replica-upkeep.ts';
 /** The number of watermarks and settles that may wait for the next commit. Exceeding it starts a commit. */
 const UNWRITTEN_MARKS_MAX = 1024;
 
-export class LevelReplicaLog implements ReplicaLog, CommitSource {
+export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   readonly queueId: number;
   readonly recovered: RecoveredReplica;
   isCommitDirty = false;
@@ -61,11 +62,11 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private isSyncDue = false;
   /** Number of changes that wait for the next commit without causing one. */
   private unwrittenMarks = 0;
-  private isWriteScheduled = false;
+  /** The value of `runningChanges` when the log was added to `marks`. -1: it is not there. */
+  private markedAt = -1;
   /** True during `onWriting`. Changes made meanwhile are part of the commit that is beginning. */
   private isBeginning = false;
-  /** Arranges a later call of `writeMarks`. */
-  private readonly scheduleWrite: (log: LevelReplicaLog) => void;
+  private readonly marks: MarkWriter;
   private isStateChanged = false;
   private isRemoved = false;
   private isOnDisk: boolean;
@@ -88,14 +89,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private pendingBytes = 0;
   private runningBytes = 0;
 
-  constructor(
-    store: LogStore,
-    queueId: number,
-    listener: ReplicaLogListener,
-    start: ReplicaStart,
-    scheduleWrite: (log: LevelReplicaLog) => void,
-  ) {
-    this.scheduleWrite = scheduleWrite;
+  constructor(store: LogStore, queueId: number, listener: ReplicaLogListener, start: ReplicaStart, marks: MarkWriter) {
+    this.marks = marks;
     const { recovered } = start;
     this.store = store;
     this.queueId = queueId;
@@ -153,17 +148,22 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   }
 
   private writeLater(): void {
-    if (this.isWriteScheduled) return;
-    this.isWriteScheduled = true;
-    this.scheduleWrite(this);
+    if (this.markedAt >= 0) return;
+    this.markedAt = this.runningChanges;
+    this.marks.add(this);
   }
 
-  /** Writes changes that wait for a commit. Called a little after the last activity of the queue. */
-  writeMarks(): void {
-    this.isWriteScheduled = false;
-    if (this.isRemoved) return;
-    if (this.unwrittenMarks > 0) this.changed();
+  checkMarks(): boolean {
+    const isIdle = this.markedAt === this.runningChanges;
+    this.markedAt = -1;
+    if (this.isRemoved) return false;
+    if (this.unwrittenMarks > 0 && !isIdle) this.writeLater();
     this.tellWritten();
+    return this.unwrittenMarks > 0 && isIdle;
+  }
+
+  writeMarks(): void {
+    if (this.unwrittenMarks > 0 && !this.isRemoved) this.changed();
   }
 
   private chainOf(lane: number, isPersistent: boolean): ReplicaChain {

@@ -8,6 +8,7 @@ import type { KeyValueDatabase } from '../database/key-value.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
 import type { QueueState } from '../messages/queue-record.ts';
 import { LevelReplicaLog } from './level-replica-log.ts';
+import { type AfterDelay, MarkWriter } from './mark-writer.ts';
 import { loadReplicas } from './replica-rows.ts';
 import { emptyStart, type ReplicaStart, startOf } from './replica-start.ts';
 import { restoredChain } from './replica-state.ts';
@@ -23,28 +24,21 @@ const NOBODY: ReplicaLogListener = {
   onReadFailed() {},
 };
 
-/** Maximum delay before a new watermark is written. Without this write, an idle queue would not free its disk space. */
-export const WRITE_DELAY_MS = 100;
-
-/** Calls `run` once, after `WRITE_DELAY_MS`. */
-export type AfterDelay = (run: () => void) => void;
-
-const afterDelay: AfterDelay = (run) => {
-  setTimeout(run, WRITE_DELAY_MS).unref();
+const afterDelay: AfterDelay = (delayMs, run) => {
+  setTimeout(run, delayMs).unref();
 };
 
 export class LevelReplicaStore implements ReplicaStore {
   private readonly store: LevelMessageStore;
-  private readonly later: AfterDelay;
-  /** Logs with changes that no client is waiting for. */
-  private scheduled: LevelReplicaLog[] = [];
+  private readonly marks: MarkWriter;
   /** The replicas that were on disk at the start and whose log is not open yet. */
   private readonly starts: Map<number, ReplicaStart>;
 
   private constructor(store: LevelMessageStore, starts: Map<number, ReplicaStart>, later: AfterDelay) {
     this.store = store;
     this.starts = starts;
-    this.later = later;
+    this.marks = new MarkWriter(later);
+    store.database.onCommitStarts = () => this.marks.writeDue();
   }
 
   /**
@@ -69,16 +63,7 @@ export class LevelReplicaStore implements ReplicaStore {
     const start = this.starts.get(queueId) ?? (state === null ? emptyStart() : this.adoptedStart(queueId, state));
     this.starts.delete(queueId);
     this.store.openReplica(queueId);
-    return new LevelReplicaLog(this.store, queueId, listener, start, (log) => this.scheduleWrite(log));
-  }
-
-  private scheduleWrite(log: LevelReplicaLog): void {
-    if (this.scheduled.push(log) > 1) return;
-    this.later(() => {
-      const logs = this.scheduled;
-      this.scheduled = [];
-      for (const one of logs) one.writeMarks();
-    });
+    return new LevelReplicaLog(this.store, queueId, listener, start, this.marks);
   }
 
   /** Returns the log of an ordinary queue as a replica. Its data on disk is not changed. */

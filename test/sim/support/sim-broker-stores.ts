@@ -8,7 +8,7 @@ import { StallWatch } from '../../../storage/database/stall-watch.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import type { MessageStore } from '../../../storage/messages/message-store.ts';
-import { LevelReplicaStore, WRITE_DELAY_MS } from '../../../storage/replicas/level-replica-store.ts';
+import { LevelReplicaStore } from '../../../storage/replicas/level-replica-store.ts';
 import type { ReplicaStore } from '../../../storage/replicas/replica-store.ts';
 import type { SimDisk } from '../../cluster/sim-raft-store.ts';
 import { DATABASE_OPTIONS, Space } from '../../storage/support.ts';
@@ -98,7 +98,7 @@ async function openLevel(process: Process, onFatal: (error: Error) => void): Pro
   };
   const options = { ...DATABASE_OPTIONS, patience };
   const messages = await LevelMessageStore.open(database, turn, events, space, options);
-  const replicas = await LevelReplicaStore.open(database, messages, (run) => machine.post(WRITE_DELAY_MS, run));
+  const replicas = await LevelReplicaStore.open(database, messages, (delayMs, run) => machine.post(delayMs, run));
   return {
     messages,
     replicas,

@@ -69,7 +69,7 @@ export class ReplicaListener implements ReplicaLogListener {
 }
 
 /** Replaces the delay before idle changes are written. */
-function soon(run: () => void): void {
+function soon(_delayMs: number, run: () => void): void {
   setImmediate(run);
 }
 
