@@ -61,6 +61,10 @@ export class DamagedCopies {
     return true;
   }
 
+  has(copy: QueueCopy): boolean {
+    return this.damaged.has(copy);
+  }
+
   remove(copy: QueueCopy): void {
     this.damaged.delete(copy);
   }

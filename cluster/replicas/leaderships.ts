@@ -7,6 +7,7 @@
  * The log is therefore in a defined state when `onLeading` is called: no settle is pending, there are no holes, and
  * every message in it is committed.
  */
+import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 
 /**
@@ -27,6 +28,13 @@ export interface CommitListener {
   onEnding?(): void;
 }
 
+/** This node's replica of a stream while it follows one leader. */
+export interface FollowedLog {
+  readonly log: ReplicaLog;
+  /** Returns the position up to which consumers may read it at present, or a negative number (rule 50). */
+  readableLast(): number;
+}
+
 export interface LeadershipListener {
   /** Called when this node begins to lead the queue. The log accepts operations until `onDeposed`. */
   onLeading(queueId: number, leader: LeaderLog): CommitListener;
@@ -41,4 +49,6 @@ export interface LeadershipListener {
    * queue.
    */
   onDeposed(queueId: number): void;
+  /** Called when this node's replica of a stream becomes a follower, and with null when that role ends. */
+  onFollowing?(queueId: number, followed: FollowedLog | null): void;
 }

@@ -15,7 +15,7 @@ import type { InSyncChange } from '../replication/in-sync-set.ts';
 import { LeaderLog } from '../replication/leader-log.ts';
 import type { LeaderOptions, LeaderOutput } from '../replication/leader-output.ts';
 import type { Replica } from '../replication/replica.ts';
-import type { QueueRole, Severity } from '../replication/role.ts';
+import { type QueueRole, Severity } from '../replication/role.ts';
 import type { DamagedCopies } from './damaged-copies.ts';
 import type { Disputes } from './disputes.ts';
 import { Gathering } from './gathering.ts';
@@ -147,6 +147,14 @@ export class QueueCopy implements LeaderOutput {
     });
     host.damaged.onFollowing(this);
     host.wantJoin(this, false);
+    if (this.queue.type !== 'stream') return;
+    host.listener.onFollowing?.(this.queue.id, { log: this.replica.log, readableLast: () => this.readableLast() });
+  }
+
+  private readableLast(): number {
+    const { host, follower } = this;
+    const isSound = !host.damaged.has(this) && host.severityOf(host.nodeId) === Severity.none;
+    return isSound && follower !== null ? follower.readableLast : -1;
   }
 
   /** Ends the current role. Nothing is accepted or answered until the next one begins. */
@@ -154,6 +162,7 @@ export class QueueCopy implements LeaderOutput {
     this.commits?.onEnding?.();
     this.leader?.stop();
     this.follower?.stop();
+    if (this.follower !== null && this.queue.type === 'stream') this.host.listener.onFollowing?.(this.queue.id, null);
     this.leader = null;
     this.follower = null;
     this.isHandingOver = false;

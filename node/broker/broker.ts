@@ -219,6 +219,10 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       },
       onLeading: (queue) => this.internalQueues.onLeading(queue),
       forgetClients: (queueId) => remote.forgetQueue(queueId),
+      onFollowing: (queueId, followed) => {
+        const stream = this.topology.queuesById.get(queueId)?.queue;
+        if (stream instanceof StreamClient) stream.onFollowing(followed);
+      },
     });
   }
 

@@ -4,7 +4,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { CommitListener, LeadershipListener } from '../../../cluster/replicas/leaderships.ts';
+import type { CommitListener, FollowedLog, LeadershipListener } from '../../../cluster/replicas/leaderships.ts';
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
@@ -29,6 +29,7 @@ export interface LedQueuesContext {
   onLeading(queue: LocalQueue): void;
   /** Forgets the queue's holders and publishers at the end of a leadership. */
   forgetClients(queueId: number): void;
+  onFollowing(queueId: number, followed: FollowedLog | null): void;
 }
 
 /** A node whose clients use queues that this node leads. */
@@ -118,6 +119,10 @@ export class LedQueues implements LeadershipListener {
     led.end();
     this.context.forgetClients(queueId);
     this.answer(queueId);
+  }
+
+  onFollowing(queueId: number, followed: FollowedLog | null): void {
+    this.context.onFollowing(queueId, followed);
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
- * Reads the chunks of a stream for one consumer, on the consumer's node. It fetches from the leader, a little ahead of
- * the consumer. It names its position in each question, so a change of leader neither repeats nor skips a chunk.
+ * Reads the chunks of a stream for one consumer, on the consumer's node. It fetches a little ahead of the consumer.
+ * It names its position in each fetch, so a change of leader or replica neither repeats nor skips a chunk.
  * It borrows a large chunk from the node (loans.ts) when the consumer asks for it.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -10,9 +10,9 @@ import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
 import { GroupMember } from './group-member.ts';
-import type { LeaderCalls } from './leader-calls.ts';
+import { type LeaderCalls, nullIfRefused } from './leader-calls.ts';
 import type { Borrower } from './loans.ts';
-import { type Fetched, fetchedOf, type Place, type Questions, type StreamEnd } from './questions.ts';
+import type { Fetched, Place, Questions, StreamEnd } from './questions.ts';
 import { WINDOW_BYTES_MIN } from './read-budget.ts';
 import type { ChunkReader, ChunkSink, ReadRequest, StreamStart } from './stream.ts';
 
@@ -144,11 +144,11 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
     const isQuick = clock.monotonicMs() - this.fetchedAtMs <= QUICK_MS;
     this.resize(this.fetchedOffset < this.nextOffset ? this.windowBytes * (isQuick ? 2 : 0.5) : 0);
     const question = { position, bytesMax: this.windowBytes, chunkBytesMax: 2 * this.windowBytes, waits: true, filter };
-    calls.ask('fetch', question, this.request.holder, this).then((reply) => {
+    calls.fetch(question, this.request.holder, this).then((fetched) => {
       if (round !== this.round) return;
       this.isFetching = false;
-      this.onEnd(reply.answer);
-      this.onFetched(fetchedOf(reply));
+      this.onEnd(fetched);
+      this.onFetched(fetched);
     }, this.fail);
   }
 
@@ -282,9 +282,5 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
 
 /** The fetch belongs to no reader, because all readers of the node share it. */
 function fetchOf(calls: LeaderCalls, position: number): () => Promise<Fetched | null> {
-  return () =>
-    calls.ask('fetch', { position, bytesMax: 1, waits: false, filter: null }).then(fetchedOf, (error: unknown) => {
-      if (error instanceof Refusal) return null;
-      throw error;
-    });
+  return () => calls.fetch({ position, bytesMax: 1, waits: false, filter: null }).catch(nullIfRefused);
 }

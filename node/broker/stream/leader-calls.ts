@@ -1,13 +1,22 @@
 /**
  * Sends the requests of a StreamClient to the leader, and repeats them while the leadership moves. Each request follows
- * everything that this node's clients have published or stored before.
+ * everything that this node's clients have published or stored before. Fetches go to this node's replica if possible.
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import { notFound } from '../declare/names.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
 import type { HolderId, QueueReply, QueueReplySink } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
-import type { Answers, Questions, StreamQuestion, Topic, Upstream } from './questions.ts';
+import {
+  type Answers,
+  type Fetched,
+  fetchedOf,
+  type Questions,
+  type StreamQuestion,
+  type Topic,
+  type Upstream,
+} from './questions.ts';
+import { ReplicaReader } from './replica-reader.ts';
 
 const RETRY_MS = 50;
 /** The time after which a request fails that a client waits for. Readers wait for a leader without a limit. */
@@ -24,6 +33,7 @@ export class LeaderCalls implements DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly context: QueueContext;
+  readonly replica: ReplicaReader;
   isDeleted = false;
   private readonly owner: CallsOwner;
   private readonly open = new Set<QueueReplySink>();
@@ -32,6 +42,7 @@ export class LeaderCalls implements DeadlineItem {
   constructor(owner: CallsOwner, context: QueueContext) {
     this.owner = owner;
     this.context = context;
+    this.replica = new ReplicaReader(context, () => this.ask('status', {}).then(({ answer }) => answer, nullIfRefused));
   }
 
   get streamId(): number {
@@ -54,6 +65,16 @@ export class LeaderCalls implements DeadlineItem {
       topic !== 'fetch',
     );
     return reply as { readonly answer: Answers[T]; readonly message: Message | null };
+  }
+
+  /** Like `ask`. @throws Refusal */
+  async fetch(
+    question: Questions['fetch'],
+    holder: HolderId = 0,
+    reader: { readonly isClosed: boolean } | null = null,
+  ): Promise<Fetched> {
+    const local = this.replica.has(question.position) ? await this.replica.fetch(question) : null;
+    return local ?? fetchedOf(await this.ask('fetch', question, holder, reader));
   }
 
   /** Resolves with any reply but `moved`, `gone` and `refused`. @throws Refusal */
@@ -110,6 +131,11 @@ export class LeaderCalls implements DeadlineItem {
     this.isDeleted = true;
     for (const sink of [...this.open]) sink.onQueueReply(this.owner.upstream, 0, { type: 'gone' });
   }
+}
+
+export function nullIfRefused(error: unknown): null {
+  if (error instanceof Refusal) return null;
+  throw error;
 }
 
 /** A queue whose node is down counts as not found. A client of a stream must not take that for a deletion. */

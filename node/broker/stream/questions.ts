@@ -4,9 +4,12 @@
  */
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, plainMessage } from '../../../proto/entry/message.ts';
-import { type Chunk, readChunk } from '../../../proto/stream/chunk.ts';
+import { type Chunk, payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
+import { EntryKind } from '../../../proto/stream/entry.ts';
+import { mayMatch } from '../../../proto/stream/filter.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { HolderId, QueueReplySink } from '../queue/queue.ts';
+import type { EntriesRead, WholeEntry } from './entry-reader.ts';
 import type { StreamStart, StreamStatus } from './stream.ts';
 
 /** The committed end of a stream. */
@@ -67,6 +70,23 @@ export type Fetched = Answers['fetch'] & { readonly chunks: readonly Chunk[] };
 
 export function fetchedOf({ answer, message }: { answer: Answers['fetch']; message: Message | null }): Fetched {
   return { ...answer, chunks: partsOf(message!, answer.sizes).map(readChunk) };
+}
+
+/** Returns the answer to a fetch for which these entries were read, and the payloads of the chunks that it wants. */
+export function selectChunks(
+  { entries, large, place }: Omit<EntriesRead, 'next'> & { readonly place: Place },
+  { filter }: Questions['fetch'],
+  { nextOffset, lastChunkId }: StreamEnd,
+): { readonly answer: Answers['fetch']; readonly payloads: readonly Buffer[] } {
+  const isWanted = ({ head, payload }: WholeEntry): boolean =>
+    head.kind === EntryKind.chunk &&
+    (filter === null || mayMatch(readChunk(payload).filter, filter.hashes, filter.matchesUnfiltered));
+  const payloads = entries.filter(isWanted).map(({ payload }) => payload);
+  const largeBytes = large !== null && isWanted(large) ? payloadBytes(large.payload) : 0;
+  // A read that begins after the first part of a chunk passes over the others.
+  const position = large !== null && largeBytes === 0 ? place.position + 1 : place.position;
+  const sizes = payloads.map(({ length }) => length);
+  return { answer: { position, offset: place.offset, nextOffset, lastChunkId, sizes, largeBytes }, payloads };
 }
 
 export type Topic = keyof Questions;

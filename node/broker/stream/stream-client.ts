@@ -4,6 +4,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { FollowedLog } from '../../../cluster/replicas/leaderships.ts';
 import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
@@ -28,7 +29,7 @@ import { Appender, type AppenderOwner } from './appender.ts';
 import { Cursor } from './cursor.ts';
 import { type CallsOwner, LeaderCalls } from './leader-calls.ts';
 import { MessageConsumer } from './message-consumer.ts';
-import { fetchedOf, type Questions, type Upstream } from './questions.ts';
+import type { Questions, Upstream } from './questions.ts';
 import type {
   Append,
   ChunkReader,
@@ -103,7 +104,12 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     this.upstream.onDefinition(definition, policy);
   }
 
+  onFollowing(followed: FollowedLog | null): void {
+    this.calls.replica.follow(followed);
+  }
+
   onDeleted(): void {
+    this.onFollowing(null);
     this.calls.onDeleted();
     this.upstream.onDeleted();
     this.appender.onDeleted();
@@ -198,7 +204,7 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
   async browse(start: StreamStart, bytesMax: number): Promise<readonly Chunk[]> {
     let { position } = (await this.calls.ask('seek', { start })).answer;
     for (;;) {
-      const fetched = fetchedOf(await this.calls.ask('fetch', { position, bytesMax, waits: false, filter: null }));
+      const fetched = await this.calls.fetch({ position, bytesMax, waits: false, filter: null });
       if (fetched.chunks.length > 0 || fetched.offset >= fetched.nextOffset) return fetched.chunks;
       position = fetched.position;
     }

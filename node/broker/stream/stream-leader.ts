@@ -8,9 +8,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
-import { mayMatch } from '../../../proto/stream/filter.ts';
 import type { StreamLog } from '../../../storage/segments/stream-store.ts';
 import { effectiveSettings, type QueueSettings, streamSettings } from '../queue/arguments.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
@@ -32,7 +30,6 @@ import {
 import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
 import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
-import type { WholeEntry } from './entry-reader.ts';
 import { leaseMsOf } from './groups.ts';
 import {
   type Answers,
@@ -40,6 +37,7 @@ import {
   partsOf,
   type Questions,
   type StreamQuestion,
+  selectChunks,
   type Topic,
   type Upstream,
 } from './questions.ts';
@@ -350,27 +348,15 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
   }
 
   private fetch(ask: Ask, question: Questions['fetch']): void {
-    const { position, bytesMax, chunkBytesMax, waits, filter } = question;
+    const { position, bytesMax, chunkBytesMax, waits } = question;
     if (waits && position > this.content.committed.position) {
       if (this.asks.has(ask)) this.tailing.set(ask, question);
       return;
     }
-    const isWanted = ({ head, payload }: WholeEntry): boolean =>
-      head.kind === EntryKind.chunk &&
-      (filter === null || mayMatch(readChunk(payload).filter, filter.hashes, filter.matchesUnfiltered));
     this.content.read(position, bytesMax, chunkBytesMax).then(
-      ({ entries, large, place }) => {
-        const payloads = entries.filter(isWanted).map(({ payload }) => payload);
-        const largeBytes = large !== null && isWanted(large) ? payloadBytes(large.payload) : 0;
-        // A read that begins after the first part of a chunk passes over the others.
-        const next = large !== null && largeBytes === 0 ? place.position + 1 : place.position;
-        const { nextOffset, lastChunkId } = this.content.committed;
-        const sizes = payloads.map(({ length }) => length);
-        this.answer<'fetch'>(
-          ask,
-          { ...place, position: next, nextOffset, lastChunkId, sizes, largeBytes },
-          carrierOf(payloads),
-        );
+      (read) => {
+        const { answer, payloads } = selectChunks(read, question, this.content.committed);
+        this.answer<'fetch'>(ask, answer, carrierOf(payloads));
       },
       (error) => this.fail(ask, error),
     );

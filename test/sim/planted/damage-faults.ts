@@ -6,6 +6,13 @@ const REPLICA = 'cluster/replication/replica.js';
 
 export const DAMAGE_FAULTS: readonly PlantedFault[] = [
   {
+    name: 'consumers do not read a replica that lacks chunks (rule 50)',
+    file: 'cluster/replication/follower-log.js',
+    from: 'isComplete ? Math.min(replica.watermark, replica.stored) : -1',
+    to: 'replica.watermark',
+    by: { test: 'sim/stream-replays.test.js' },
+  },
+  {
     name: 'a report of damage is accepted only if another complete replica can lead (rule 44)',
     file: RECORD,
     from: 'leader === null || !canLeadInstead(state, queue, nodeId)',

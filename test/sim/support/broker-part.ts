@@ -207,6 +207,7 @@ export class BrokerPart implements NodePart {
         return listener.onLeading(queueId, leader);
       },
       release: (queueId, done) => listener.release(queueId, done),
+      onFollowing: (queueId, followed) => listener.onFollowing?.(queueId, followed),
       onDeposed: (queueId) => {
         this.events.onQueueDeposed(this, queueId);
         listener.onDeposed(queueId);
