@@ -4,11 +4,13 @@
  * built file: `node dist/bench/micro/peer.js`. With `--detect` it measures how quickly the loss of a process
  * is noticed.
  */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { fileURLToPath } from 'node:url';
 import { PeerLinks } from '../../cluster/drivers/peer-links.ts';
 import { PEER_QUEUE_HIGH_BYTES, PeerChannel } from '../../cluster/peer-network.ts';
+import { systemRepeater } from '../../node/base/repeaters.ts';
 import { SystemClock } from '../../proto/base/clock.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { answerHelp } from './usage.ts';
@@ -38,6 +40,7 @@ function linksOf(nodeId: string): PeerLinks {
     listen: { host: '127.0.0.1', port: 0 },
     tls: null,
     clock: new SystemClock(),
+    timers: systemRepeater,
     turn: new TurnQueue(setImmediate),
     random: Math.random,
     judge: () => null,

@@ -1,8 +1,8 @@
 /**
  * Tracks which nodes are alive, and whether this node may act on its own (lease) or is behind.
  *
- *   every node  -> every other   alive: its applied index and its `Health`; after each change, and at least every 100 ms
- *   controller  -> every member  heartbeat, every 50 ms: the last `alive` that it received from this member,
+ *   every node  -> every other   alive: its applied index and its `Health`; after each change, and every 100 ms
+ *   controller  -> every member  heartbeat, every 50 or 100 ms: the last `alive` that it received from this member,
  *                                the last heartbeat that a majority answered, and the applied indexes of all nodes
  *   member      -> controller    answer: how long ago it heard from each other node, unless that node's port is closed
  *
@@ -13,6 +13,10 @@
  * acknowledges that `alive`. Second, a later heartbeat reports that a majority has answered the first one, which proves
  * that its sender was still the controller. No controller can then declare this node dead within one node time-out of
  * the `alive`. The lease lasts half of that time.
+ *
+ * With up to three voters, the controller and one other voter are a majority. A heartbeat then confirms itself, because
+ * its receiver accepts it only in the same term. So half as many are needed. They leave together with those of raft, and
+ * the members send their `alive` together with the answers.
  *
  * This class makes no decisions about queues. Source: docs/internals/replication.md, rules 37 and 39.
  */
@@ -37,11 +41,12 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
+import type { Membership } from '../raft/raft-log.ts';
 import type { Health } from './health.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 import { type NodeSigns, NodeStates } from './node-states.ts';
 
-/** Ticks (50 ms each) between two `alive` messages. The controller sends a heartbeat on every tick. */
+/** Ticks (50 ms each) between two `alive` messages, and between two heartbeats that confirm themselves. */
 const ALIVE_TICKS = 2;
 /**
  * A node considers itself behind if it has not caught up for this long. This is less than the half second
@@ -103,7 +108,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   private readonly nodeStates: NodeStates;
   private readonly peers = new Map<string, Peer>();
   private readonly startedAtMs: number;
-  private ticks = 0;
+  /** Ticks until the next regular `alive`. */
+  private aliveTicks = ALIVE_TICKS;
   private aliveNumber = 0;
   private readonly aliveSentMs: number[] = [];
   private beatNumber = 0;
@@ -148,11 +154,14 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
 
   /** Call it every 50 ms. */
   tick(): void {
-    this.ticks++;
-    if (this.ticks % ALIVE_TICKS === 0) this.turn.markDirty(this);
+    const isAliveDue = --this.aliveTicks <= 0 || this.driver.isHeartbeatNext;
+    if (isAliveDue) this.sendAlive(ALIVE_TICKS);
     this.answerBehind();
     if (!this.driver.isController) return;
-    this.beat();
+    const { membership } = this.driver.status!;
+    // Without a link, the answers of the other members must show soon whether the node is alive.
+    const isLinked = membership.voters.every((id) => id === this.node.nodeId || this.network.linkOf(id) !== 0);
+    if (isAliveDue || !isLinked || !isAnyPairMajority(membership)) this.beat();
     const nowMs = this.clock.monotonicMs();
     // Without the lease, this node may have been paused and unable to hear the other nodes.
     if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs);
@@ -216,6 +225,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   /** Returns the applied index that `nodeId` has reported. */
   appliedIndexOf(nodeId: string): number {
     return this.peers.get(nodeId)?.appliedIndex ?? 0;
+  }
+
+  private sendAlive(ticksToNext: number): void {
+    this.aliveTicks = ticksToNext;
+    this.turn.markDirty(this);
   }
 
   /** Sends `alive` to all linked nodes. Runs at the end of a turn that applied a command, and every `ALIVE_TICKS`. */
@@ -317,7 +331,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     if (this.beatTerm !== term) this.becomeController(term, nowMs);
     const number = ++this.beatNumber;
     this.remember({ term, number, sinceMs: nowMs, index: committedIndex });
-    const confirmedNumber = this.confirmedNumber(membership.voters);
+    const confirmedNumber = isAnyPairMajority(membership) ? number : this.confirmedNumber(membership.voters);
     const applied = this.appliedByMembers();
     for (const nodeId of [...membership.voters, ...membership.learners]) {
       const link = nodeId === this.node.nodeId ? 0 : this.network.linkOf(nodeId);
@@ -391,6 +405,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.confirm(term, confirmedNumber);
     this.received = { nodeId, link, term, number };
     this.answer(this.received);
+    if (confirmedNumber === number) this.sendAlive(ALIVE_TICKS + 1); // the next heartbeat comes before that tick
   }
 
   private answer({ nodeId, link, term, number }: ReceivedBeat): void {
@@ -465,6 +480,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     }
     return peer;
   }
+}
+
+/** Returns whether the controller and any other member include a majority of the voters. */
+function isAnyPairMajority({ voters, learners }: Membership): boolean {
+  return voters.length <= (learners.length === 0 ? 3 : 1);
 }
 
 function setIncarnation(peer: Peer, incarnation: number): void {

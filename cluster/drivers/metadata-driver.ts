@@ -170,6 +170,11 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     return this.group?.status ?? null;
   }
 
+  /** See `RaftGroup`. */
+  get isHeartbeatNext(): boolean {
+    return this.group?.isHeartbeatNext === true;
+  }
+
   /** True if the store was empty: the node founds a cluster or waits for one. */
   get isNew(): boolean {
     return this.loaded.isNew;

@@ -33,6 +33,7 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
+import type { Timers } from './metadata-driver-options.ts';
 import { addressText, type PeerAddress } from './peer/address.ts';
 import { Adoption } from './peer/adoption.ts';
 import { type OwnNode, PeerConnections } from './peer/connections.ts';
@@ -54,6 +55,7 @@ export interface PeerLinksOptions {
   readonly listen: { readonly host: string | null; readonly port: number } | null;
   readonly tls: PeerTls | null;
   readonly clock: Clock;
+  readonly timers: Timers;
   readonly turn: TurnQueue;
   /** 0 <= x < 1. Spreads retries. */
   readonly random: () => number;
@@ -183,7 +185,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
    */
   async start(): Promise<void> {
     await this.connections.start();
-    this.health.start();
+    this.health.start(this.options.timers);
   }
 
   /** Tells the other nodes that this process stops. The listeners of this node are not called. */

@@ -3,7 +3,7 @@
  * each stream to its owner.
  *
  *   guarded listener (count, time) -> stream gate (one stream, few bytes) -> grpc-js -> onStream
- *                                  -> bulk socket (few bytes) ------------------------> onStream
+ *                                  -> socket (few bytes) -----------------------------> onStream
  */
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -13,7 +13,7 @@ import { GrpcStream } from './peer/grpc-stream.ts';
 import { GuardedListener } from './peer/guarded-listener.ts';
 import { clusterService, UNPROVED_BYTES_MAX } from './peer/link-codec.ts';
 import { keepGrpcQuiet } from './peer/quiet-grpc.ts';
-import { isBulkSocket, SocketStream } from './peer/socket/socket-stream.ts';
+import { isLinkSocket, SocketStream } from './peer/socket/socket-stream.ts';
 import { type PeerStream, WINDOW_BYTES } from './peer/stream.ts';
 import { addressOf, cut, gateStreams, http2ServersOf, isCompressed } from './peer/stream-gate.ts';
 import { ListenerCredentials, type PeerTls } from './peer/tls.ts';
@@ -31,7 +31,8 @@ export interface PeerServerOptions {
   readonly pendingMs: number;
   /** Called when `pendingMax` is exceeded. Not called again until the number has fallen to half of it. */
   onCrowd(max: number): void;
-  onStream(stream: PeerStream, isBulk: boolean): void;
+  /** @param isBulk null for a socket, whose hello names its kind */
+  onStream(stream: PeerStream, isBulk: boolean | null): void;
   /** Takes over connections of warrenctl. Not used with TLS, which admits only nodes with a certificate. */
   readonly onTool: ((socket: Socket) => void) | null;
   /** Called when the listener has failed. Existing connections continue. */
@@ -62,7 +63,7 @@ export class PeerServer {
       serve();
     });
     // TLS connections without ALPN. The server has already checked their certificates.
-    for (const server of http2ServersOf(this.grpc)) server.on('unknownProtocol', (socket) => this.beginBulk(socket));
+    for (const server of http2ServersOf(this.grpc)) server.on('unknownProtocol', (socket) => this.beginSocket(socket));
     const { onTool, tls } = options;
     listener.serve((socket) => {
       if (tls !== null) return injector.injectConnection(socket);
@@ -70,7 +71,7 @@ export class PeerServer {
         if (isTunnel && onTool !== null) onTool(listener.release(socket));
         // HTTP/2 would parse all of `rest`, even after the gate has ended the connection.
         else if (isTunnel || rest.length > UNPROVED_BYTES_MAX) socket.destroy();
-        else if (isBulkSocket(rest)) this.beginBulk(socket);
+        else if (isLinkSocket(rest)) this.beginSocket(socket);
         else injector.injectConnection(socket);
       });
     });
@@ -138,8 +139,8 @@ export class PeerServer {
     return true;
   }
 
-  private beginBulk(socket: Socket): void {
-    this.options.onStream(new SocketStream(socket, `${socket.remoteAddress}:${socket.remotePort}`), true);
+  private beginSocket(socket: Socket): void {
+    this.options.onStream(new SocketStream(socket, `${socket.remoteAddress}:${socket.remotePort}`), null);
   }
 
   private begin(call: ServerDuplexStream<Buffer, Buffer>, isBulk: boolean): void {

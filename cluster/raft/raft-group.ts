@@ -156,6 +156,12 @@ export class RaftGroup implements Flushable {
     this.turn.markDirty(this);
   }
 
+  /** Whether this node is the leader, and sends its heartbeats at the next tick. */
+  get isHeartbeatNext(): boolean {
+    const { state, heartbeatElapsed } = this.node.raft;
+    return state === StateType.StateLeader && heartbeatElapsed + 1 >= HEARTBEAT_TICKS;
+  }
+
   /** Advances raft's clock by one tick. */
   tick(): void {
     this.inputs.addTick();

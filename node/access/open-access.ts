@@ -4,6 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import { systemRepeater } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Basics } from '../config/basics.ts';
 import { ConfigError } from '../config/config.ts';
@@ -82,7 +83,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
       if (changes.some(({ table }) => table === 'users' || table === 'vhosts')) answers.clear();
     },
   });
-  const timer = setInterval(() => broker.connections.closeExpired(clock.wallMs()), EXPIRY_CHECK_MS).unref();
+  const stopChecks = systemRepeater.every(EXPIRY_CHECK_MS, () => broker.connections.closeExpired(clock.wallMs()));
   const attempts = new LoginAttempts(config.values.trackAuthAttemptSource);
   const limit = new LoginLimit(clock, randomBytes(16).toString('base64'), delay);
   const revokedListeners: Parameters<OpenAccess['onRevoked']>[0][] = [];
@@ -98,7 +99,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
     onRevoked: (listener) => void revokedListeners.push(listener),
     stop: () => {
       backends.onChange = null;
-      clearInterval(timer);
+      stopChecks();
       answers.stop();
       stopping.abort();
     },

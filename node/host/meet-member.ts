@@ -2,12 +2,14 @@
  * Asks a node for its identity before this node joins its cluster, over a temporary link. A failure names its cause: a
  * different cookie, an incompatible version, or no answer.
  */
+
 import { randomBytes } from 'node:crypto';
 import { addressText, type PeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { PeerLinks } from '../../cluster/drivers/peer-links.ts';
 import type { PeerIdentity } from '../../cluster/peer-network.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
+import { systemRepeater } from '../base/repeaters.ts';
 import { warrenVersion } from '../base/version.ts';
 import type { Basics } from '../config/basics.ts';
 import { readLinkFiles } from '../wiring/link-files.ts';
@@ -34,6 +36,7 @@ export async function meetMember(options: Basics, name: string, address: PeerAdd
     listen: null,
     tls: tls?.pems ?? null,
     clock: options.clock,
+    timers: systemRepeater,
     turn: new TurnQueue(setImmediate),
     random: Math.random,
     judge: () => null,

@@ -11,6 +11,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { garbageCollector } from '../base/garbage-collector.ts';
+import { systemRepeater } from '../base/repeaters.ts';
 
 /** A collection is triggered when the buffers have grown by this much since the last one. */
 const BYTES_MAX = 6 * 1024 * 1024;
@@ -67,9 +68,13 @@ export class BufferRule {
 export function keepBuffersFew(unwrittenBytes: () => number): void {
   const rule = new BufferRule();
   const collector = garbageCollector();
+  let isBusy = false;
   const look = (): void => {
     if (rule.look(getHeapStatistics().external_memory, unwrittenBytes())) collector.collectYoung();
-    setTimeout(look, rule.waitMs).unref();
+    isBusy = rule.waitMs < WAIT_MS_MAX;
+    if (isBusy) setTimeout(look, rule.waitMs).unref();
   };
-  look();
+  systemRepeater.every(WAIT_MS_MAX, () => {
+    if (!isBusy) look();
+  });
 }

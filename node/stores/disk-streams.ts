@@ -17,6 +17,7 @@ import {
   STORE_TICK_MS,
   type StreamsExpected,
 } from '../../storage/segments/segment-store.ts';
+import { systemRepeater } from '../base/repeaters.ts';
 
 export interface DiskStreams {
   readonly store: SegmentStore;
@@ -94,15 +95,15 @@ export async function openDiskStreams(
     await files.close(); // damage or a fault
     throw error;
   }
-  const timer = setInterval(() => {
+  const stopTicks = systemRepeater.every(STORE_TICK_MS, () => {
     store.tick();
     if (awaited === failures || store.isWaitingForSpace) return;
     awaited = failures;
     const seen = failures;
     reserve.whenRestored(() => seen === failures && events.onSpaceBack());
-  }, STORE_TICK_MS).unref();
+  });
   const close = async (): Promise<void> => {
-    clearInterval(timer);
+    stopTicks();
     await store.close();
     await files.close();
   };

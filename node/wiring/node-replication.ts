@@ -14,6 +14,7 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { LostDiskWarnings } from '../alarms/lost-disk-warnings.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
+import { referencedTimers } from '../base/repeaters.ts';
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
@@ -85,7 +86,7 @@ export class NodeReplication {
     const lostDisks = new LostDiskWarnings(warnings, member.metadata.view, options.clock, options.log);
     member.metadata.subscribe(lostDisks);
     let ticks = 0;
-    const timer = setInterval(() => {
+    this.stopTicks = referencedTimers.every(REPLICATION_TICK_MS, () => {
       this.examine(alarms);
       this.driver.tick();
       if (++ticks % WARNING_TICKS !== 0) return;
@@ -94,8 +95,7 @@ export class NodeReplication {
       replicaWarnings.show(vacant, this.driver.disputes.list());
       replicaWarnings.showDamaged(this.driver.damaged.list().map(({ queue }) => queue));
       replicaWarnings.showBlocked(this.driver.blockedJoins.list(options.clock.monotonicMs()));
-    }, REPLICATION_TICK_MS);
-    this.stopTicks = () => clearInterval(timer);
+    });
   }
 
   private examine(board: BrokerAlarmBoard): void {

@@ -223,7 +223,7 @@ export class PeerConnections {
   }
 
   /** Runs the listener's side of a handshake. */
-  private greet(stream: PeerStream, isBulk: boolean): void {
+  private greet(stream: PeerStream, isBulk: boolean | null): void {
     const from = hostOf(stream.address);
     new ListenerHandshake(stream, isBulk, this.context(), {
       onPassed: (passed) => {

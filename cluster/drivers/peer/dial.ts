@@ -2,7 +2,8 @@
  * One attempt to link with the node at an address. It opens two connections and runs two handshakes. The
  * result is one candidate, or one reason for the failure.
  *
- * The control connection is first, because its handshake shows which transport the other node has for bulk data.
+ * A control stream of gRPC is first, because every release accepts it, and its handshake shows which transports the other
+ * node has. If that node has a socket for control too, the stream is closed again.
  */
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -22,10 +23,11 @@ import { keepGrpcQuiet } from './quiet-grpc.ts';
 import { protocolVersionOf, type Refusal } from './refusals.ts';
 import { SocketStream } from './socket/socket-stream.ts';
 import type { PeerStream } from './stream.ts';
-import { bulkSocketOptions, dialerCredentials, type PeerTls } from './tls.ts';
+import { dialerCredentials, type PeerTls, socketOptions } from './tls.ts';
 
-/** The first protocol version with bulk data on a socket (feature `bulk_sockets`). */
-const SOCKET_VERSION = 6;
+/** The first protocol versions with each stream on a socket (features `bulk_sockets` and `control_sockets`). */
+const BULK_SOCKET_VERSION = 6;
+const CONTROL_SOCKET_VERSION = 10;
 
 export interface DialListener {
   /** Called when both handshakes have succeeded. Both streams are paused. */
@@ -41,12 +43,12 @@ export class PeerDial implements HandshakeListener {
   private readonly address: PeerAddress;
   private readonly tls: PeerTls | null;
   private readonly context: HandshakeContext;
-  private readonly linkToken: string;
-  private readonly controlStream: GrpcStream;
+  private readonly firstStream: GrpcStream;
   private readonly timer: NodeJS.Timeout;
   private readonly handshakes: DialerHandshake[] = [];
   private readonly streams: PeerStream[] = [];
-  private control: PassedHandshake | null = null;
+  /** The first of the link's two handshakes that has succeeded. */
+  private half: PassedHandshake | null = null;
   private isOver = false;
 
   /** The listener is never called before the constructor returns, because a connection takes at least a turn. */
@@ -62,9 +64,8 @@ export class PeerDial implements HandshakeListener {
     this.address = address;
     this.tls = tls;
     this.context = { ...context, judge: (own, other) => this.judge(context, own, other) };
-    this.linkToken = context.random(LINK_TOKEN_BYTES).toString('hex');
-    this.controlStream = openGrpc(address, tls, CONTROL_PATH, withinMs);
-    this.greet(this.controlStream, false);
+    this.firstStream = openGrpc(address, tls, CONTROL_PATH, withinMs);
+    this.greet(this.firstStream, this.newToken(), false);
     this.timer = setTimeout(() => this.tooLate(), withinMs);
   }
 
@@ -79,22 +80,24 @@ export class PeerDial implements HandshakeListener {
       passed.stream.destroy();
       return;
     }
-    if (this.control === null) {
-      this.control = passed;
-      this.greet(this.openBulk(protocolVersionOf(passed.own, passed.card)), true);
+    const { half } = this;
+    if (half === null) {
+      this.half = passed;
+      if (passed.stream === this.firstStream) this.openOthers(passed);
       return;
     }
     if (!this.listener.isWanted(passed.card)) {
       this.refuse({ reason: 'duplicate', text: `there is a link with ${passed.card.name} already` });
       return;
     }
-    if (this.control.card.nodeId !== passed.card.nodeId) {
-      const text = `${this.control.card.name} and ${passed.card.name} answer at the same address ${passed.stream.address}`;
+    if (half.card.nodeId !== passed.card.nodeId) {
+      const text = `${half.card.name} and ${passed.card.name} answer at the same address ${passed.stream.address}`;
       this.refuse({ reason: 'malformed', text });
       return;
     }
     this.over();
-    this.listener.onBothPassed(this.control, passed);
+    if (passed.isBulk) this.listener.onBothPassed(half, passed);
+    else this.listener.onBothPassed(passed, half);
   }
 
   onRefused(refusal: Refusal, card: PeerCard | null, isByUs: boolean): void {
@@ -107,26 +110,43 @@ export class PeerDial implements HandshakeListener {
 
   /** Judges both handshakes at the end of the second. The other node reads a refusal only when it has both streams. */
   private judge(context: HandshakeContext, own: PeerCard, other: PeerCard): Refusal | null {
-    if (this.control === null) return null;
-    return context.judge(this.control.own, this.control.card) ?? context.judge(own, other);
+    if (this.half === null) return null;
+    return context.judge(this.half.own, this.half.card) ?? context.judge(own, other);
   }
 
-  private greet(stream: PeerStream, isBulk: boolean): void {
+  private greet(stream: PeerStream, linkToken: string, isBulk: boolean): void {
     this.streams.push(stream);
-    this.handshakes.push(new DialerHandshake(stream, { linkToken: this.linkToken, isBulk }, this.context, this));
+    this.handshakes.push(new DialerHandshake(stream, { linkToken, isBulk }, this.context, this));
   }
 
-  private openBulk(protocolVersion: number): PeerStream {
+  private newToken(): string {
+    return this.context.random(LINK_TOKEN_BYTES).toString('hex');
+  }
+
+  private openOthers({ own, card, linkToken }: PassedHandshake): void {
+    const version = protocolVersionOf(own, card);
+    if (version < BULK_SOCKET_VERSION) {
+      this.greet(openGrpc(this.address, this.tls, BULK_PATH, this.withinMs), linkToken, true);
+    } else if (version < CONTROL_SOCKET_VERSION) {
+      this.greet(this.openSocket(), linkToken, true);
+    } else {
+      const token = this.newToken(); // the listener must not pair a socket with the first stream
+      for (const isBulk of [false, true]) this.greet(this.openSocket(), token, isBulk);
+      this.half = null;
+      this.firstStream.destroy();
+    }
+  }
+
+  private openSocket(): PeerStream {
     const { address, tls } = this;
-    if (protocolVersion < SOCKET_VERSION) return openGrpc(address, tls, BULK_PATH, this.withinMs);
     // A host name can have several addresses. Use the one that has answered.
-    const target = { host: hostOf(this.controlStream.resolvedAddress), port: address.port };
-    const socket = tls === null ? connect(target) : connectTls({ ...target, ...bulkSocketOptions(tls, address.host) });
+    const target = { host: hostOf(this.firstStream.resolvedAddress), port: address.port };
+    const socket = tls === null ? connect(target) : connectTls({ ...target, ...socketOptions(tls, address.host) });
     return new SocketStream(socket, addressText(address));
   }
 
   private refuse(refusal: Refusal): void {
-    this.onRefused(refusal, this.control?.card ?? null, true);
+    this.onRefused(refusal, this.half?.card ?? null, true);
   }
 
   private tooLate(): void {

@@ -1,6 +1,6 @@
 /**
- * A stream of a link over gRPC: the control stream, and the bulk stream up to protocol version 5. It is the same for
- * the client and the server side of grpc-js.
+ * A stream of a link over gRPC: the first handshake, the control stream up to protocol version 9, and the bulk stream up
+ * to version 5. It is the same for the client and the server side of grpc-js.
  */
 import type { ClientDuplexStream, ServerDuplexStream } from '@grpc/grpc-js';
 import { PeerStream } from './stream.ts';

@@ -135,19 +135,21 @@ abstract class LinkHandshake implements StreamSink {
 type Step<S extends LinkMessage['step']> = Extract<LinkMessage, { step: S }>;
 
 export class ListenerHandshake extends LinkHandshake {
-  private readonly isBulk: boolean;
+  /** The kind of the stream. Null for a socket, which can be either. */
+  private readonly isBulk: boolean | null;
   private asked: { readonly hello: Step<'hello'>; readonly challenge: Challenge } | null = null;
   private isDone = false;
   private isProved = false;
 
-  constructor(stream: PeerStream, isBulk: boolean, context: HandshakeContext, listener: HandshakeListener) {
+  constructor(stream: PeerStream, isBulk: boolean | null, context: HandshakeContext, listener: HandshakeListener) {
     super(stream, context, listener);
     this.isBulk = isBulk;
     stream.listen(this);
   }
 
   protected next(message: LinkMessage, bytes: Buffer): void {
-    if (message.step === 'hello' && this.asked === null && message.isBulk === this.isBulk) this.answer(message, bytes);
+    const isHello = message.step === 'hello' && (this.isBulk === null || message.isBulk === this.isBulk);
+    if (isHello && this.asked === null) this.answer(message, bytes);
     else if (message.step === 'proof' && this.asked !== null && !this.isDone) this.welcome(message.proof);
     else this.unexpected(message);
   }

@@ -12,6 +12,7 @@
  * (`delivery.ts`).
  */
 import type { Clock } from '../../../proto/base/clock.ts';
+import type { Timers } from '../metadata-driver-options.ts';
 import type { OwnPauses } from './own-pauses.ts';
 import type { PeerLink } from './peer-link.ts';
 
@@ -41,7 +42,7 @@ export class LinkHealth {
   private readonly silentAtMs = new Map<string, number>();
   /** By node: when a link with it last ended because its bulk connection delivered nothing. */
   private readonly stalledAtMs = new Map<string, number>();
-  private timer: NodeJS.Timeout | null = null;
+  private stopChecks: (() => void) | null = null;
 
   constructor(clock: Clock, timings: HealthTimings, linkByNode: ReadonlyMap<string, PeerLink>, pauses: OwnPauses) {
     this.pauses = pauses;
@@ -50,14 +51,13 @@ export class LinkHealth {
     this.linkByNode = linkByNode;
   }
 
-  start(): void {
-    this.timer = setInterval(() => this.check(), this.timings.lifeMs / CHECKS_PER_INTERVAL);
-    this.timer.unref();
+  start(timers: Timers): void {
+    this.stopChecks = timers.every(this.timings.lifeMs / CHECKS_PER_INTERVAL, () => this.check());
   }
 
   stop(): void {
-    if (this.timer !== null) clearInterval(this.timer);
-    this.timer = null;
+    this.stopChecks?.();
+    this.stopChecks = null;
   }
 
   private check(): void {
@@ -72,7 +72,7 @@ export class LinkHealth {
   }
 
   private judge(link: PeerLink): void {
-    if (this.timer === null || !link.isUp) return;
+    if (this.stopChecks === null || !link.isUp) return;
     const { name, nodeId } = link.card;
     if (this.isSilent(link)) {
       const ms = this.silenceMsOf(nodeId);

@@ -82,6 +82,8 @@ export class PeerLink implements Flushable {
   /** Whether anything was sent on the control channel since the last `keepAlive`. */
   private hasSpoken = false;
   private quietChecks = 0;
+  /** Whether the next write on the control channel may include a report. True at most once per check. */
+  private mayReport = false;
   private isOverfull = false;
   private readonly delivery = new Delivery();
   private readonly hasProbes: boolean;
@@ -206,8 +208,17 @@ export class PeerLink implements Flushable {
       this.end('overflow', `${this.card.name} takes nothing: ${LINK_QUEUE_BYTES_MAX} bytes wait for it`);
       return;
     }
-    this.outboxes[PeerChannel.control].flush();
+    const control = this.outboxes[PeerChannel.control];
+    const report = control.queuedBytes > 0 ? this.takeReport() : null;
+    if (report !== null) control.push(this.host.codec.encode(report));
+    control.flush();
     this.outboxes[PeerChannel.bulk].flush();
+  }
+
+  private takeReport(): LinkMessage | null {
+    const messages = this.mayReport ? this.delivery.takeReport() : null;
+    this.mayReport = false;
+    return messages === null ? null : { step: 'received', messages };
   }
 
   /** Sends `alive` if nothing was sent during the last `checks - 1` calls. Call it regularly. */
@@ -219,13 +230,15 @@ export class PeerLink implements Flushable {
   }
 
   /**
-   * Reports received messages, and probes the bulk connection. Call it regularly, after `keepAlive`.
+   * Probes the bulk connection. Reports received messages, unless a write since the last call could include the report.
+   * Call it regularly, after `keepAlive`.
    * @param isHeard whether the control connection works
    */
   checkDelivery(isHeard: boolean): void {
     if (!this.hasProbes) return;
-    const messages = this.delivery.takeReport();
-    if (messages !== null) this.sendStep({ step: 'received', messages });
+    const report = this.takeReport();
+    if (report !== null) this.sendStep(report);
+    this.mayReport = true;
     const { sentMessages } = this.outboxes[PeerChannel.bulk];
     if (this.delivery.check(sentMessages, isHeard)) this.sendStep({ step: 'probe' }, PeerChannel.bulk);
   }

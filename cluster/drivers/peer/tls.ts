@@ -61,8 +61,8 @@ export function dialerCredentials(tls: PeerTls | null): ChannelCredentials {
   return ChannelCredentials.createSsl(tls.ca, tls.key, tls.cert);
 }
 
-/** Returns the options for a bulk socket to the node `host`. They have no ALPN, which distinguishes it from gRPC. */
-export function bulkSocketOptions(tls: PeerTls, host: string): ConnectionOptions {
+/** Returns the options for a socket to the node `host`. They have no ALPN, which distinguishes it from gRPC. */
+export function socketOptions(tls: PeerTls, host: string): ConnectionOptions {
   return {
     ...withCiphers(tls),
     ...(isIP(host) === 0 ? { servername: host } : {}),

@@ -1,7 +1,7 @@
 /**
  * Distinguishes connections of warrenctl from those of other nodes, so that both can use the cluster port. warrenctl
  * begins with an HTTP CONNECT request, whose target is ignored. A node begins with the preface of HTTP/2, or
- * with the hello of a bulk socket.
+ * with the hello of a socket.
  *
  * The listener limits the number and the duration of connections that have not yet sent enough bytes to be classified.
  *

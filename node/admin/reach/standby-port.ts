@@ -5,11 +5,13 @@
  * A stopped member also tells other nodes that its cluster exists. Nodes that have lost their disks would otherwise
  * found a second one.
  */
+
 import type { Socket } from 'node:net';
 import { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
 import { detectTunnel } from '../../../cluster/drivers/peer/tool-tunnel.ts';
 import type { PeerLinksOptions } from '../../../cluster/drivers/peer-links.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import { systemRepeater } from '../../base/repeaters.ts';
 import type { Basics } from '../../config/basics.ts';
 import type { PeerListening } from '../../discovery/cluster-settings.ts';
 import type { Log } from '../../plugin-api/log.ts';
@@ -44,6 +46,7 @@ export async function openMemberPort(
     ...member,
     isBrokerStopped: true,
     clock,
+    timers: systemRepeater,
     turn: new TurnQueue(setImmediate),
     random: Math.random,
     judge: () => null,

@@ -1,4 +1,4 @@
-/** The bulk connection as a TCP or TLS socket: when it is used, its flow control, and its limits before the proof. */
+/** A connection of a link as a TCP or TLS socket: when it is used, its flow control, and its limits before the proof. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -10,7 +10,7 @@ import type { PeerCard } from '../../../cluster/drivers/peer/link-codec.ts';
 import { PeerOutbox } from '../../../cluster/drivers/peer/outbox.ts';
 import { SocketStream } from '../../../cluster/drivers/peer/socket/socket-stream.ts';
 import { WINDOW_BYTES } from '../../../cluster/drivers/peer/stream.ts';
-import { bulkSocketOptions } from '../../../cluster/drivers/peer/tls.ts';
+import { socketOptions } from '../../../cluster/drivers/peer/tls.ts';
 import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { cardOf, codec, framesIn } from './support/raw-peer.ts';
 import { readSocketBytes, socketBytes } from './support/socket-bytes.ts';
@@ -35,31 +35,32 @@ function limitVersion(node: TestNode, protocolMax: number): void {
   connections['ownCard'] = (): PeerCard => ({ ...ownCard(), protocolMax });
 }
 
-for (const [version, grpcConnections] of [
-  [5, 2],
-  [6, 1],
+for (const [version, transports] of [
+  [5, ['GrpcStream', 'GrpcStream']],
+  [6, ['GrpcStream', 'SocketStream']],
+  [10, ['SocketStream', 'SocketStream']],
 ] as const) {
   for (const tls of [null, certificates.node]) {
     const name = `protocol version ${version} ${tls === null ? 'without' : 'with'} TLS`;
-    test(`${name}: gRPC has ${grpcConnections} of 2 connections, and all frames arrive`, withinMs, async (context) => {
+    test(`${name}: a link uses ${transports.join(' and ')}, and all frames arrive`, withinMs, async (context) => {
       const [a, b] = [new TestNode({ tls }), new TestNode({ tls })];
       limitVersion(b, version);
       await startNodes(context, a, b);
       const wire = await Wire.to(b.links.port);
       context.after(() => wire.close());
-      let prefaces = 0;
-      wire.onPassing = (bytes) => {
-        if (bytes.includes(tls === null ? 'PRI * HTTP/2.0' : '\x00\x03\x02h2')) prefaces++; // with TLS: the ALPN list
-      };
       a.links.setPeers([{ name: null, host: 'localhost', port: wire.port }]);
       await untilLinked(a, b);
-      assert.equal(prefaces, grpcConnections);
+      const link = a.links['linkByNode'].get(b.nodeId)!;
+      assert.deepEqual([link['control'].constructor.name, link['bulk'].constructor.name], transports);
+      await wire.untilOpen(2);
       const bodies = [0, 70_000, 5, 2 * WINDOW_BYTES, 262_142, 9].map((bytes, i) => Buffer.alloc(bytes, `frame ${i}`));
-      for (const body of bodies) assert.ok(a.sendBytes(b, body, 1) && b.sendBytes(a, body, 1));
-      for (const node of [a, b]) {
-        await node.until(() => node.received.length === bodies.length);
-        assert.ok(node.received.every(({ frame }, i) => frame.subarray(2).equals(bodies[i]!)));
-        assert.match(node.logs.join('\n'), /^linked with .*$/);
+      for (const channel of [0, 1] as const) {
+        for (const body of bodies) assert.ok(a.sendBytes(b, body, channel) && b.sendBytes(a, body, channel));
+        for (const node of [a, b]) {
+          await node.until(() => node.received.length === bodies.length);
+          assert.ok(node.received.splice(0).every(({ frame }, i) => frame.subarray(2).equals(bodies[i]!)));
+          assert.match(node.logs.join('\n'), /^linked with .*$/);
+        }
       }
     });
   }
@@ -76,7 +77,7 @@ test('a bulk socket needs a certificate of the current authority', withinMs, asy
   const node = new TestNode({ tls: certificates.stranger });
   await startNodes(context, node);
   const { host, port } = node.address;
-  const dial = (tls = certificates.node, name = host) => connectTls({ host, port, ...bulkSocketOptions(tls, name) });
+  const dial = (tls = certificates.node, name = host) => connectTls({ host, port, ...socketOptions(tls, name) });
   assert.equal(await isAnswered(dial(), hello), false);
   node.links.renewTls(certificates.node);
   assert.equal(await isAnswered(dial(), hello), true);

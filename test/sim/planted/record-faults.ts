@@ -233,4 +233,11 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     to: 'nowMs - lease.sinceMs < this.nodeTimeoutMs * 2',
     by: { test: 'sim/membership.test.js' },
   },
+  {
+    name: 'only a majority renews a lease (rule 39)',
+    file: 'cluster/drivers/liveness.js',
+    from: 'isAnyPairMajority(membership) ? number',
+    to: 'true ? number',
+    by: { test: 'sim/liveness.test.js' },
+  },
 ];

@@ -1,5 +1,5 @@
 /**
- * Provides the memory for the reads of a bulk socket, and finds the messages in it.
+ * Provides the memory for the reads of a link's socket, and finds the messages in it.
  *
  *   on the socket   [length u32][message]  or  [CREDIT u32]
  *   in a slab       [ passed on ... | incomplete | free ]

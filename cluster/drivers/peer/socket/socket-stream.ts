@@ -1,5 +1,5 @@
 /**
- * The bulk stream of a link on a TCP or TLS socket, from protocol version 6. `slab-reader.ts` has the format.
+ * A stream of a link on a TCP or TLS socket. `slab-reader.ts` has the format.
  *
  * The messages of a turn are built in one reused buffer, and leave in one write. The receiver returns credit for the
  * bytes that it has handled. Without this window, small messages would wait behind everything that the kernels buffer.
@@ -17,8 +17,8 @@ import { CREDIT, PREFIX_BYTES, SlabReader, type SlabSink } from './slab-reader.t
 const CREDIT_BYTES = 512 * 1024;
 const WRITE_BYTES_MAX = 1024 * 1024;
 
-/** Returns whether a connection without TLS is a bulk socket. The length of a hello begins with 0, unlike HTTP. */
-export function isBulkSocket(head: Buffer): boolean {
+/** Returns whether a connection without TLS is a link's socket. The length of a hello begins with 0, unlike HTTP. */
+export function isLinkSocket(head: Buffer): boolean {
   return head[0] === 0;
 }
 

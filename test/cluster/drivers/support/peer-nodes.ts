@@ -2,11 +2,13 @@
  * Nodes for the tests of links: the real network on real sockets, with a record of all events, and functions
  * that wait for events.
  */
+
 import { randomBytes } from 'node:crypto';
 import type { PeerAddress } from '../../../../cluster/drivers/peer/address.ts';
 import type { PeerTls } from '../../../../cluster/drivers/peer/tls.ts';
 import { PeerLinks, type PeerTimings } from '../../../../cluster/drivers/peer-links.ts';
 import type { PeerIdentity } from '../../../../cluster/peer-network.ts';
+import { systemRepeater } from '../../../../node/base/repeaters.ts';
 import { SystemClock } from '../../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../../proto/base/turn-queue.ts';
 
@@ -73,6 +75,7 @@ export class TestNode {
       listen: options.isListening === false ? null : { host: '127.0.0.1', port: 0 },
       tls: options.tls ?? null,
       clock: new SystemClock(),
+      timers: systemRepeater,
       turn: new TurnQueue(setImmediate),
       random: Math.random,
       judge: options.judge ?? (() => null),

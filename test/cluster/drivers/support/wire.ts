@@ -39,6 +39,15 @@ export class Wire {
     return wire;
   }
 
+  /** Waits until no more than `count` connections are open. */
+  async untilOpen(count: number): Promise<void> {
+    while (this.sockets.size > 2 * count) {
+      await new Promise((resolve) => {
+        for (const socket of this.sockets) socket.once('close', resolve);
+      });
+    }
+  }
+
   /** Stops all data without closing connections. New connections are silent too. */
   freeze(): void {
     this.isFrozen = true;

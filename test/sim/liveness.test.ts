@@ -1,0 +1,56 @@
+/** The signs of life of an idle cluster: how many there are, and what they guarantee. Time is simulated. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FrameKind } from '../../proto/peer/frame-kinds.ts';
+import { MetadataWorld } from './support/metadata-world.ts';
+import type { SimNode } from './support/sim-node.ts';
+
+function idleCluster(kinds: readonly ('disc' | 'ram')[]) {
+  const world = new MetadataWorld(1);
+  const nodes = kinds.map((kind, i) => world.addNode(`n${i}@h`, kind));
+  for (const node of nodes) world.start(node, nodes);
+  world.runUntil(() => world.isAtRest(nodes), 10_000, 'founding');
+  world.run(2000);
+  const ask = (node: SimNode, question: 'isLeaseHeld' | 'isCaughtUp'): boolean => {
+    const { member, process } = world.partOf(node)!;
+    return member.liveness[question](process.clock.monotonicMs());
+  };
+  return { world, nodes, ask };
+}
+
+for (const [count, heartbeats] of [
+  [2, 10],
+  [3, 10],
+  [5, 20],
+] as const) {
+  test(`each of ${count} idle nodes gets ${heartbeats} heartbeats a second, and never counts as behind`, (context) => {
+    const { world, nodes, ask } = idleCluster(Array(count).fill('disc'));
+    const carry = context.mock.method(world.network, 'carry');
+    for (let ms = 0; ms < 2000; ms += 10) {
+      world.run(10);
+      assert.ok(nodes.every((node) => ask(node, 'isLeaseHeld') && ask(node, 'isCaughtUp')));
+    }
+    const perSecond = (kind: FrameKind, senders: number): number =>
+      Math.round(carry.mock.calls.filter((call) => call.arguments[3][0] === kind).length / 2 / senders / (count - 1));
+    assert.deepEqual([perSecond(FrameKind.heartbeat, 1), perSecond(FrameKind.alive, count)], [heartbeats, 10]);
+  });
+}
+
+for (const [name, kinds] of [
+  ['one of five voters', ['disc', 'disc', 'disc', 'disc', 'disc']],
+  ['one of four voters', ['disc', 'disc', 'disc', 'disc']],
+  ['a member without a vote', ['disc', 'disc', 'disc', 'ram']],
+] as const) {
+  test(`a controller without a majority does not renew the lease of ${name}`, () => {
+    const { world, nodes, ask } = idleCluster(kinds);
+    const minority = [world.controller!, nodes.findLast((node) => node !== world.controller)!];
+    for (const node of minority) {
+      for (const other of nodes.filter((one) => !minority.includes(one))) {
+        world.network.block(node.name, other.name);
+        world.network.block(other.name, node.name);
+      }
+    }
+    world.run(760);
+    assert.equal(ask(minority[1]!, 'isLeaseHeld'), false);
+  });
+}
