@@ -1,10 +1,13 @@
 /**
- * Persistent messages of a queue without followers that arrive while its log is being written. They have their
- * positions and may be delivered, but they enter the log only when that commit ends, in time for the next one.
+ * Messages of a queue without followers that have their positions and may be delivered, but are not in the log yet.
+ * Persistent ones wait here for the end of the running commit, transient ones for a short time (decision 0040).
  *
- * A message that is settled by then is not encoded: an empty operation takes its position (decision 0040).
+ *   end of the log | skipped positions | publishes ...
+ *
+ * A message that is settled meanwhile is not encoded: the log skips its position.
  */
 import { RingQueue } from '../../proto/base/ring-queue.ts';
+import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 
 /** Keeps publisher and sequence, because the next queue that gets the same `Message` overwrites them there. */
@@ -14,38 +17,72 @@ export interface WaitingPublish {
   readonly sequence: number;
 }
 
-/** Receives one call for each position, in order. */
+/** Receives all positions, in order. */
 export interface DeferredTarget {
   /** Appends a message. It may be settled already. */
   appendDeferred(publish: WaitingPublish): void;
-  /** Fills the position of a message that the log does not need. */
-  skipPosition(): void;
+  /** Fills the positions of messages that the log does not need. */
+  skipPositions(count: number): void;
 }
 
 export class DeferredPublishes {
   private readonly publishes = new RingQueue<WaitingPublish>();
+  private skippedCount = 0;
+  /** Size of the messages that are still referenced. */
+  bytes = 0;
 
+  /** Number of positions. */
   get length(): number {
-    return this.publishes.length;
+    return this.skippedCount + this.publishes.length;
   }
 
+  get isTransient(): boolean {
+    return this.publishes.peek()?.item.isPersistent === false;
+  }
+
+  /** @param publish of the same kind as the others, persistent or transient */
   add(publish: WaitingPublish): void {
     publish.item.storeState = StoreState.pending;
     this.publishes.push(publish);
+    this.bytes += MESSAGE_OVERHEAD_BYTES + publish.item.bodyBytes;
   }
 
-  /** Passes on all messages. The log learns the last sequence of each publisher, even from a settled one (rule 20). */
-  moveTo(target: DeferredTarget): void {
+  /**
+   * Forgets the settled messages at the beginning. The log must learn the last sequence of each publisher, even from a
+   * settled message (rule 20), so the last message always stays.
+   */
+  trim(): void {
     const { publishes } = this;
-    for (let publish = publishes.shift(); publish !== null; publish = publishes.shift()) {
-      const next = publishes.peek();
-      const isCovered = next !== null && next.publisherId === publish.publisherId && next.sequence > publish.sequence;
-      if (isCovered && publish.item.storeState === StoreState.settled) target.skipPosition();
-      else target.appendDeferred(publish);
+    while (publishes.length > 1) {
+      const publish = publishes.at(0);
+      const next = publishes.at(1);
+      const isCovered = next.publisherId === publish.publisherId && next.sequence > publish.sequence;
+      if (!(isCovered && publish.item.storeState === StoreState.settled)) return;
+      this.shift();
+      this.skippedCount++;
     }
+  }
+
+  /** Passes on the messages below a position, and the skipped positions that follow them. */
+  moveTo(target: DeferredTarget, until = Number.POSITIVE_INFINITY): void {
+    while (this.publishes.length > 0) {
+      this.trim();
+      if (this.skippedCount > 0) target.skipPositions(this.skippedCount);
+      this.skippedCount = 0;
+      if (this.publishes.at(0).item.position >= until) return;
+      target.appendDeferred(this.shift());
+    }
+  }
+
+  private shift(): WaitingPublish {
+    const publish = this.publishes.shift()!;
+    this.bytes -= MESSAGE_OVERHEAD_BYTES + publish.item.bodyBytes;
+    return publish;
   }
 
   clear(): void {
     this.publishes.clear();
+    this.skippedCount = 0;
+    this.bytes = 0;
   }
 }

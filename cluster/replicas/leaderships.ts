@@ -24,6 +24,11 @@ export interface CommitListener {
   readonly hasHeldSettles?: boolean;
   /** Appends these settles, because a batch is about to be sent. */
   releaseSettles?(): void;
+  /** True while the queue has confirmed transient messages that are not in the log. `advance` is called meanwhile. */
+  readonly isKeeping?: boolean;
+  advance?(nowMs: number): void;
+  /** Appends these messages, because the queue may be about to get followers. */
+  writeKept?(): void;
   /** The leadership is about to end. This is the last call in which the log accepts operations. */
   onEnding?(): void;
 }

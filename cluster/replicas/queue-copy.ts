@@ -99,7 +99,7 @@ export class QueueCopy implements LeaderOutput {
 
   /** True if this replica needs no periodic calls of `advance`. */
   get isIdle(): boolean {
-    return this.leader === null || (this.leader.isIdle && !this.isBeingSurveyed);
+    return this.leader === null || (this.leader.isIdle && !this.isBeingSurveyed && this.commits?.isKeeping !== true);
   }
 
   /**
@@ -115,6 +115,7 @@ export class QueueCopy implements LeaderOutput {
     this.queue = queue;
     this.changedAt = changedAt;
     const isLeader = queue.leader === this.host.nodeId;
+    this.commits?.writeKept?.();
     if (isLeader && this.leader?.epoch === queue.epoch) this.leader.onRole(this.host.roleOf(this));
     else if (isLeader) this.lead();
     else if (this.follower?.epoch !== queue.epoch) this.follow();
@@ -242,6 +243,7 @@ export class QueueCopy implements LeaderOutput {
     this.advancedAtMs = nowMs;
     if (this.leader === null) return;
     this.leader.advance(nowMs);
+    this.commits?.advance?.(nowMs);
     if (this.commits === null) this.host.wake(this); // `tellWhenCommitted` may succeed now, even without a new commit
   }
 

@@ -3,6 +3,7 @@
  *
  *   append    -> an operation. `onStored` reaches its position when every required replica has stored it
  *                Without followers, it is deferred while a commit is running (see deferred-publishes)
+ *   keep      -> without followers, a transient message is deferred for a short time, and needs no commit
  *   settle    -> collected, and sent with the next publish or when `piggyback` releases it, because every operation
  *                costs each replica a sync
  *   read      -> the live messages of one lane, with complete bodies
@@ -16,7 +17,7 @@ import { PositionSet } from '../../proto/base/position-set.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import type { AddressCache } from '../../proto/entry/address-cache.ts';
-import { entryBytes, hasParts, writeEntry } from '../../proto/entry/entry-codec.ts';
+import { hasParts } from '../../proto/entry/entry-codec.ts';
 import { MESSAGE_OVERHEAD_BYTES, NO_PARTS } from '../../proto/entry/message.ts';
 import { OPERATION_PAIRS_MAX } from '../../proto/entry/operation.ts';
 import { PART_LANE, PartEntries, partEntryCount } from '../../proto/entry/part-entry.ts';
@@ -32,16 +33,13 @@ import type { LeaderLog } from '../replication/leader-log.ts';
 import { DeferredPublishes, type DeferredTarget, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
+import { entryOf, findMessages, removeWithParts, startWithParts } from './log-entries.ts';
 
 /** Bytes to read per wanted message. Limits how many small messages are read unnecessarily. */
 const READ_BYTES_PER_MESSAGE = 4096;
-/** Claimed messages are read in slices of this size, so that their contents are not in memory together. */
-const CLAIM_READ_BYTES = 512 * 1024;
 
 /** Maximum size of the uncommitted parts of large bodies. Processing this much takes tens of milliseconds. */
 const SLICED_BYTES_MAX = 4 * 1024 * 1024;
-/** Maximum number of unneeded messages that are read in order to avoid a second read. */
-const RUN_GAP_MAX = 256;
 
 /** Maximum length of the list of settled ranges that are held. A longer list is sent immediately. */
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
@@ -51,7 +49,8 @@ const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
  * so a slow disk causes back-pressure even if every message is settled immediately.
  */
 export const DEFERRING_BYTES_MAX = 4 * 1024 * 1024;
-const NO_RANGES: readonly number[] = [];
+/** Minimum time for which a transient message is deferred, unless something ends the deferral. */
+export const KEPT_MS = 40;
 
 interface WaitingBarrier {
   readonly barrier: LogBarrier;
@@ -100,6 +99,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private readonly deferred = new DeferredPublishes();
   /** True if a publisher may be waiting for a deferred message. */
   private isDeferredAwaited = false;
+  /** The transient messages below this position were deferred before `keptAtMs`. */
+  private keptEnd = 0;
+  private keptAtMs = Number.NEGATIVE_INFINITY;
   /** Messages that clients held when this leader began. They stay with their holders and do not count as ready. */
   private claimed = new PositionSet();
   private isEnded = false;
@@ -166,15 +168,49 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * Returns whether a message may be delivered before it is committed. It may not if it is large or follows a large
    * message that is still waiting.
    */
-  mayHandOut(bodyBytes: number): boolean {
-    return this.isFlowing && this.waiting.length === 0 && !hasParts(bodyBytes);
+  mayHandOut(bodyBytes: number, isPersistent = true): boolean {
+    const isSafe = this.isFlowing || (!isPersistent && this.leader.isAlone); // no commit makes such a message safer
+    return isSafe && this.waiting.length === 0 && !hasParts(bodyBytes);
+  }
+
+  keep(item: QueuedMessage): boolean {
+    const { deferred } = this;
+    const isFree = deferred.length === 0 || (deferred.isTransient && deferred.bytes <= DEFERRING_BYTES_MAX);
+    if (!isFree || !this.leader.isAlone) return false;
+    const { publisherId, sequence } = item.message!;
+    deferred.add({ item, publisherId, sequence });
+    this.turn.markDirty(this);
+    return true;
+  }
+
+  get isKeeping(): boolean {
+    return this.deferred.isTransient;
+  }
+
+  writeKept(): void {
+    if (!this.isKeeping) return;
+    this.endDeferring();
+    this.appendSettles();
+    this.turn.markDirty(this);
+  }
+
+  /** Appends the transient messages that no consumer has taken in time. */
+  advance(nowMs: number): void {
+    if (!this.isKeeping || nowMs < this.keptAtMs + KEPT_MS) return;
+    const { settledAt } = this;
+    const hasSettles = this.settling.length > 0;
+    this.deferred.moveTo(this, this.keptEnd);
+    if (hasSettles && this.settledAt === settledAt) this.writeKept(); // no skipped position has carried them
+    this.keptEnd = this.next;
+    this.keptAtMs = nowMs;
+    this.turn.markDirty(this);
   }
 
   append(item: QueuedMessage): void {
+    if (this.isKeeping) this.endDeferring();
     item.message!.lentParts = NO_PARTS; // keep its buffers out of the pool: the log still needs them after the delivery
     item.storeState = StoreState.writing;
-    this.uncommitted.push(item);
-    this.uncommittedBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
+    this.awaitCommit(item);
     const { publisherId, sequence } = item.message!;
     const isNext = this.waiting.length === 0 && !hasParts(item.bodyBytes);
     if (isNext && item.isPersistent && this.leader.isWritingAlone && this.uncommittedBytes <= DEFERRING_BYTES_MAX) {
@@ -191,9 +227,14 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.writeWaiting();
   }
 
+  private awaitCommit(item: QueuedMessage): void {
+    this.uncommitted.push(item);
+    this.uncommittedBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
+  }
+
   /** Commits without delay, because a publisher may be waiting. */
   hurry(): void {
-    if (this.deferred.length > 0) this.isDeferredAwaited = true;
+    if (this.deferred.length > 0 && !this.isKeeping) this.isDeferredAwaited = true;
     this.leader.hurry();
   }
 
@@ -206,13 +247,18 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   appendDeferred({ item, publisherId, sequence }: WaitingPublish): void {
+    if (!item.isPersistent) this.awaitCommit(item);
     this.write(item, publisherId, sequence);
     if (item.storeState === StoreState.settled) this.addSettling(item);
     else item.storeState = StoreState.writing;
   }
 
-  skipPosition(): void {
-    this.leader.settle(false, NO_RANGES);
+  /** While transient messages are deferred, a skipped position is the only place for the settles of earlier ones. */
+  skipPositions(count: number): void {
+    const { length } = this.settling;
+    if (this.isKeeping && length > 0 && length <= SETTLING_MAX) this.appendSettles();
+    else this.leader.settle(false, []);
+    this.leader.skip(count - 1);
   }
 
   hasPublish(publisherId: number, sequence: number): boolean {
@@ -315,29 +361,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * @param done receives their positions, without content
    */
   claim(positions: PositionSet, done: (items: readonly QueuedMessage[]) => void): void {
-    const found: QueuedMessage[] = [];
-    const runs = joinedRuns(positions);
-    const next = (): void => {
-      const run = runs.shift();
-      if (this.isEnded) return;
-      if (run === undefined) {
-        for (const { position } of found) this.claimed.add(position, position);
-        done(found);
-        return;
-      }
-      const reading = new LaneReading(this.leader, this.addresses, Infinity, CLAIM_READ_BYTES, (items, isEnd) => {
-        for (const item of items) {
-          if (!positions.has(item.position)) continue;
-          item.message = null;
-          found.push(item);
-        }
-        if (!isEnd && reading.readThrough < run.last) runs.unshift({ first: reading.readThrough + 1, last: run.last });
-        next();
-      });
-      reading.isContentWanted = false;
-      reading.start(null, run.first, run.last);
+    const onFound = (found: readonly QueuedMessage[]): void => {
+      for (const { position } of found) this.claimed.add(position, position);
+      done(found);
     };
-    next();
+    findMessages(this.leader, this.addresses, positions, () => this.isEnded, onFound);
   }
 
   barrier(barrier: LogBarrier, token: number, isPatient = false): void {
@@ -349,11 +377,17 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   flush(): void {
     if (this.isEnded) return;
-    if (!this.leader.isWritingAlone) this.endDeferring();
+    const isUrgent = this.isBarrierAwaited || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
+    if (this.isKeeping && !isUrgent && !this.isSettlingPersistent) {
+      this.deferred.trim();
+      if (this.settling.length === 0) this.placeBarriers(); // a restart loses the deferred messages in any case
+      this.leader.wake(); // so that `advance` is called
+      return;
+    }
+    if (this.isKeeping || !this.leader.isWritingAlone) this.endDeferring();
     this.writeWaiting();
     // The next positions are reserved for these messages, so no other operation can be appended yet.
     if (this.waiting.length > 0 || this.deferred.length > 0) return;
-    const isUrgent = this.isBarrierAwaited || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
     // A single replica does not write a message whose settle is in the log already.
     const isHeld = this.settling.length > 0 && !isUrgent && !this.hasPublished && !this.leader.isAlone;
     this.hasPublished = false;
@@ -371,13 +405,18 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   releaseSettles(): void {
     this.appendSettles();
+    this.appendPurges();
+    this.placeBarriers();
+  }
+
+  private placeBarriers(): void {
     const last = this.leader.nextPosition - 1;
     for (const waiting of this.barriers) if (waiting.position < 0) waiting.position = last;
     this.tellBarriers();
   }
 
   private appendSettles(): void {
-    if (this.settling.length === 0 && this.purging.length === 0) return;
+    if (this.settling.length === 0) return;
     const ranges = this.settling.length > 2 ? PositionSet.of(this.settling).toRanges() : this.settling;
     for (let i = 0; i < ranges.length; i += 2 * OPERATION_PAIRS_MAX) {
       const pairs = ranges.slice(i, i + 2 * OPERATION_PAIRS_MAX);
@@ -385,6 +424,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     }
     this.settling = [];
     this.isSettlingPersistent = false;
+  }
+
+  private appendPurges(): void {
+    if (this.purging.length === 0) return;
     for (let i = 0; i < this.purging.length; i += 2 * OPERATION_PAIRS_MAX) {
       this.leader.purge(true, this.purging.slice(i, i + 2 * OPERATION_PAIRS_MAX));
     }
@@ -436,6 +479,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) {
       this.endDeferring();
       this.appendSettles();
+      this.appendPurges();
     }
     this.isEnded = true;
     this.uncommitted.clear();
@@ -444,40 +488,4 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.deferred.clear();
     this.barriers = [];
   }
-}
-
-/** Encodes a message with the publisher and sequence that it had for this queue. A start reads them from the entry. */
-function entryOf(leader: LeaderLog, item: QueuedMessage, publisherId: number, sequence: number): Buffer {
-  const message = item.message!;
-  const { publisherId: latestId, sequence: latestSequence } = message;
-  message.publisherId = publisherId;
-  message.sequence = sequence;
-  const entry = leader.entryRoom(entryBytes(item, message));
-  writeEntry(entry, 0, item, message, 0);
-  message.publisherId = latestId;
-  message.sequence = latestSequence;
-  return entry;
-}
-
-/** Returns the first position of a message with its parts, which are directly before `position`. */
-function startWithParts(parts: PositionSet, position: number): number {
-  const first = parts.startOf(position - 1);
-  return first < 0 ? position : first;
-}
-
-function removeWithParts(ranges: PositionSet, messages: PositionSet, parts: PositionSet): void {
-  for (let i = 0; i < messages.rangeCount; i++) {
-    ranges.remove(startWithParts(parts, messages.first(i)), messages.last(i));
-  }
-}
-
-/** Returns the ranges, joined if the gap between them is small, because each range needs a separate read. */
-function joinedRuns(positions: PositionSet): { readonly first: number; readonly last: number }[] {
-  const runs: { first: number; last: number }[] = [];
-  for (let i = 0; i < positions.rangeCount; i++) {
-    const before = runs.at(-1);
-    if (before !== undefined && positions.first(i) - before.last <= RUN_GAP_MAX) before.last = positions.last(i);
-    else runs.push({ first: positions.first(i), last: positions.last(i) });
-  }
-  return runs;
 }

@@ -214,6 +214,12 @@ export class LeaderLog implements ReplicaOwner {
     return this.append(OperationKind.forget, true, ids);
   }
 
+  /** Leaves positions unused. It must follow an operation of this epoch. */
+  skip(count: number): void {
+    if (this.isAlone && this.replica.skip(count)) return;
+    for (let i = 0; i < count; i++) this.settle(false, []);
+  }
+
   private append(kind: OperationKind, isPersistent: boolean, numbers: readonly number[]): number {
     const position = this.nextPosition;
     invariant(numbers.length <= 2 * OPERATION_PAIRS_MAX, 'whoever has more appends another operation');
@@ -364,6 +370,7 @@ export class LeaderLog implements ReplicaOwner {
   onRole(role: QueueRole): void {
     invariant(role.epoch === this.epoch, 'a leader serves one epoch');
     this.batch.close(); // close the batch now: a role without followers builds no batches
+    this.replica.applySkipped();
     this.role = role;
     this.followers.onRole(role);
     this.set.onRole(role);
@@ -411,6 +418,7 @@ export class LeaderLog implements ReplicaOwner {
   /** Ends the leadership. Nothing is confirmed afterwards. */
   stop(): void {
     this.batch.close();
+    this.replica.applySkipped();
     this.replica.log.write();
     this.isStopped = true;
     this.reads.stop();

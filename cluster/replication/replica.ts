@@ -86,6 +86,8 @@ export class Replica implements ReplicaLogListener {
   isReading = false;
   /** Settles, purges and requeues that have not taken effect. */
   private readonly pending = new RingQueue<Operation>();
+  /** The last position that was skipped. */
+  private skipped = -1;
   /** Maximum size of committed operations in memory. */
   tailBytesMax: number;
 
@@ -140,6 +142,26 @@ export class Replica implements ReplicaLogListener {
     this.keepPending(operation);
     if (operation.kind === OperationKind.absent) this.holes.add(operation.position, operation.position);
     this.log.append(operation, isAwaited);
+  }
+
+  /**
+   * Extends the log by positions without operations. Only for a leader without followers, whose disk never has
+   * operations above the watermark (`onWriting`).
+   * @returns false if the store cannot do that
+   */
+  skip(count: number): boolean {
+    if (this.log.skip === undefined) return false;
+    this.log.skip(count);
+    this.last += count;
+    if (count > 0) this.skipped = this.last;
+    this.tail.reset(this.last + 1);
+    return true;
+  }
+
+  /** Call it before the leader ends or gets followers, so that no gap stays above the watermark on disk. */
+  applySkipped(): void {
+    this.applyUpTo(this.skipped);
+    this.skipped = -1;
   }
 
   /**

@@ -76,7 +76,14 @@ export interface LogPositions {
    * Returns whether a message may be delivered before `onStored` has reached it, because it will be committed
    * in a moment.
    */
-  mayHandOut(bodyBytes: number): boolean;
+  mayHandOut(bodyBytes: number, isPersistent: boolean): boolean;
+  /**
+   * Takes a ready, transient message instead of `append`, if its confirm needs no commit. The log writes it later,
+   * unless it is settled by then.
+   */
+  keep(item: QueuedMessage): boolean;
+  /** Writes these messages, because the queue needs their commit. */
+  writeKept(): void;
 }
 
 export interface QueueLog {

@@ -191,6 +191,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     if (isAwaited) this.store.database.markDirty(this);
   }
 
+  skip(count: number): void {
+    this.last += count;
+  }
+
   write(): void {
     if (this.changes > this.runningChanges) this.store.database.markDirty(this);
   }

@@ -143,6 +143,8 @@ export interface ReplicaLog {
    * @param isAwaited false: it may be delayed until `write`, or until another commit includes it
    */
   append(operation: Operation, isAwaited?: boolean): void;
+  /** Adds positions without operations, directly after an `append`. The next commit must have a watermark above them. */
+  skip?(count: number): void;
   /** Writes all delayed operations. */
   write(): void;
   /**

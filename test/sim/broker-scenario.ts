@@ -78,6 +78,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   if (isAlone) await world.liveUntil(() => world.brokerOf(nodes[0]!) !== null, 15_000, 'founding alone');
   else await world.liveUntil(isServing, 15_000, 'founding');
   await declareAll(world, random, more, hasSingleCopies);
+  if (hasSingleCopies && seed % 2 === 1) world.persistentOneIn = 50;
   const clients = startClients(world, random, largeOneIn, variant.hasCredit === true);
   const logs = variant.hasStreams ? new SimStreams(world, new Random(seed, 27)) : null;
   await logs?.start();

@@ -152,7 +152,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     const { epoch, timeMs } = this;
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
-    this.take(item);
+    const isKept = this.take(item);
     if (isPersistent) {
       this.persistentCount++;
       this.persistentBytes += bodyBytes;
@@ -160,7 +160,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     }
 
     if (eviction.limits.isSet && this.isAllReady) eviction.enforceLimits();
-    if (this.uncommitted === null) {
+    if (this.uncommitted === null || isKept) {
       if (!isPersistent || item.storeState === StoreState.settled) return PublishOutcome.accepted;
     }
     this.awaiting.add(item, sink, token);
@@ -175,11 +175,14 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.pausePublisher(this.queue, sink);
   }
 
-  /** Appends a message to its lane and to the log. */
-  private take(item: QueuedMessage): void {
-    if (this.uncommitted === null || this.mayHandOut(item)) this.lanes.push(item);
-    else this.uncommitted.push(item);
+  /** Appends a message to its lane and to the log. Returns true if a replicated log needs no commit for it. */
+  private take(item: QueuedMessage): boolean {
+    if (this.uncommitted === null || this.mayHandOut(item)) {
+      this.lanes.push(item);
+      if (!item.isPersistent && this.positions?.keep(item) === true) return true;
+    } else this.uncommitted.push(item);
     if (item.isPersistent || this.uncommitted !== null) this.log.append(item);
+    return false;
   }
 
   private get isAllReady(): boolean {
@@ -192,9 +195,11 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
-  private mayHandOut({ message, bodyBytes }: QueuedMessage): boolean {
+  private mayHandOut({ message, bodyBytes, isPersistent }: QueuedMessage): boolean {
     if (this.settings.waitsForCommit || message?.isIdempotent === true) return false;
-    return this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes) === true;
+    return (
+      this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes, isPersistent) === true
+    );
   }
 
   /** Makes the messages up to `position` ready. */
@@ -230,6 +235,7 @@ export class Contents implements QueueLogListener, DyingOwner {
       return;
     }
     this.queue.counters.deadLettered++;
+    if (item.storeState === StoreState.pending) this.positions?.writeKept(); // a dead letter waits for the commit
     this.dying.bury(item, reason, annotations);
   }
 
@@ -306,6 +312,7 @@ export class Contents implements QueueLogListener, DyingOwner {
    */
   balanceMemory(nowMs: number, isWanted: boolean, isUsed: boolean): void {
     const { flow, lanes, log } = this;
+    if (lanes.isOverWindow && !flow.isHeldForConsumers) this.positions?.writeKept();
     const hasUnwritten = !this.awaiting.isEmpty || lanes.isOverWindow;
     const unwrittenBytes = hasUnwritten ? this.context.store.unwrittenBytes : 0;
     const staying = lanes.isOverWindow ? lanes.stayingBytes : 0;

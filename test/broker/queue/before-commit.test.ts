@@ -35,6 +35,12 @@ class ReplicatedLog implements QueueLog, LogPositions {
     return this.isFlowing;
   }
 
+  keep(): boolean {
+    return false;
+  }
+
+  writeKept(): void {}
+
   append(item: QueuedMessage): void {
     assert.equal(item.position, this.next++);
     item.storeState = StoreState.writing;

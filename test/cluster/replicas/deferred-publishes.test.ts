@@ -6,11 +6,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReplicatedDefinition } from '../../../cluster/metadata/election.ts';
 import { type CopyHost, QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
-import { DEFERRING_BYTES_MAX, ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
+import { DEFERRING_BYTES_MAX, KEPT_MS, ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
 import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
-import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import { RecordReader } from '../../../proto/entry/entry-codec.ts';
@@ -29,6 +29,7 @@ class OneCopy {
   disk!: SimReplicaLog;
   log!: ReplicatedQueueLog;
   nodeIds = ['a'];
+  private nowMs = 0;
   private readonly sequences = new Map<number, number>();
 
   constructor(options: BenchOptions = {}) {
@@ -88,6 +89,23 @@ class OneCopy {
     return message;
   }
 
+  /** Returns whether the message is confirmed at once. */
+  publishTransient(body = 't'): boolean {
+    const message = messageOf(body, { isPersistent: false });
+    message.publisherId = NODE;
+    message.sequence = this.sequences.get(NODE)! + 1;
+    this.sequences.set(NODE, message.sequence);
+    const { queue, publisher } = this.bench;
+    return queue.publish(message, publisher, publisher.nextToken++) === PublishOutcome.accepted;
+  }
+
+  /** Lets time pass for one step of the deferral of transient messages. */
+  tick(): void {
+    this.nowMs += KEPT_MS;
+    this.copy.advance(this.nowMs);
+    this.commit();
+  }
+
   /** Delivers the ready messages, and settles these positions. */
   settle(positions: readonly number[], outcome: SettleOutcome = SettleOutcome.accept): void {
     this.turn();
@@ -116,9 +134,9 @@ class OneCopy {
     return [...this.bench.publisher.outcomes.keys()].map((token) => token - 1);
   }
 
-  /** Returns the replica after a power failure, with all of its operations committed. */
-  restarted(): Replica {
-    const state = this.disk.crash(true, false);
+  /** Returns the replica after a crash, with all of its operations committed. */
+  restarted(isPowerLost = true): Replica {
+    const state = this.disk.crash(isPowerLost, false);
     const replica = new Replica(7, { open: (_id, listener) => new SimReplicaLog(listener, state) }, 0);
     replica.commit(replica.last);
     return replica;
@@ -236,4 +254,75 @@ test('a large message keeps its place behind deferred messages', () => {
   queue.commit();
   queue.commit();
   assert.deepEqual(queue.confirmed, [0, 1, 2, 3]);
+});
+
+/** Returns a queue without a running commit, with `count` confirmed transient messages from position 1 on. */
+function withTransient(count: number, options: BenchOptions = {}): OneCopy {
+  const queue = new OneCopy(options);
+  queue.commit();
+  for (let i = 0; i < count; i++) assert.ok(queue.publishTransient());
+  return queue;
+}
+
+test('transient messages are confirmed at once, and written only if no consumer settles them in time', (t) => {
+  const queue = withTransient(100);
+  const { mock } = t.mock.method(queue.disk, 'append');
+  queue.settle(Array.from({ length: 98 }, (_, i) => i + 1));
+  assert.deepEqual([mock.callCount(), queue.copy.isIdle], [0, false]);
+  queue.tick();
+  assert.deepEqual(liveOf(queue.copy.replica, 98, 99, 100), []);
+  queue.tick();
+  assert.deepEqual(liveOf(queue.copy.replica, 98, 99, 100), [99, 100]);
+  assert.deepEqual([mock.callCount(), queue.copy.isIdle], [3, true]);
+  assert.equal(queue.restarted(false).last, 100);
+});
+
+test('the settle of a written message reaches the log while later transient messages are deferred', () => {
+  for (const isPositionFree of [false, true]) {
+    const queue = withTransient(1);
+    queue.tick();
+    queue.tick();
+    for (let i = 0; i < 3; i++) queue.publishTransient();
+    queue.settle(isPositionFree ? [1, 2] : [1]);
+    queue.tick();
+    assert.deepEqual(liveOf(queue.copy.replica, 1, 2, 3, 4), isPositionFree ? [] : [2, 3, 4]);
+  }
+});
+
+test('deferred transient messages are written at once if something else needs the log', () => {
+  const causes: Record<string, (queue: OneCopy) => void> = {
+    'a persistent message': (queue) => queue.publish('p'),
+    'the settle of a persistent message': (queue) => queue.settle([0]),
+    'a barrier': ({ bench }) => bench.queue.barrier(bench.replies, 1000),
+    'a dead letter': (queue) => queue.settle([5], SettleOutcome.reject),
+    'the end of the leadership': (queue) => queue.copy.endRole(),
+  };
+  for (const [name, cause] of Object.entries(causes)) {
+    const queue = withTransient(5, { arguments: { 'x-dead-letter-exchange': 'dlx' } });
+    queue.settle([1, 2, 3]);
+    cause(queue);
+    queue.commit();
+    assert.deepEqual(liveOf(queue.copy.replica, 1, 2, 3, 4), [4], name);
+    assert.ok(queue.restarted(false).last >= 5, name);
+  }
+});
+
+test('a new follower cannot join before the confirmed transient messages are committed', () => {
+  const queue = withTransient(5);
+  queue.settle([1, 2, 3]);
+  queue.nodeIds = ['a', 'b'];
+  queue.copy.take(queue.copy.queue, 2);
+  assert.ok(queue.copy.replica.tail.first > 5);
+  assert.equal(queue.publishTransient(), false);
+  queue.commit();
+  assert.equal(queue.restarted(false).last, 6, 'the log has no gap');
+});
+
+test('transient messages are deferred up to a limit', () => {
+  const queue = withTransient(0);
+  const body = 'x'.repeat(60_000);
+  let count = 0;
+  while (count < 1000 && queue.publishTransient(body)) count++;
+  assert.equal(count, Math.ceil(DEFERRING_BYTES_MAX / body.length));
+  assert.equal(queue.copy.replica.last, count + 1);
 });

@@ -141,6 +141,7 @@ test('a message can be delivered before its commit, unless it is large or commit
     return log.mayHandOut(1);
   };
   assert.deepEqual([1050, 1100, 1250, 1251, 9000].map(mayAt), [true, true, true, false, false]);
+  assert.ok(log.mayHandOut(1, false), 'a transient message without other replicas waits for no commit');
   bench.isLeased = true;
   await turns(3);
   assert.ok(mayAt(9050));

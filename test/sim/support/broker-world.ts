@@ -45,6 +45,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   readonly options: BrokerPartOptions;
   /** Number of processes that have ended. */
   deaths = 0;
+  persistentOneIn = 1;
   /** All clients have stopped. */
   isResting = false;
   /** Disks of nodes that left normally. */

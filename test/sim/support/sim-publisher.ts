@@ -20,6 +20,8 @@ export interface ClientWorld {
   after(delayMs: number, run: () => void): void;
   /** Lets promise callbacks run between events until the promise is settled. */
   onPromise(part: SimConnection['part'], promise: Promise<unknown>): void;
+  /** Above 1, most messages are transient. */
+  readonly persistentOneIn: number;
   tally(what: string): void;
   check(assertAll: () => void): void;
 }
@@ -95,7 +97,7 @@ export class SimPublisher implements PublisherSink {
     const route = this.routeTo(publisher, plan.name);
     if (queue === null || route === null) return false;
     const { random, world } = this;
-    const isPersistent = random.below(4) > 0;
+    const isPersistent = random.below(4) > 0 && this.token % world.persistentOneIn === 0;
     const priority = random.below(4);
     const bytes = isLarge ? random.pick(LARGE_SIZES) : random.pick(SIZES);
     const name = `${connection.name}.${this.channels}`;

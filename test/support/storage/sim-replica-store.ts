@@ -267,6 +267,10 @@ export class SimReplicaLog implements ReplicaLog {
     this.change((state) => state.append(operation, message), isPersistent, isAwaited);
   }
 
+  skip(count: number): void {
+    this.change((state) => (state.last += count), false, false);
+  }
+
   write(): void {
     const taken = this.running < 0 ? this.written : this.running;
     if (this.changes.length > taken) this.becomeDue();
