@@ -115,6 +115,8 @@ export class QueueCopy implements LeaderOutput {
     this.queue = queue;
     this.changedAt = changedAt;
     const isLeader = queue.leader === this.host.nodeId;
+    const { replicas, inSync, marked } = queue.replication;
+    this.replica.areAllInSync = inSync.length === replicas.length && marked.length === 0;
     this.commits?.writeKept?.();
     if (isLeader && this.leader?.epoch === queue.epoch) this.leader.onRole(this.host.roleOf(this));
     else if (isLeader) this.lead();

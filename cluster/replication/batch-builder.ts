@@ -5,7 +5,6 @@
 import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { type Operation, PUBLISH_HEAD_BYTES, writeOperation } from '../../proto/entry/operation.ts';
 import type { Replica } from './replica.ts';
-import { compacted } from './tail.ts';
 
 /** A batch is closed when it exceeds this size, or at the end of the turn. One part of a large body exceeds it. */
 const BATCH_BYTES_MAX = 255 * 1024;
@@ -46,9 +45,9 @@ export class BatchBuilder {
     const { batch, replica } = this;
     if (batch === null) return;
     this.batch = null;
-    this.batchBytes = batch.at + 1024;
+    this.batchBytes = batch.at + 128;
     const count = replica.last - this.batchFirst + 1;
-    replica.addToTail(this.epoch, this.batchFirst, count, compacted(batch.finish()));
+    replica.addToTail(this.epoch, this.batchFirst, count, replica.tail.own(batch.finish(), replica.areAllInSync));
   }
 
   private open(): ByteWriter {

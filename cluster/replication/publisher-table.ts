@@ -22,6 +22,7 @@ export const PUBLISHER_ID_MAX = 2 ** 48 - 1;
  * whole table.
  */
 const FORGOTTEN_AT_ONCE = 512;
+const NO_ROWS: readonly PublisherRow[] = [];
 
 class Entry {
   sequence: number;
@@ -158,12 +159,12 @@ export class PublisherTable implements KeyRemoval {
    * Makes all changes up to the watermark permanent. Returns the rows to write to disk: the state of each changed
    * publisher at that watermark.
    */
-  commit(watermark: number): PublisherRow[] {
+  commit(watermark: number): readonly PublisherRow[] {
+    if (this.undoFrom === this.undo.length || this.undo[this.undoFrom]!.at > watermark) return NO_ROWS;
     const changed = new Set<number>();
     while (this.undoFrom < this.undo.length && this.undo[this.undoFrom]!.at <= watermark) {
       changed.add(this.undo[this.undoFrom++]!.publisherId);
     }
-    if (changed.size === 0) return [];
     if (this.undoFrom * 2 > this.undo.length) {
       this.undo.splice(0, this.undoFrom);
       this.undoFrom = 0;
@@ -183,14 +184,16 @@ export class PublisherTable implements KeyRemoval {
   }
 
   private rowsAt(position: number, publisherIds: ReadonlySet<number>): PublisherRow[] {
-    const later = new Map<number, Undo>();
+    let later: Map<number, Undo> | null = null;
     for (let i = this.undo.length - 1; i >= this.undoFrom; i--) {
       const undo = this.undo[i]!;
-      if (undo.at > position) later.set(undo.publisherId, undo);
+      if (undo.at <= position) break;
+      later ??= new Map();
+      later.set(undo.publisherId, undo);
     }
     const rows: PublisherRow[] = [];
     for (const publisherId of publisherIds) {
-      const now = later.get(publisherId) ?? this.entries.get(publisherId) ?? this.keys?.get(publisherId);
+      const now = later?.get(publisherId) ?? this.entries.get(publisherId) ?? this.keys?.get(publisherId);
       if (now === undefined) rows.push({ publisherId, sequence: -1, position: -1 });
       else rows.push({ publisherId, sequence: now.sequence, position: now.position });
     }

@@ -90,6 +90,8 @@ export class Replica implements ReplicaLogListener {
   private skipped = -1;
   /** Maximum size of committed operations in memory. */
   tailBytesMax: number;
+  /** True if every replica is in sync, and so has stored all committed operations. */
+  areAllInSync = false;
 
   constructor(queueId: number, store: Pick<ReplicaStore, 'open'>, tailBytesMax: number) {
     this.queueId = queueId;
@@ -177,7 +179,7 @@ export class Replica implements ReplicaLogListener {
    * and after sending a batch whose operations are already committed.
    */
   evict(): void {
-    this.tail.evict(this.watermark, this.tailBytesMax);
+    this.tail.evict(this.watermark, this.areAllInSync ? 0 : this.tailBytesMax);
   }
 
   private trimHistory(): void {

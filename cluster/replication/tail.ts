@@ -1,7 +1,7 @@
 /**
  * Keeps the newest part of a queue's log in memory, as the batches that were sent or received. The leader sends these
  * batches again to a follower that was briefly disconnected. A new leader finds all operations above its watermark in
- * the tail. If the replica is the only one, nothing is kept, because there is no follower.
+ * the tail. While all replicas are in sync, no follower lacks a committed batch, so none is kept.
  *
  *   evicted | [ batch ][ batch ][ batch ] last
  *             ^ first
@@ -49,16 +49,8 @@ export class TailBatch {
   }
 }
 
-/**
- * Returns a batch for a tail. It is copied unless it fills most of its memory, because a view would keep a whole block of
- * Node's pool or of a link in memory.
- */
-export function compacted(bytes: Buffer): Buffer {
-  if (bytes.length > 0.75 * bytes.buffer.byteLength) return bytes;
-  const copy = Buffer.allocUnsafeSlow(bytes.length);
-  copy.set(bytes);
-  return copy;
-}
+/** A tail with fewer batches may use Node's pool. Each of these batches can keep one block of the pool in memory. */
+const POOLED_BATCHES_MAX = 4;
 
 export class Tail {
   private readonly batches = new RingQueue<TailBatch>();
@@ -74,6 +66,20 @@ export class Tail {
   /** The oldest position in memory, or the next position of the log if there is none. */
   get first(): number {
     return this.batches.peek()?.first ?? this.nextPosition;
+  }
+
+  /**
+   * Returns the bytes of a new batch in memory that the tail can keep. They are copied unless they fill most of their
+   * memory, because a view would keep a whole block of a link.
+   * @param isBrief true if the batch is evicted at its commit. Node's pool is much cheaper than memory of its own
+   */
+  own(bytes: Buffer, isBrief: boolean): Buffer {
+    const { byteLength } = bytes.buffer;
+    const isPooled = isBrief && this.batches.length < POOLED_BATCHES_MAX;
+    if (bytes.length > 0.75 * byteLength || (isPooled && byteLength <= Buffer.poolSize)) return bytes;
+    const copy = isPooled ? Buffer.allocUnsafe(bytes.length) : Buffer.allocUnsafeSlow(bytes.length);
+    copy.set(bytes);
+    return copy;
   }
 
   add(batch: TailBatch): void {

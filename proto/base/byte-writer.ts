@@ -85,7 +85,8 @@ export class ByteWriter {
 
   raw(source: Buffer, start = 0, end = source.length): void {
     const at = this.reserve(end - start);
-    source.copy(this.bytes, at, start, end);
+    if (end - start === source.length) this.bytes.set(source, at);
+    else source.copy(this.bytes, at, start, end);
   }
 
   /** Writes a text without a length prefix. @returns its length in bytes. */
@@ -107,6 +108,6 @@ export class ByteWriter {
 
   /** Returns a view of the written bytes. Don't use the writer afterwards. */
   finish(): Buffer {
-    return this.bytes.subarray(0, this.at);
+    return this.at === this.bytes.length ? this.bytes : this.bytes.subarray(0, this.at);
   }
 }

@@ -204,3 +204,20 @@ test('a damaged replica cannot be elected again until its damaged records are de
   drops[0]!.onDropped(new PositionSet());
   world.runUntil(isElectable, 1000, 'the join');
 });
+
+test('committed operations stay in memory only while a replica is not in sync', () => {
+  const { world, nodes } = cluster(3);
+  world.declare('q', nodes);
+  world.runUntil(() => world.leadershipOf('q') !== null, 50, 'the leader');
+  const { leader, part } = world.leadershipOf('q')!;
+  const keptBytes = (): number => {
+    const position = publish(world, 'q', 'one');
+    world.runUntil(() => leader.watermark === position, 100, 'the commit');
+    return leader.replica.tail.bytes;
+  };
+  assert.equal(keptBytes(), 0);
+  nodes.find((node) => node !== part.process.machine)!.kill();
+  world.runUntil(() => world.queueOf('q')!.replication!.inSync.length === 2, 2000, 'a smaller set');
+  world.run(100);
+  assert.ok(keptBytes() > 0);
+});

@@ -35,7 +35,8 @@ class OneCopy {
   constructor(options: BenchOptions = {}) {
     this.bench = new TestBench(options);
     const definition = definitionOf({ isDurable: true, leader: 'a', epoch: 1 }, options.arguments ?? {});
-    const queue = { ...definition, replication: { replicas: [{ nodeId: 'a' }] } } as unknown as ReplicatedDefinition;
+    const replication = { replicas: [{ nodeId: 'a' }], inSync: ['a'], marked: [] };
+    const queue = { ...definition, replication } as unknown as ReplicatedDefinition;
     const replica = new Replica(
       7,
       { open: (_id, to) => (this.disk = new SimReplicaLog(to, new SimReplicaState())) },
