@@ -23,6 +23,7 @@ const FEATURES = {
   broker_links: { level: 8, description: 'Shovels, federation and migration' },
   bulk_sockets: { level: 6, description: 'Messages travel between nodes on a TCP or TLS socket without gRPC' },
   cluster_time: { level: 2, description: 'Message TTLs do not depend on the clock of the leader' },
+  compact_commits: { level: 10, description: 'A commit of a replica changes fewer keys' },
   compared_logs: { level: 2, description: 'Replicas compare their logs when no leader is left' },
   complete_copies: { level: 9, description: 'A queue that has lost a copy confirms only with enough complete ones' },
   control_sockets: { level: 10, description: 'Heartbeats and metadata travel on a TCP or TLS socket without gRPC' },

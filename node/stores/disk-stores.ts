@@ -130,6 +130,9 @@ async function openIn(
       raising = raising
         .then(() => (needsList ? streams.store.keepList() : undefined))
         .then(() => dataDir.raiseVersion(level))
+        .then(() => {
+          messages.dataVersion = level;
+        })
         .catch((error: unknown) => {
           // A fault of the disk. The directory still works, but it is not marked as newer, so an older release could open
           // it.

@@ -183,8 +183,8 @@ async function openLocked(
   level.beforeReopening = () => raftSpace.look().then(() => raft.reopening);
   const raiseVersion = async (wanted: number): Promise<void> => {
     if (wanted <= version) return;
+    await writeFileSynced(versionFile, `${wanted}\n`);
     version = wanted;
-    await writeFileSynced(versionFile, `${version}\n`);
     messages.isEnabled ||= wanted >= JOURNAL_VERSION;
   };
   await beginRun(path, Date.now());

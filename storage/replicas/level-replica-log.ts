@@ -104,10 +104,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.syncPosition = recovered.sync === null ? -1 : recovered.sync.position;
     this.lossy = start.lossy;
     this.wanted = start.wanted;
-
-    const publisherIds = recovered.publishers.map(({ publisherId }) => publisherId);
-    const { counts, operations } = start;
-    this.tables = new ReplicaTables(queueId, start.lossy, start.wanted, counts, operations, publisherIds);
+    this.tables = new ReplicaTables(store, queueId, start);
     this.reads = new ReplicaReadQueue(store, queueId, this.chains, this.tables, listener);
     this.isOnDisk = start.isOnDisk;
     this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, (isSyncDue) => this.changed(isSyncDue), listener);
@@ -411,9 +408,9 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.upkeep.damagedKeys?.writeInto(batch);
     this.writeChains(batch);
     this.tables.writeRows(batch, isSync);
-    const { last, watermark, history } = this;
+    const { last, watermark, history, adoptedLast } = this;
     const syncPosition = this.isSyncing ? this.syncPosition : -1;
-    putHead(batch, this.queueId, { last, watermark, syncPosition, adoptedLast: this.adoptedLast, history });
+    putHead(batch, this.queueId, { last, watermark, syncPosition, adoptedLast, history, rows: this.tables.headRows });
   }
 
   private get adoptedLast(): number {

@@ -2,7 +2,7 @@
  * The rows of a replica besides its messages: their keys and values, and reading all of them at a start.
  *
  *   r | queue               last + 1, watermark + 1, position of the sync + 1 (0: none), adopted last + 1, history: count, then
- *                           epoch, first.
+ *                           epoch, first. Then some settles and publishers, which have no own rows: see head-rows.
  *                           Empty: the replica was removed, and its other rows are being deleted
  *   o | queue | position    an operation that is not a publish, as in a batch. Deleted when the watermark has passed it
  *   b | queue | publisher   sequence, position
@@ -22,6 +22,7 @@ import { KeySpace, Prefix, persistentHead, queueIdOf } from '../database/message
 import { keyAfter, readSlice } from '../database/read-all.ts';
 import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import type { RangePages } from '../messages/range-pages.ts';
+import { HeadRows } from './head-rows.ts';
 
 export const RangeKind = { lossy: 0, wanted: 1 } as const;
 export type RangeKind = (typeof RangeKind)[keyof typeof RangeKind];
@@ -34,6 +35,7 @@ export interface ReplicaHead {
   /** Last position that was adopted from an ordinary log. -1 if no adopted message needs special handling. */
   readonly adoptedLast: number;
   readonly history: readonly EpochStart[];
+  readonly rows: HeadRows;
 }
 
 /** The rows of one replica, as they were read. Its messages are not included. */
@@ -65,6 +67,7 @@ export function putHead(batch: WriteBatch, queueId: number, head: ReplicaHead): 
     writer.number(epoch);
     writer.number(first);
   }
+  head.rows.write(writer);
   batch.put(persistentHead(Prefix.replica, queueId), writtenValue(batch, writer));
 }
 
@@ -89,7 +92,14 @@ export function readHead(value: Buffer): ReplicaHead {
     const epoch = reader.number();
     history.push({ epoch, first: reader.number() });
   }
-  return { last, watermark, syncPosition, adoptedLast, history };
+  const rows = HeadRows.read(reader, (position) => epochOf(history, position));
+  return { last, watermark, syncPosition, adoptedLast, history, rows };
+}
+
+export function epochOf(history: readonly EpochStart[], position: number): number {
+  let epoch = 0;
+  for (const start of history) if (start.first <= position) epoch = start.epoch;
+  return epoch;
 }
 
 /** Returns a key with one number (a position or publisher id) after the queue. */

@@ -12,10 +12,11 @@ import { lastKey, readAll } from '../database/read-all.ts';
 import { entryOf, GAP_AT } from '../messages/chain-entry.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
 import { RangePages } from '../messages/range-pages.ts';
+import { HeadRows } from './head-rows.ts';
 import type { ReplicaChain } from './replica-chain.ts';
 import {
+  epochOf,
   RangeKind,
-  type ReplicaHead,
   type ReplicaRows,
   readNumbers,
   readOperationRow,
@@ -32,8 +33,9 @@ export interface ReplicaStart {
   readonly lossy: RangePages;
   readonly wanted: RangePages;
   readonly counts: ReadonlyMap<number, number>;
-  /** Positions of the operations on disk. */
+  /** Positions of the operations that have their own rows. */
   readonly operations: readonly number[];
+  readonly headRows: HeadRows;
   readonly isOnDisk: boolean;
   /** Whether it was the log of an ordinary queue until now. */
   readonly isAdopted: boolean;
@@ -50,7 +52,8 @@ export function emptyStart(): ReplicaStart {
     sync: null,
   };
   const [lossy, wanted] = [new RangePages(), new RangePages()];
-  return { recovered, chains: [], lossy, wanted, counts: new Map(), operations: [], isOnDisk: false, isAdopted: false };
+  const tables = { lossy, wanted, counts: new Map(), operations: [], headRows: new HeadRows() };
+  return { recovered, chains: [], ...tables, isOnDisk: false, isAdopted: false };
 }
 
 export async function startOf(
@@ -59,7 +62,7 @@ export async function startOf(
   queueId: number,
   rows: ReplicaRows,
 ): Promise<ReplicaStart> {
-  const { last, watermark, syncPosition, adoptedLast, history } = rows.head;
+  const { last, watermark, syncPosition, adoptedLast, history, rows: headRows } = rows.head;
   const chains: ReplicaChain[] = [];
   for (const lane of store.stateOf(queueId)?.lanes ?? []) {
     const chain = restoredChain(store, queueId, lane);
@@ -72,15 +75,12 @@ export async function startOf(
   readPages(rows.ranges, RangeKind.lossy, lossy);
   readPages(rows.ranges, RangeKind.wanted, wanted);
   const counts = new Map(rows.counts.map(({ key, value }) => [rowNumber(key), readNumbers(value).number()] as const));
-  const publishers = rows.publishers.map(({ key, value }): PublisherRow => {
-    const reader = readNumbers(value);
-    return { publisherId: rowNumber(key), sequence: reader.number(), position: reader.number() };
-  });
   const operations = new Map<number, Operation>();
   for (const pair of rows.operations) {
     const position = rowNumber(pair.key);
     if (position > watermark) operations.set(position, readOperationRow(pair, epochOf(history, position)));
   }
+  for (const settle of headRows.settles) operations.set(settle.position, settle);
   // After a power failure, rows below the watermark may still exist. List them too, so that they are deleted later.
   const stored = rows.operations.map(({ key }) => rowNumber(key)).sort((a, b) => a - b);
   for (const chain of chains) {
@@ -92,14 +92,18 @@ export async function startOf(
   const all = [...operations.values()].sort((a, b) => a.position - b.position);
   const sync = syncPosition < 0 ? null : { position: syncPosition, wanted: wanted.within(0, POSITION_MAX) };
   const holes = lossy.within(0, POSITION_MAX);
-  const recovered = { last, history, watermark, operations: all, publishers, holes, sync };
-  return { recovered, chains, lossy, wanted, counts, operations: stored, isOnDisk: true, isAdopted: false };
+  const recovered = { last, history, watermark, operations: all, publishers: publishersOf(rows), holes, sync };
+  return { recovered, chains, lossy, wanted, counts, operations: stored, headRows, isOnDisk: true, isAdopted: false };
 }
 
-function epochOf(history: ReplicaHead['history'], position: number): number {
-  let epoch = 0;
-  for (const start of history) if (start.first <= position) epoch = start.epoch;
-  return epoch;
+function publishersOf(rows: ReplicaRows): PublisherRow[] {
+  const byId = new Map<number, PublisherRow>();
+  for (const { key, value } of rows.publishers) {
+    const [publisherId, reader] = [rowNumber(key), readNumbers(value)];
+    byId.set(publisherId, { publisherId, sequence: reader.number(), position: reader.number() });
+  }
+  for (const row of rows.head.rows.publishers) byId.set(row.publisherId, row);
+  return [...byId.values()];
 }
 
 /** Adds the messages above the watermark, as they were published. */

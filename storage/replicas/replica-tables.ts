@@ -9,12 +9,18 @@ import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import type { Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { Prefix } from '../database/message-keys.ts';
+import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
+import { HEAD_ROWS_VERSION, type HeadRows } from './head-rows.ts';
 import { putNumbers, putOperation, putPages, RangeKind, rowKey } from './replica-rows.ts';
+import type { ReplicaStart } from './replica-start.ts';
 import type { DeliveryCount } from './replica-store.ts';
 
 export class ReplicaTables {
+  private readonly store: Pick<LogStore, 'dataVersion'>;
   private readonly queueId: number;
+  /** The caller of `writeRows` writes them with the head. */
+  readonly headRows: HeadRows;
   /** Live transient messages, and holes. */
   readonly lossy: RangePages;
   readonly wanted: RangePages;
@@ -31,39 +37,40 @@ export class ReplicaTables {
   /** Operations that were written without a sync. */
   private unsynced: Operation[] = [];
 
-  /**
-   * @param operations positions of the operations on disk
-   * @param publisherIds ids of the publishers on disk
-   */
-  constructor(
-    queueId: number,
-    lossy: RangePages,
-    wanted: RangePages,
-    counts: ReadonlyMap<number, number>,
-    operations: readonly number[],
-    publisherIds: Iterable<number>,
-  ) {
+  constructor(store: Pick<LogStore, 'dataVersion'>, queueId: number, start: ReplicaStart) {
+    this.store = store;
     this.queueId = queueId;
-    this.lossy = lossy;
-    this.wanted = wanted;
-    this.deliveries = new Map(counts);
-    this.operationsAt = [...operations];
-    for (const publisherId of publisherIds) this.publisherIds.add(publisherId);
+    this.lossy = start.lossy;
+    this.wanted = start.wanted;
+    this.deliveries = new Map(start.counts);
+    this.operationsAt = [...start.operations];
+    this.headRows = start.headRows;
+    for (const { publisherId } of start.recovered.publishers) this.publisherIds.add(publisherId);
+  }
+
+  private get usesHead(): boolean {
+    return this.store.dataVersion >= HEAD_ROWS_VERSION;
   }
 
   addOperation(operation: Operation): void {
+    if (this.usesHead && this.headRows.addOperation(operation)) return;
     this.operationsAt.push(operation.position);
     this.newOperations.push(operation);
   }
 
   putRow(row: PublisherRow): void {
-    const isThere = row.sequence >= 0;
-    if (isThere) this.publisherIds.add(row.publisherId);
-    else if (!this.publisherIds.delete(row.publisherId)) return;
-    this.changedRows.set(row.publisherId, isThere ? row : null);
+    const { publisherId } = row;
+    if (row.sequence < 0) {
+      this.headRows.dropPublisher(publisherId);
+      if (this.publisherIds.delete(publisherId)) this.changedRows.set(publisherId, null);
+    } else if (!this.headRows.updatePublisher(row)) {
+      this.publisherIds.add(publisherId);
+      if (!(this.usesHead && this.headRows.addPublisher(row))) this.changedRows.set(publisherId, row);
+    }
   }
 
   dropOperations(first: number, last: number): void {
+    this.headRows.dropOperations(first, last);
     if (this.operationsAt.length === 0) return;
     const isKept = (position: number): boolean => position < first || position > last;
     if (this.operationsAt.every(isKept)) return;
@@ -103,6 +110,8 @@ export class ReplicaTables {
 
   private writePublishers(batch: WriteBatch, isSync: boolean): void {
     const { changedRows, unsyncedRows } = this;
+    const evicted = isSync ? this.headRows.evictPublisher() : null;
+    if (evicted !== null) changedRows.set(evicted.publisherId, evicted);
     if (isSync && unsyncedRows.size > 0) {
       for (const [publisherId, row] of unsyncedRows) {
         if (!changedRows.has(publisherId)) changedRows.set(publisherId, row);

@@ -2,6 +2,7 @@
  * The message stores of a simulated node: either replicas in the fast store of the simulator, or everything
  * in the database format of production.
  */
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { PAUSE_MS, type Patience } from '../../../storage/database/commit-gathering.ts';
 import { StallWatch } from '../../../storage/database/stall-watch.ts';
@@ -98,6 +99,7 @@ async function openLevel(process: Process, onFatal: (error: Error) => void): Pro
   };
   const options = { ...DATABASE_OPTIONS, patience };
   const messages = await LevelMessageStore.open(database, turn, events, space, options);
+  messages.dataVersion = FEATURE_LEVEL;
   const replicas = await LevelReplicaStore.open(database, messages, (delayMs, run) => machine.post(delayMs, run));
   return {
     messages,

@@ -344,6 +344,7 @@ test('replicas of known queues stay, and so do those of queues that are declared
 test('a damaged row of a replica is reported at the start', async () => {
   for (const prefix of [Prefix.replica, Prefix.operations, Prefix.publishers]) {
     const disk = await LevelReplicaDisk.open();
+    if (prefix !== Prefix.replica) disk.store.dataVersion = 9; // so that the head does not contain these rows
     disk.log.append(publish(0));
     disk.log.append(settleOf(1, [0, 0]));
     disk.log.commit(0, [{ publisherId: 5, sequence: 5, position: 0 }]);

@@ -3,6 +3,7 @@
  * both kinds of disk.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { entryBytes, writeEntry } from '../../../proto/entry/entry-codec.ts';
 import { Operation } from '../../../proto/entry/operation.ts';
@@ -137,6 +138,7 @@ export class LevelReplicaDisk implements ReplicaDisk {
   ) {
     this.kv = kv;
     this.store = store;
+    store.dataVersion = FEATURE_LEVEL;
     this.replicas = replicas;
     this.events = events;
     this.listener = new ReplicaListener();

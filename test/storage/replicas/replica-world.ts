@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { Operation, OperationKind } from '../../../proto/entry/operation.ts';
+import { HEAD_ROWS_VERSION } from '../../../storage/replicas/head-rows.ts';
 import type { DeliveryCount, ReplicaLog } from '../../../storage/replicas/replica-store.ts';
 import { SimReplicaLog, type SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 import {
@@ -76,6 +77,7 @@ function sorted(counts: readonly DeliveryCount[]): readonly DeliveryCount[] {
 export class ReplicaWorld {
   disk!: LevelReplicaDisk | MemoryReplicaDisk;
   model!: SimReplicaLog;
+  dataVersion = HEAD_ROWS_VERSION;
   private epoch = 1;
   /** The state after each call since the start. The first one is the state that the start found. */
   private states: SimReplicaState[] = [];
@@ -85,6 +87,7 @@ export class ReplicaWorld {
 
   async start(disk: LevelReplicaDisk | MemoryReplicaDisk, state: SimReplicaState): Promise<void> {
     this.disk = disk;
+    if (disk instanceof LevelReplicaDisk) disk.store.dataVersion = this.dataVersion++; // each start may be an upgrade
     this.model = new SimReplicaLog(new ReplicaListener(), state);
     this.states = [this.model.now.copy()];
     this.sure = 0;
@@ -165,7 +168,8 @@ export class ReplicaWorld {
     if (position < 0) return;
     const settles = now.operations.filter((o) => o.kind === OperationKind.settle && o.position <= position);
     const isSynced = settles.some((o) => o.isPersistent);
-    const rows = [{ publisherId: position % 3, sequence: position % 5 === 0 ? -1 : position + 1, position }];
+    const sequence = position % 5 === 0 ? -1 : position + 1;
+    const rows = [position % 3, 10 + (position % 7)].map((publisherId) => ({ publisherId, sequence, position }));
     // Make all these calls in one turn, so that nothing else happens in between.
     this.model.commit(position, rows);
     this.disk.log.commit(position, rows);

@@ -1,0 +1,112 @@
+/**
+ * The short-lived and often changed rows of a replica that its head contains: small settles above the watermark, and a
+ * few publishers. Every commit writes the head anyway, so they need no keys. Whatever does not fit gets its own row.
+ *
+ *   settles      count, then for each: position, is persistent, count of numbers, numbers
+ *   publishers   count, then for each: id, sequence, position. They replace the rows `b` of the same publishers
+ *
+ * A head before data format 10 ends before these lists.
+ */
+import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
+import { Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
+import type { VarintReader, VarintWriter } from '../database/varint.ts';
+
+/** The first data format with rows in heads. Earlier releases would ignore them. */
+export const HEAD_ROWS_VERSION = 10;
+const SETTLES_MAX = 4;
+const NUMBERS_MAX = 16;
+/** Each node is one publisher. */
+const PUBLISHERS_MAX = 5;
+
+export class HeadRows {
+  /** In the order of their positions. */
+  readonly settles: Operation[] = [];
+  readonly publishers: PublisherRow[] = [];
+  /** True if a publisher has found no room. */
+  private isCrowded = false;
+
+  /** Returns false if the operation needs its own row. */
+  addOperation(operation: Operation): boolean {
+    const isSmall = operation.kind === OperationKind.settle && operation.numbers.length <= NUMBERS_MAX;
+    if (!isSmall || this.settles.length >= SETTLES_MAX) return false;
+    this.settles.push(operation);
+    return true;
+  }
+
+  dropOperations(first: number, last: number): void {
+    const { settles } = this;
+    let kept = 0;
+    for (const settle of settles) if (settle.position < first || settle.position > last) settles[kept++] = settle;
+    while (settles.length > kept) settles.pop();
+  }
+
+  /** Returns false if the head does not have this publisher. */
+  updatePublisher(row: PublisherRow): boolean {
+    const index = this.indexOf(row.publisherId);
+    if (index >= 0) this.publishers[index] = row;
+    return index >= 0;
+  }
+
+  /** Returns false if the publisher needs its own row. An idempotency key does, because it never changes. */
+  addPublisher(row: PublisherRow): boolean {
+    if (row.publisherId >= KEYED_ID_MIN) return false;
+    const hasRoom = this.publishers.length < PUBLISHERS_MAX;
+    if (hasRoom) this.publishers.push(row);
+    else this.isCrowded = true;
+    return hasRoom;
+  }
+
+  dropPublisher(publisherId: number): void {
+    const index = this.indexOf(publisherId);
+    if (index >= 0) this.publishers.splice(index, 1);
+  }
+
+  /**
+   * Removes and returns the publisher that has been idle longest, if another one needs room. Call it only in a synced
+   * commit: a power failure could otherwise lose its new row, and keep a later head.
+   */
+  evictPublisher(): PublisherRow | null {
+    const { publishers, isCrowded } = this;
+    this.isCrowded = false;
+    if (!isCrowded || publishers.length < PUBLISHERS_MAX) return null;
+    return publishers.sort((a, b) => b.position - a.position).pop()!;
+  }
+
+  private indexOf(publisherId: number): number {
+    for (let i = 0; i < this.publishers.length; i++) if (this.publishers[i]!.publisherId === publisherId) return i;
+    return -1;
+  }
+
+  write(writer: VarintWriter): void {
+    if (this.settles.length === 0 && this.publishers.length === 0) return;
+    writer.number(this.settles.length);
+    for (const { position, isPersistent, numbers } of this.settles) {
+      writer.number(position);
+      writer.byte(isPersistent ? 1 : 0);
+      writer.number(numbers.length);
+      for (const number of numbers) writer.number(number);
+    }
+    writer.number(this.publishers.length);
+    for (const { publisherId, sequence, position } of this.publishers) {
+      writer.number(publisherId);
+      writer.number(sequence);
+      writer.number(position);
+    }
+  }
+
+  /** Reads the rest of a head. */
+  static read(reader: VarintReader, epochOf: (position: number) => number): HeadRows {
+    const rows = new HeadRows();
+    if (reader.isEnd) return rows;
+    for (let count = reader.number(); count > 0; count--) {
+      const position = reader.number();
+      const isPersistent = reader.byte() === 1;
+      const numbers = Array.from({ length: reader.number() }, () => reader.number());
+      rows.settles.push(Operation.of(OperationKind.settle, epochOf(position), position, isPersistent, numbers));
+    }
+    for (let count = reader.number(); count > 0; count--) {
+      rows.publishers.push({ publisherId: reader.number(), sequence: reader.number(), position: reader.number() });
+    }
+    return rows;
+  }
+}
