@@ -11,12 +11,12 @@
  * Every byte counts as queued until the other end's flow control has accepted it. The stream provides the memory
  * of the messages. While it has none, frames wait here and are later packed together.
  */
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../../proto/base/crc32.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import type { PeerStream } from './stream.ts';
 
-/** A frame up to this size is sent in one message. */
+/** Size of the parts of a large frame. */
 export const MESSAGE_BYTES_MAX = 256 * 1024;
 /** Largest message on the stream, including kind, version, sum and the counters of a part. */
 export const STREAM_MESSAGE_BYTES_MAX = MESSAGE_BYTES_MAX + 64;
@@ -27,6 +27,8 @@ export const MESSAGE_HEADER_BYTES = 6;
 export const PART_HEADER_BYTES = MESSAGE_HEADER_BYTES + 8;
 const PACK_BYTES = 64 * 1024;
 const LENGTH_BYTES = 4;
+/** A frame up to this size is sent in one message. That includes the frames with a full part of a body. */
+export const WHOLE_BYTES_MAX = STREAM_MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES - LENGTH_BYTES;
 
 /** What a node has sent on one channel of all its links. */
 export class SentCounts {
@@ -90,7 +92,7 @@ export class PeerOutbox {
   private nextMessage(): Buffer | null {
     const first = this.frames.peek();
     if (first === null) return null;
-    if (first.length > MESSAGE_BYTES_MAX) return this.nextPart(first);
+    if (first.length > WHOLE_BYTES_MAX) return this.nextPart(first);
     return this.pack(this.countToPack());
   }
 

@@ -54,7 +54,7 @@ test('the frames of a channel arrive once and in order, whatever their sizes', w
   await startNodes(context, a, b);
   a.know(b);
   await untilLinked(a, b);
-  const sizes = [1, 100, 70_000, 5, 262_142, 262_143, 1_000_000, 3, 65_000, 1000, 16 * 1024 * 1024 - 2, 7];
+  const sizes = [1, 100, 70_000, 5, 262_142, 262_196, 262_197, 1_000_000, 3, 65_000, 1000, 16 * 1024 * 1024 - 2, 7];
   for (const channel of [PeerChannel.control, PeerChannel.bulk]) {
     b.received.length = 0;
     const bodies = sizes.map((size, index) => Buffer.alloc(size, index + 1));
