@@ -35,7 +35,8 @@ import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
 import { entryOf, findMessages, removeWithParts, startWithParts } from './log-entries.ts';
 
-/** Bytes to read per wanted message. Limits how many small messages are read unnecessarily. */
+/** Bytes to read per wanted message: the mean size of a body and this much, up to a maximum. The excess is dropped. */
+const READ_BYTES_BESIDE_BODY = 128;
 const READ_BYTES_PER_MESSAGE = 4096;
 
 /** Maximum size of the uncommitted parts of large bodies. Processing this much takes tens of milliseconds. */
@@ -285,7 +286,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       const { item, publisherId, sequence } = next;
       leader.hurry();
       if (this.parts === null && hasParts(item.bodyBytes)) this.parts = new PartEntries(item.message!);
-      const part = this.parts?.next(item.epoch, leader.nextPosition, item.isPersistent) ?? null;
+      const part = this.parts?.next(leader, item.epoch, leader.nextPosition, item.isPersistent) ?? null;
       this.reserved--;
       if (part === null) {
         this.parts = null;
@@ -348,7 +349,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   read(lane: number, from: number, until: number, maxCount: number, maxBytes: number): void {
     if (until > this.leader.nextPosition) this.endDeferring();
-    const bytesMax = Math.min(maxBytes, maxCount * READ_BYTES_PER_MESSAGE);
+    const sums = this.leader.replica.log.lanes().find((one) => one.lane === lane && one.count > 0);
+    const bytes = sums === undefined ? 0 : Math.ceil(sums.bodyBytes / sums.count);
+    const bytesMax = Math.min(maxBytes, maxCount * Math.min(bytes + READ_BYTES_BESIDE_BODY, READ_BYTES_PER_MESSAGE));
     const reading = new LaneReading(this.leader, this.addresses, maxCount, bytesMax, (items, isEnd) => {
       if (!this.isEnded) this.listener?.onRead(lane, items, isEnd);
     });

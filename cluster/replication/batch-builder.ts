@@ -24,6 +24,11 @@ export class BatchBuilder {
 
   /** Returns the place of the next publish's entry in the batch, so that the entry is encoded only once. */
   entryRoom(bytes: number): Buffer {
+    if (bytes > BATCH_BYTES_MAX) {
+      // A part gets a batch of its own size. With other operations, the link would have to split and join its frame.
+      this.close();
+      this.batch = new ByteWriter(PUBLISH_HEAD_BYTES + bytes);
+    }
     const batch = this.open();
     batch.at = batch.reserve(PUBLISH_HEAD_BYTES + bytes); // only enlarges the buffer
     const start = batch.at + PUBLISH_HEAD_BYTES;
@@ -45,8 +50,8 @@ export class BatchBuilder {
     const { batch, replica } = this;
     if (batch === null) return;
     this.batch = null;
-    this.batchBytes = batch.at + 128;
     const count = replica.last - this.batchFirst + 1;
+    if (count > 1 || batch.at <= BATCH_BYTES_MAX) this.batchBytes = batch.at + 128;
     replica.addToTail(this.epoch, this.batchFirst, count, replica.tail.own(batch.finish(), replica.areAllInSync));
   }
 

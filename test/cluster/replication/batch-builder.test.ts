@@ -1,0 +1,23 @@
+/**
+ * The batches that a leader builds for a large body. Each copy of a body costs as much as many small messages.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { WHOLE_BYTES_MAX } from '../../../cluster/drivers/peer/outbox.ts';
+import { PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
+import { encodeBatch } from '../../../proto/peer/replication-frames.ts';
+import { queued } from '../../storage/support.ts';
+import { ScriptedWorld } from './model/scripted-world.ts';
+
+test('a full part is encoded in a batch of its own, which fits into one message of a link', (t) => {
+  const leader = new ScriptedWorld(null).node('a').leader!;
+  t.mock.method(leader.replica.log, 'append', () => {}); // the log of the model knows only its own entries
+  leader.publish(true, 0, 0, Buffer.alloc(500));
+  const parts = new PartEntries(queued(0, { body: Buffer.alloc(256 * 1024, 'body') }).message!);
+  const part = parts.next(leader, leader.epoch, leader.nextPosition, true)!;
+  const batch = leader.replica.tail.at(leader.publish(true, 0, 0, part))!;
+  assert.equal(batch.bytes.buffer, part.buffer);
+  assert.equal(batch.bytes.buffer.byteLength, batch.bytes.length);
+  assert.equal(partBody(batch.operations()[0]!.entry).toString('latin1', 0, 8), 'bodybody');
+  assert.ok(encodeBatch({ queueId: 1, epoch: 1, session: 1 }, 0, 1, 1, 1, batch.bytes).length <= WHOLE_BYTES_MAX);
+});
