@@ -6,7 +6,7 @@
  *
  * Source: crc32 of zlib (IEEE polynomial).
  */
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../proto/base/crc32.ts';
 import { readU32LE, writeU32LE } from '../../proto/base/integers.ts';
 
 /** Version and checksum: the first bytes of every value. The creator of a value must leave them free. */
@@ -15,6 +15,9 @@ export const VALUE_VERSION = 1;
 /** Up to this size, a loop in JavaScript is faster than a view and a call of zlib. */
 const SHORT_BYTES = 64;
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Buffer.of(byte), 0xffffffff));
+const POLYNOMIAL = 0xedb88320 | 0;
+/** At index i: x^(8 * 2^i). */
+const BYTE_SHIFTS = byteShifts();
 
 /** Writes the checksum into a complete value whose version byte is set. */
 export function sealValue(key: Buffer, value: Buffer): void {
@@ -36,4 +39,32 @@ export function shortCrc32(bytes: Buffer, start: number, before: number): number
   let sum = ~before;
   for (let at = start; at < bytes.length; at++) sum = CRC_TABLE[(sum ^ bytes[at]!) & 255]! ^ (sum >>> 8);
   return ~sum >>> 0;
+}
+
+/**
+ * Returns `crc32(value.subarray(VALUE_HEADER_BYTES), before)` for a sealed value, without reading it again. A CRC is
+ * linear: another start value changes the result by the difference times x^(number of bits).
+ */
+export function crc32OfSealed(key: Buffer, value: Buffer, before: number): number {
+  let difference = before ^ shortCrc32(key, 0, value[0]!);
+  for (let bytes = value.length - VALUE_HEADER_BYTES, i = 0; bytes > 0; bytes >>>= 1, i++) {
+    if (bytes & 1) difference = product(difference, BYTE_SHIFTS[i]!);
+  }
+  return (readU32LE(value, 1) ^ difference) >>> 0;
+}
+
+/** Multiplies two polynomials modulo that of the CRC. The highest bit is x^0. */
+function product(a: number, b: number): number {
+  let sum = 0;
+  for (; a !== 0; a <<= 1) {
+    sum ^= b & (a >> 31);
+    b = (b >>> 1) ^ (POLYNOMIAL & -(b & 1));
+  }
+  return sum;
+}
+
+function byteShifts(): Int32Array {
+  const powers = new Int32Array(32).fill(1 << (31 - 8));
+  for (let i = 1; i < powers.length; i++) powers[i] = product(powers[i - 1]!, powers[i - 1]!);
+  return powers;
 }

@@ -12,16 +12,18 @@
 import { randomBytes } from 'node:crypto';
 import { constants, write } from 'node:fs';
 import { type FileHandle, open, truncate } from 'node:fs/promises';
-import { crc32 } from 'node:zlib';
 import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { copyBytes } from '../../proto/base/copy-bytes.ts';
+import { crc32 } from '../../proto/base/crc32.ts';
 import { writeU32BE } from '../../proto/base/integers.ts';
-import { shortCrc32 } from './checksum.ts';
+import { crc32OfSealed, shortCrc32, VALUE_HEADER_BYTES } from './checksum.ts';
 import { CHANGE_HEAD_BYTES, changeEnd, compareKey, JournalIndex, keyEnd } from './journal-index.ts';
 import type { WriteBatch, WriteDone } from './key-value.ts';
 
 export const STAMP_BYTES = 12;
 const FRAME_HEAD_BYTES = STAMP_BYTES + 8;
+/** From this size on, the checksum of a value is reused for that of its frame. */
+const REUSED_BYTES_MIN = 8 * 1024;
 /** A file of at least this size grows to a multiple of it. */
 const GROWTH_BYTES = 64 * 1024;
 
@@ -208,6 +210,8 @@ function writeFrame(out: ByteWriter, stamp: Buffer, batch: WriteBatch): void {
   const start = out.reserve(frameBytes(batch));
   const { bytes } = out;
   let at = start + FRAME_HEAD_BYTES;
+  let sum = shortCrc32(stamp, 0, 0);
+  let summedTo = at;
   for (let i = 0; i < batch.length; i++) {
     const key = batch.keys[i]!;
     const value = batch.values[i]!;
@@ -216,11 +220,14 @@ function writeFrame(out: ByteWriter, stamp: Buffer, batch: WriteBatch): void {
     at = copyBytes(bytes, writeU32BE(bytes, at + 2, value?.length ?? 0), key, 0, key.length);
     if (value === null) continue;
     bytes.set(value, at);
+    if (value.length >= REUSED_BYTES_MIN) {
+      sum = crc32OfSealed(key, value, crc32(bytes.subarray(summedTo, at + VALUE_HEADER_BYTES), sum));
+      summedTo = at + value.length;
+    }
     at += value.length;
   }
-  const changes = bytes.subarray(start + FRAME_HEAD_BYTES, at);
-  const sumAt = writeU32BE(bytes, copyBytes(bytes, start, stamp, 0, STAMP_BYTES), changes.length);
-  writeU32BE(bytes, sumAt, crc32(changes, shortCrc32(stamp, 0, 0)));
+  const sumAt = writeU32BE(bytes, copyBytes(bytes, start, stamp, 0, STAMP_BYTES), at - start - FRAME_HEAD_BYTES);
+  writeU32BE(bytes, sumAt, crc32(bytes.subarray(summedTo, at), sum));
 }
 
 /** Returns the end of the frame at `at`, or -1 if it is incomplete or damaged. */

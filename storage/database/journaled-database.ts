@@ -34,8 +34,12 @@ const STAMP_KEY = Buffer.from([Prefix.info, 3]);
 const NO_VALUE = Buffer.alloc(0);
 /** Maximum number of keys in the journal. Each read compares all of them, and a checkpoint writes them in one turn. */
 const KEYS_MAX = 8192;
-/** After a journal whose records were mostly still live, LevelDB directly gets this many times its size. */
-const BYPASS_FACTOR = 32;
+/**
+ * A journal saves no work if more than this share is live at its checkpoint, because LevelDB writes each byte three times
+ * or more. LevelDB then directly gets the size of one journal, and four times more with each repetition, up to a maximum.
+ */
+const LIVE_SHARE_MAX = 0.7;
+const BYPASS_FACTOR_MAX = 64;
 /** Room for a key in a read of LevelDB. */
 const KEY_BYTES_MAX = 32;
 
@@ -57,6 +61,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   /** False after an unsynced write of LevelDB, which a sync of the journal would not cover. */
   private isLevelSynced = false;
   private bypassBytes = 0;
+  private bypassFactor = 1;
   /** A fault that the next write must report, because LevelDB has to be reopened. */
   private fault: unknown = null;
   private runningReads = 0;
@@ -135,7 +140,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced || this.bypassBytes > 0) return false;
     if (batch.skipsJournal || (!isSync && journal.bytes === 0)) return false;
     const hasRoom = journal.bytes + frameBytes(batch) <= this.bytesMax && journal.keyCount + batch.length <= KEYS_MAX;
-    return hasRoom && batch.bytes <= this.bytesMax / 4;
+    return hasRoom && batch.bytes <= this.bytesMax / 2;
   }
 
   private async writeThrough(batch: WriteBatch, isSync: boolean): Promise<void> {
@@ -157,7 +162,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     const trace = batch === null ? journal.lastTrace : { key: batch.keys[0]!, value: batch.values[0]! };
     checkpoint.add(trace.key, trace.value);
     journal.addChanges(checkpoint, batch?.keys ?? []);
-    if (checkpoint.bytes > this.bytesMax / 2) this.bypassBytes = BYPASS_FACTOR * this.bytesMax;
+    this.planBypass(checkpoint.bytes);
     for (let i = 1; batch !== null && i < batch.length; i++) checkpoint.add(batch.keys[i]!, batch.values[i]!);
     checkpoint.put(STAMP_KEY, Buffer.concat([Buffer.alloc(VALUE_HEADER_BYTES, VALUE_VERSION), stamp]));
     await called((done) => this.level.write(checkpoint, true, done));
@@ -168,15 +173,26 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     this.isLevelSynced = true;
   }
 
-  read(range: KeyRange, done: ReadDone): void {
+  private planBypass(liveBytes: number): void {
+    const { bytes } = this.journal;
+    if (bytes < this.bytesMax / 2) return; // a journal that ended early had no time for deletions
+    if (liveBytes > LIVE_SHARE_MAX * bytes) {
+      this.bypassBytes = this.bypassFactor * this.bytesMax;
+      this.bypassFactor = Math.min(4 * this.bypassFactor, BYPASS_FACTOR_MAX);
+    } else this.bypassFactor = 1;
+  }
+
+  /** @param isRepeated true after a read of LevelDB has found only keys that the journal has deleted */
+  read(range: KeyRange, done: ReadDone, isRepeated = false): void {
     const changes = this.journal.keyCount === 0 ? [] : this.journal.changesIn(range);
     if (changes.length === 0) {
       this.level.read(range, done);
       return;
     }
     this.runningReads++;
-    const countMax = range.countMax + changes.length;
-    const bytesMax = range.bytesMax + changes.length * KEY_BYTES_MAX;
+    // A search for one key mostly finds a live one, and LevelDB would read the value of each further key.
+    const spare = range.countMax === 1 && !isRepeated ? 0 : changes.length;
+    const [countMax, bytesMax] = [range.countMax + spare, range.bytesMax + spare * KEY_BYTES_MAX];
     this.level.read({ ...range, countMax, bytesMax }, (error, stored, isEnd) => {
       this.runningReads--;
       if (error !== null) return done(error, [], false);
@@ -184,7 +200,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
       if (result.pairs.length > 0 || result.isEnd) return done(null, result.pairs, result.isEnd);
       // The journal has deleted everything that was read.
       const { key } = stored.at(-1)!;
-      this.read(range.isReverse ? { ...range, until: key } : { ...range, from: keyAfter(key) }, done);
+      this.read(range.isReverse ? { ...range, until: key } : { ...range, from: keyAfter(key) }, done, true);
     });
   }
 

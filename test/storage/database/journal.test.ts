@@ -12,7 +12,7 @@ import { Database } from '../../../storage/database/database.ts';
 import { JournaledDatabase } from '../../../storage/database/journaled-database.ts';
 import { type KeyRange, type KeyValue, WriteBatch, type WriteDone } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
-import { readAll } from '../../../storage/database/read-all.ts';
+import { firstKey, lastKey, readAll } from '../../../storage/database/read-all.ts';
 import { DATA_DIR_DEFAULTS, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { WrappedDatabase } from '../../support/wrapped-database.ts';
@@ -177,14 +177,56 @@ test('records that are deleted soon do not reach LevelDB', linuxOnly, async (t) 
   assert.deepEqual(Object.keys(await world.contents()), ['m99']);
 });
 
-test('a growing backlog bypasses the journal, which is tried again later', linuxOnly, async (t) => {
+test('a growing backlog bypasses the journal for longer each time', linuxOnly, async (t) => {
   const world = await World.open(t);
   let route = '';
   for (let i = 0; i < 150; i++) {
     await world.write({ [`m${i}`]: '.'.repeat(4000) });
     route += world.kv.isLastWriteJournaled ? 'j' : 'L';
   }
-  assert.match(route, /^Lj{4}L{131,133}j{4}L+$/);
+  assert.match(route, /^Lj{4}L{5,7}j{4}L{17,19}j{4}L{65,68}j{4}L+$/);
+});
+
+test('the journal stays in use while half of its messages are deleted in time', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  let route = '';
+  for (let i = 0; i < 50; i++) {
+    await world.write({ [`m${i}`]: '.'.repeat(1500), [`m${i - 6}`]: null });
+    route += world.kv.isLastWriteJournaled ? 'j' : 'L';
+  }
+  assert.doesNotMatch(route, /LL/);
+});
+
+test(
+  'a frame that reuses the checksums of large values is read after a crash, unless damaged',
+  linuxOnly,
+  async (t) => {
+    const world = await World.open(t, 64 * 1024);
+    const changes = { m1: 'first'.padEnd(9000, '.'), m2: 'small', m3: null, m4: 'last'.padEnd(13_001, '.') };
+    await world.write({ m3: 'begins a generation' });
+    await world.write(changes);
+    assert.ok(world.kv.isLastWriteJournaled);
+    await world.crash().then(() => world.start());
+    assert.deepEqual(await world.contents(), { m1: changes.m1, m2: changes.m2, m4: changes.m4 });
+    await world.crash();
+    world.damage('last');
+    await world.start();
+    assert.deepEqual(await world.contents(), { m3: 'begins a generation' });
+  },
+);
+
+test('the search for one key does not read all those that the journal has deleted', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  const keys = Array.from({ length: 50 }, (_, i) => `m${10 + i}`);
+  await world.write(Object.fromEntries(keys.map((key) => [key, '.'])));
+  await world.write(Object.fromEntries(keys.slice(0, -1).map((key) => [key, null])));
+  const read = t.mock.method(world.level, 'read');
+  assert.equal(String(await lastKey(world.kv, FIRST, LAST)), 'm59');
+  assert.equal(String(await firstKey(world.kv, FIRST, LAST)), 'm59');
+  assert.deepEqual(
+    read.mock.calls.map((call) => call.arguments[0].countMax),
+    [1, 1, 49],
+  );
 });
 
 test('the journal is not used for a large batch, or before LevelDB has synced its own', linuxOnly, async (t) => {
@@ -195,7 +237,7 @@ test('the journal is not used for a large batch, or before LevelDB has synced it
     { bytes: 1, isSync: true, isJournaled: false },
     { bytes: 1, isSync: true, isJournaled: true },
     { bytes: 1, isSync: false, isJournaled: true },
-    { bytes: JOURNAL_BYTES / 4, isSync: true, isJournaled: false },
+    { bytes: JOURNAL_BYTES / 2, isSync: true, isJournaled: false },
   ];
   for (const [index, { bytes, isSync, isJournaled }] of steps.entries()) {
     await world.write({ m: '.'.repeat(bytes) }, isSync);
