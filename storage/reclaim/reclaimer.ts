@@ -5,7 +5,7 @@
  * In: the deletions of chains and sweeps. Once a second, this class checks how much space the deleted key ranges still
  * use, and makes LevelDB rewrite them if that is worthwhile. The threshold is low when little is written. It is high
  * under load, because LevelDB then frees most of the space by itself. A rewrite also copies the live records of a
- * range, so a range waits until half of it was deleted. This class therefore never rewrites more data than was deleted.
+ * range, so a range waits until half of it was deleted.
  *
  * Source: LevelDB db/db_impl.cc (CompactRange, PickLevelForMemTableOutput); decision 0010.
  */
@@ -17,7 +17,13 @@ import { byFirstKey, cutRun, joinRuns, type KeyRun, unusedAfter } from './key-ru
 
 /** The database counts as idle if at most this much is written and deleted between two checks. */
 const IDLE_WRITTEN_BYTES_MAX = 1024 * 1024;
-const IDLE_DELETED_BYTES_MAX = 16 * 1024 * 1024;
+const IDLE_DELETED_BYTES_MAX = 8 * 1024 * 1024;
+/**
+ * Under load, this share of the database must be deleted, but at most these bytes. The deletions of several queues share
+ * a table, so a rewrite also copies the live records between them.
+ */
+const BUSY_DEAD_SHARE = 0.75;
+const BUSY_DEAD_BYTES_MAX = 512 * 1024 * 1024;
 /** Maximum size of one rewrite, which occupies LevelDB's only thread for about 0.1 s. */
 const PIECE_BYTES = 64 * 1024 * 1024;
 /** Maximum size of one forced rewrite (see `compactRest`), about ten LevelDB files. */
@@ -148,6 +154,8 @@ export class Reclaimer implements CommitSource {
     const unflushedMax = isIdle ? 2 * this.writeBufferBytes : 0;
     const unflushed = Math.min(this.db.bytesWritten - this.writtenAtFlush, unflushedMax);
     const total = await this.measure(EVERYTHING.first, EVERYTHING.last);
+    const mayWait = !isIdle && !this.db.isLowOnSpace;
+    if (mayWait) bytesMin = Math.max(bytesMin, Math.min(BUSY_DEAD_SHARE * total, BUSY_DEAD_BYTES_MAX));
     const taken = [...this.spans].filter((span) => span.isThere).map((span) => span.take());
     const runs = this.runs;
     this.runs = [];

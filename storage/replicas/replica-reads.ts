@@ -14,6 +14,7 @@ import { partCount } from '../messages/body-parts.ts';
 import { entryOf } from '../messages/chain-entry.ts';
 import { type ReplicaChain, windowOf } from './replica-chain.ts';
 import { DamagedRecord } from './replica-damage.ts';
+import { lastOf } from './replica-records.ts';
 
 type Reads = Pick<KeyValueDatabase, 'read'>;
 
@@ -53,8 +54,8 @@ async function recordBelow(db: Reads, chain: ReplicaChain, position: number): Pr
 }
 
 /**
- * Reads records in slices, beginning with the one that contains `first`, until `take` returns false. `take` must check
- * them.
+ * Reads records in slices, from the one that contains `first` to the one that contains `last`, until `take` returns
+ * false. `take` must check them.
  *
  * @param slice limits of one slice. The size is approximate
  * @returns whether the end was reached
@@ -62,14 +63,15 @@ async function recordBelow(db: Reads, chain: ReplicaChain, position: number): Pr
 async function eachRecord(
   db: Reads,
   chain: ReplicaChain,
-  first: number,
+  [first, last]: readonly [number, number],
   slice: Pick<KeyRange, 'countMax' | 'bytesMax'>,
   take: (pair: KeyValue) => boolean,
 ): Promise<boolean> {
   const { records } = chain;
   let from = (await lastKey(db, records.key(0), records.key(first + 1))) ?? records.key(first);
+  const until = last < POSITION_MAX ? records.key(last + 1) : records.end();
   for (;;) {
-    const range = { from, until: records.end(), isReverse: false, ...slice };
+    const range = { from, until, isReverse: false, ...slice };
     const { pairs, isEnd } = await readRecords(db, range);
     for (const pair of pairs) if (!take(pair)) return false;
     if (isEnd) return true;
@@ -86,7 +88,7 @@ export async function readWindows(db: Reads, chain: ReplicaChain): Promise<void>
   chain.windowsCutAt = chain.cutAt;
   if (chain.cutAt < Infinity) {
     const pairs: KeyValue[] = [];
-    await eachRecord(db, chain, chain.cutAt + 1, SLICE, (pair) => pairs.push(intact(pair)) > 0);
+    await eachRecord(db, chain, [chain.cutAt + 1, POSITION_MAX], SLICE, (pair) => pairs.push(intact(pair)) > 0);
     for (let i = 0; i < pairs.length; i++) {
       const next = i + 1 < pairs.length ? chain.records.position(pairs[i + 1]!.key) : Infinity;
       chain.windows.push(windowOf(chain, pairs[i]!, next));
@@ -108,18 +110,11 @@ export async function readCollectable(db: Reads, chain: ReplicaChain): Promise<v
   const pairs: KeyValue[] = [];
   let seen = -1;
   let bytes = 0;
-  const isEnd = await eachRecord(db, chain, uncollected.first(0), SLICE, (pair) => {
-    if (chain.records.position(intact(pair).key) > last) {
-      seen = last;
-      return false;
-    }
-    if (bytes > SLICE_BYTES) return false;
-    bytes += pair.value.length;
-    const reader = new RecordReader(pair.value);
-    while (reader.next());
-    seen = reader.position;
+  const isEnd = await eachRecord(db, chain, [uncollected.first(0), last], SLICE, (pair) => {
+    bytes += intact(pair).value.length;
+    seen = lastOf(pair.value);
     pairs.push(pair);
-    return true;
+    return bytes < NEARLY_FULL * SLICE_BYTES || seen < wanted.first(0);
   });
   wanted.remove((isEnd ? writtenLast : seen) + 1, POSITION_MAX);
   chain.windows = pairs.map((pair) => windowOf(chain, pair, chain.records.position(pair.key)));
@@ -223,7 +218,7 @@ async function gather(
   };
   const isLong = lane === null && bytesMax >= SLICE_BYTES;
   const slice = isLong ? LONG_SLICE : { ...SLICE, bytesMax: Math.min(bytesMax, SLICE_BYTES) };
-  await eachRecord(db, chain, first, slice, (pair) => {
+  await eachRecord(db, chain, [first, POSITION_MAX], slice, (pair) => {
     if (!isSealed(pair.key, pair.value)) {
       skipped ??= damageOf(pair);
       return true;
@@ -249,7 +244,7 @@ async function gather(
       }
       found.push({ position, chain, entry, bodyBytes, tail: NO_PARTS });
     }
-    if (isLong && bytes >= NEARLY_FULL * bytesMax) until = known;
+    if (bytesMax >= SLICE_BYTES && bytes >= NEARLY_FULL * bytesMax) until = known;
     return known < until;
   });
   skipTo(until);

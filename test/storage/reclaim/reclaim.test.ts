@@ -137,6 +137,20 @@ test('space is released while messages are consumed, not only at the end', async
   await bench.end();
 });
 
+test('a backlog that is being drained quickly is not rewritten before most of it is gone', async () => {
+  const bench = await Bench.make();
+  const listener = new Listener();
+  const log = bench.store.open(1, 1, listener);
+  const items = await publish(log, listener, 0, MESSAGES);
+  await consume(log, listener, items.slice(0, 0.45 * MESSAGES));
+  await bench.store.reclaimer.look();
+  assert.equal(bench.store.reclaimer.compactions, 0);
+  await consume(log, listener, items.slice(0.45 * MESSAGES, 0.9 * MESSAGES));
+  await bench.store.reclaimer.look();
+  assert.ok(bench.store.reclaimer.compactions > 0);
+  await bench.end();
+});
+
 test('a few old unacknowledged messages do not keep the space of the messages around them', async () => {
   const bench = await Bench.make();
   const listener = new Listener();

@@ -176,3 +176,23 @@ test('database: inserted messages are not reported as written while compactions 
   await disk.written();
   assert.equal(isReported, true);
 });
+
+test('collecting settled messages reads only their records', async (t) => {
+  const before = await LevelReplicaDisk.open();
+  for (let position = 0; position < 2000; position++) {
+    before.log.append(publish(position));
+    if (position % 100 === 99) await before.written();
+  }
+  const disk = await before.crash(false); // it does not remember the contents of the records
+  const read = disk.kv.read.bind(disk.kv);
+  let records = 0;
+  const counted: typeof read = (range, done) =>
+    read(range, (error, pairs, isEnd) => {
+      if (!range.isKeysOnly) records += pairs.length;
+      done(error, pairs, isEnd);
+    });
+  t.mock.method(disk.kv, 'read', counted);
+  disk.log.settle(0, 299);
+  await new Promise<void>((resolve) => disk.log.whenCounted(resolve));
+  assert.deepEqual([records, disk.log.lanes()[0]!.bodyBytes], [3, 17_000]);
+});
