@@ -1,7 +1,8 @@
 /**
  * Splits a byte stream into packets that begin with their size. A subclass knows the format.
  *
- * In: chunks, split anywhere. The parser and its sink take them over, so their buffers must not be reused.
+ * In: chunks, split anywhere. The parser and its sink take them over, so their buffers must not be reused (but
+ * see `pushLent`).
  * Out: calls on the sink, in order. Bytes are copied only if a packet continues in the next chunk.
  *
  *   segment    [......|at ..........)   the bytes being parsed: a chunk, or a completed `gathered`
@@ -17,6 +18,7 @@ export abstract class ChunkParser {
   protected segment = NO_BYTES;
   protected at = 0;
   private gathered = NO_BYTES;
+  private lent: ArrayBufferLike | null = null;
   private gatheredBytes = 0;
   /** Size that `gathered` must reach before parsing can continue. */
   private neededBytes = 0;
@@ -51,6 +53,25 @@ export abstract class ChunkParser {
     this.backlog.push(chunk);
     this.backlogBytes += chunk.length;
     this.run();
+  }
+
+  /** Like `push`, for a chunk that is overwritten after the call. The sink must call `kept` for the bytes that it keeps. */
+  pushLent(chunk: Buffer): void {
+    this.lent = chunk.buffer;
+    try {
+      this.push(chunk);
+      const { segment, at, backlog } = this;
+      if (at < segment.length) this.setSegment(this.kept(segment, at, segment.length));
+      if (backlog.length > 0) backlog.push(this.kept(backlog.pop()!));
+    } finally {
+      this.lent = null;
+    }
+  }
+
+  /** Returns a range of the input that stays valid. It is a copy if the bytes are lent. */
+  kept(bytes: Buffer, start = 0, end = bytes.length): Buffer {
+    const range = bytes.subarray(start, end);
+    return bytes.buffer === this.lent ? Buffer.from(range) : range;
   }
 
   /** Passes on no further packet until `resume`. */

@@ -15,7 +15,7 @@ import { Code, malformed, RESPONSE, StreamError, versionMaxOf } from './frames.t
 const PUBLISH_ENTRIES_MAX = 200_000;
 
 export interface FrameSink {
-  /** Receives the content of a frame. The bytes are never changed, so the sink may keep them. */
+  /** Receives the content of a frame. They may be lent (see `ChunkParser.kept`). */
   onFrame(key: number, version: number, bytes: Buffer, start: number, end: number): void;
 }
 

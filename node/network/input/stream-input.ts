@@ -8,13 +8,15 @@
 import type { ConnectionCounters } from '../../broker/front-end.ts';
 import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
-import { ReadingGate, type ReadingGateOwner } from './reading-gate.ts';
+import { INPUT_BYTES_PER_TURN, ReadingGate, type ReadingGateOwner } from './reading-gate.ts';
 import { type UnfinishedOwner, UnfinishedShare } from './unfinished-contents.ts';
 
 /** A parser that keeps its input while it is stopped. `push` and `resume` throw if the input is invalid or refused. */
 export interface StreamParser {
   readonly bufferedBytes: number;
   push(chunk: Buffer): void;
+  /** See `ChunkParser`. */
+  pushLent?(chunk: Buffer): void;
   stop(): void;
   resume(): void;
 }
@@ -35,6 +37,8 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
   endCause: string | null = null;
   isParsing = true;
   isSocketPaused = false;
+  /** Set it if the parser and its sink accept lent chunks. */
+  isBorrowing = false;
   /** Monotonic time of the last input. */
   receivedAtMs = 0;
   private readonly context: FrontEndContext;
@@ -90,8 +94,16 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
     this.countUnfinished();
   }
 
-  borrow(): boolean {
-    return this.isDiscarding;
+  borrow(chunk: Buffer): boolean {
+    if (this.isDiscarding || !this.isBorrowing || !this.isParsing) return this.isDiscarding;
+    this.owner.counters.receivedBytes += chunk.length;
+    // The first byte begins the turn. The others count afterwards, because a stopped parser would have to copy them.
+    this.gate.count(1);
+    this.parse(chunk, true);
+    if (this.isDiscarding) return true;
+    this.gate.count(chunk.length - 1);
+    if (chunk.length >= INPUT_BYTES_PER_TURN) this.setSocketPaused(true);
+    return true;
   }
 
   onEnd(): void {
@@ -120,10 +132,11 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
   }
 
   /** @param chunk null to continue with the buffered input */
-  private parse(chunk: Buffer | null): void {
+  private parse(chunk: Buffer | null, isLent = false): void {
     this.receivedAtMs = this.context.broker.clock.monotonicMs();
     try {
       if (chunk === null) this.parser.resume();
+      else if (isLent) this.parser.pushLent!(chunk);
       else this.parser.push(chunk);
     } catch (error) {
       // Expected: an invalid packet or a refusal. `fail` rethrows any other error, because that is a bug.

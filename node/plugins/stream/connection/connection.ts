@@ -64,6 +64,7 @@ export class Connection extends StreamConnection implements FrameSink {
     node.broker.connections.add(client);
     // RabbitMQ accepts frames above the negotiated size, and some clients rely on that.
     this.input.parser.frameBytesMax = Math.max(settings.frameMax, node.settings.maxMessageBytes + PUBLISH_FIELDS_BYTES);
+    this.input.isBorrowing = true;
     this.beginRunning(heartbeatMs * SILENT_INTERVALS_MAX);
     if (heartbeatMs > 0) this.heartbeatTimer = this.whenQuiet(heartbeatMs, () => this.sendHeartbeat());
   }
@@ -88,7 +89,7 @@ export class Connection extends StreamConnection implements FrameSink {
         return obstacle === null ? null : this.executeAfter(obstacle, key, version, bytes, start, end);
       }
       if (end - start + 4 > REQUEST_BYTES_MAX) throw tooLarge(end - start + 4, REQUEST_BYTES_MAX);
-      const frame = new FrameReader(bytes, start, end);
+      const frame = new FrameReader(this.input.parser.kept(bytes, start, end), 0, end - start);
       if (key === Key.close) return this.closeOnRequest(frame.u32());
       return client === null ? this.handshake.execute(key, frame) : client.execute(key, frame);
     } catch (error) {
@@ -98,10 +99,12 @@ export class Connection extends StreamConnection implements FrameSink {
   }
 
   private async executeAfter(obstacle: Promise<void>, ...frame: Parameters<FrameSink['onFrame']>): Promise<void> {
-    this.input.setWaitingBytes(frame[4] - frame[3]);
+    const [key, version, bytes, start, end] = frame;
+    const content = this.input.parser.kept(bytes, start, end);
+    this.input.setWaitingBytes(content.length);
     await obstacle;
     this.input.setWaitingBytes(0);
-    if (!this.isEnded) await this.execute(...frame);
+    if (!this.isEnded) await this.execute(key, version, content, 0, content.length);
   }
 
   private async waitFor(work: Promise<void>): Promise<void> {
