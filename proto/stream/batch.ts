@@ -40,11 +40,15 @@ export class BatchBuilder {
   private filter: Buffer = NO_FILTER;
   private records = 0;
 
-  /** @param name the publisher's name for deduplication, or '' */
-  constructor(name: string, filterBytes: number, expectedBytes: number) {
+  /**
+   * @param name the publisher's name for deduplication, or ''
+   * @param room the expected size of the entries, or the memory of a former batch
+   */
+  constructor(name: string, filterBytes: number, room: number | Buffer) {
     this.name = name;
     this.filterBytes = filterBytes;
-    this.data = new ByteWriter(HEAD_ROOM + expectedBytes);
+    this.data = new ByteWriter(typeof room === 'number' ? HEAD_ROOM + room : 0);
+    if (typeof room !== 'number') this.data.bytes = room;
     this.data.reserve(HEAD_ROOM);
     this.ids = name === '' ? null : new ByteWriter();
   }

@@ -178,7 +178,9 @@ export class QueueClient implements LiveQueue {
   }
 
   private isFull(session: QueueLane | null): boolean {
-    return this.isLeaderFull || this.publishes.isFull || session?.isOpen === false;
+    // The limit of `publishes` protects a link. A stream has a higher one, which lets its commits overlap (appender.ts).
+    const isOverLimit = this.publishes.isFull && !(this.isLed && this.definition.type === 'stream');
+    return this.isLeaderFull || isOverLimit || session?.isOpen === false;
   }
 
   private pausePublisher(sink: PublishSink): void {

@@ -34,10 +34,18 @@ interface Waiting {
   readonly tokens: number[];
 }
 
+interface SentBatch extends Waiting {
+  readonly bytes: number;
+  /** The memory of a full batch for a leader on this node, and the epoch of that leader. */
+  readonly lent?: { readonly memory: Buffer; readonly epoch: number };
+}
+
 interface OpenBatch extends Waiting {
   readonly builder: BatchBuilder;
   readonly nestedType: NestedType;
 }
+
+const NOBODY: SentBatch = { sinks: [], tokens: [], bytes: 0 };
 
 export class Appender implements PublishSink, Flushable {
   readonly turnStage = TurnStage.queues;
@@ -46,7 +54,9 @@ export class Appender implements PublishSink, Flushable {
   private readonly turn: TurnQueue;
   /** By the name of the publisher. */
   private readonly open = new Map<string, OpenBatch>();
-  private readonly sent = new Map<number, Waiting & { readonly bytes: number }>();
+  private readonly sent = new Map<number, SentBatch>();
+  /** The memory of full batches that are answered. It is kept only while others are unanswered. */
+  private readonly spare: Buffer[] = [];
   private readonly offsets = new Map<string, bigint | null>();
   private readonly paused = new Set<PublishSink>();
   private lastToken = 0;
@@ -111,7 +121,7 @@ export class Appender implements PublishSink, Flushable {
   }
 
   storeSequence(name: string, id: bigint): void {
-    this.send(carrierOf([offsetsBatch(new Map(), [[name, id]])]), { sinks: [], tokens: [] }, 0);
+    this.send(carrierOf([offsetsBatch(new Map(), [[name, id]])]), NOBODY);
   }
 
   private batchFor(name: string, entries: number): OpenBatch {
@@ -119,8 +129,9 @@ export class Appender implements PublishSink, Flushable {
     let batch = this.open.get(name);
     if (batch === undefined) {
       const expectedBytes = this.open.size === 0 ? Math.min(this.lastBatchBytes, BATCH_BYTES) * 1.5 : 0;
+      const spare = expectedBytes >= BATCH_BYTES ? this.spare.pop() : undefined;
       batch = {
-        builder: new BatchBuilder(name, this.owner.filterBytes, Math.ceil(expectedBytes)),
+        builder: new BatchBuilder(name, this.owner.filterBytes, spare ?? Math.ceil(expectedBytes)),
         nestedType: this.owner.nestedType,
         sinks: [],
         tokens: [],
@@ -167,7 +178,7 @@ export class Appender implements PublishSink, Flushable {
     const carrier = carrierOf([offsetsBatch(this.offsets)]);
     this.offsets.clear();
     this.offsetsToken = this.lastToken + 1;
-    this.send(carrier, { sinks: [], tokens: [] }, 0);
+    this.send(carrier, NOBODY);
   }
 
   private close(name: string, last: Message | null = null): void {
@@ -182,12 +193,16 @@ export class Appender implements PublishSink, Flushable {
       carrier.publisherId = last.publisherId;
       carrier.sequence = last.sequence;
     }
-    this.send(carrier, { sinks, tokens }, bytes);
+    // A link may still refer to a batch after another leader has answered it.
+    const { isLed, definition } = this.owner.upstream;
+    const memory = builder.data.bytes;
+    const isReusable = isLed && memory.length >= BATCH_BYTES && memory.length <= 2 * BATCH_BYTES;
+    this.send(carrier, { sinks, tokens, bytes, ...(isReusable && { lent: { memory, epoch: definition.epoch } }) });
   }
 
-  private send(carrier: Message, { sinks, tokens }: Waiting, bytes: number): void {
+  private send(carrier: Message, batch: SentBatch): void {
     const token = ++this.lastToken;
-    this.sent.set(token, { sinks, tokens, bytes });
+    this.sent.set(token, batch);
     this.isSending = true;
     const outcome = this.failure ?? this.owner.upstream.publish(carrier, this, token);
     if (outcome !== PublishOutcome.pending) this.onPublished(this.owner, token, outcome);
@@ -213,7 +228,10 @@ export class Appender implements PublishSink, Flushable {
     this.sent.delete(token);
     this.bytes -= batch.bytes;
     if (token === this.offsetsToken) this.offsetsToken = 0;
-    const { sinks, tokens } = batch;
+    const { sinks, tokens, lent } = batch;
+    const isBusy = this.sent.size > 0 && outcome === PublishOutcome.accepted;
+    if (isBusy && lent !== undefined && lent.epoch === this.owner.definition.epoch) this.spare.push(lent.memory);
+    else this.spare.length = 0;
     for (let i = 0; i < sinks.length; i++) sinks[i]!.onPublished(this.owner, tokens[i]!, outcome);
     if (this.open.size > 0 || this.offsets.size > 0) this.turn.markDirty(this);
     this.resume();
