@@ -24,6 +24,8 @@ export interface Chunk {
   readonly bytes: Buffer;
   /** The Bloom filter of the filter values; empty if no message has one. */
   readonly filter: Buffer;
+  /** May be called once this chunk and all earlier ones are no longer used. Their memory is then overwritten. */
+  readonly release?: () => void;
 }
 
 export function readChunk(payload: Buffer): Chunk {

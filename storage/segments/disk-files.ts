@@ -7,6 +7,7 @@ import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Done, Files } from './files.ts';
+import { ReadBuffers } from './read-buffers.ts';
 
 /** Maximum number of open files, if the process has enough descriptors. */
 const OPEN_FILES_MAX = 64;
@@ -18,6 +19,7 @@ interface OpenFile {
 
 export class DiskFiles implements Files {
   readonly path: string;
+  readonly buffers = new ReadBuffers();
   /** A write waits for this call, and fails with its error. */
   beforeWrite = async (_name: string, _bytes: number): Promise<void> => {};
   private readonly folder: FileHandle;
@@ -61,7 +63,7 @@ export class DiskFiles implements Files {
 
   read(name: string, at: number, bytes: number, done: (result: Buffer | Error) => void): void {
     const reading = this.use(name, 'r+', async (handle) => {
-      const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(bytes), 0, bytes, at);
+      const { buffer, bytesRead } = await handle.read(this.buffers.take(bytes), 0, bytes, at);
       return buffer.subarray(0, bytesRead);
     });
     reading.then(done, (error: unknown) => done(asError(error)));

@@ -8,12 +8,16 @@
  *   ID-SERIAL.segment   records (record.ts). The serial rises with each new segment of the store
  */
 
+import type { ReadBuffers } from './read-buffers.ts';
+
 export type Done = (error: Error | null) => void;
 
 /** Callbacks never run inside the call. A read returns fewer bytes only at the end of the file. */
 export interface Files {
   /** Names the folder in messages. */
   readonly path: string;
+  /** The source of the memory that `read` returns. */
+  readonly buffers?: ReadBuffers;
   /** Returns the size of each file. It blocks, so it is only for the start. */
   list(): ReadonlyMap<string, number>;
   /** Blocks too. */

@@ -180,6 +180,10 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
       if (!queueIds.has(queueId) && writer.onStored === null) writer.remove();
   }
 
+  recycle(part: Buffer): void {
+    this.files.buffers?.give(part);
+  }
+
   /** True while a write waits for space. */
   get isWaitingForSpace(): boolean {
     return this.stuck.size > 0;
@@ -187,6 +191,7 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
 
   /** Repeats what has waited for space, and saves the states that have waited longest. */
   tick(): void {
+    this.files.buffers?.clear();
     this.reads.retry();
     for (const writer of this.stuck) this.ready.add(writer);
     this.save(SAVES_PER_TICK);

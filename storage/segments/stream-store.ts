@@ -51,6 +51,8 @@ export interface StreamStore {
   keepOnly(queueIds: ReadonlySet<number>): void;
   /** Bytes of all logs that are not synced yet. Publishers are slowed down when this grows. */
   readonly unwrittenBytes: number;
+  /** Allows the reuse of the memory of one read, of which `part` is a view. None of its entries may be used afterwards. */
+  recycle(part: Buffer): void;
   /** Writes pending data and closes the files. No other call may follow. */
   close(): Promise<void>;
 }

@@ -93,7 +93,7 @@ export interface QueueContext {
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes'>;
-  readonly streams: Pick<StreamStore, 'unwrittenBytes'>;
+  readonly streams: Pick<StreamStore, 'unwrittenBytes' | 'recycle'>;
   /** Assigns positions in a replicated queue. If null, the queue does that itself. */
   readonly positions: LogPositions | null;
   readonly deadLetters: DeadLetters;

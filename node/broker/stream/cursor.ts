@@ -137,7 +137,7 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
   }
 
   private fetch(): void {
-    if (this.isFetching || this.position < 0 || this.largeBytes > 0 || this.chunkBytes > this.windowBytes / 2) return;
+    if (this.isFetching || this.position < 0 || this.largeBytes > 0 || this.chunkBytes > this.windowBytes) return;
     this.isFetching = true;
     const { round, position, filter, calls } = this;
     const { clock } = calls.context;
@@ -148,8 +148,16 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
       if (round !== this.round) return;
       this.isFetching = false;
       this.onEnd(fetched);
-      this.onFetched(fetched);
+      this.onFetched(fetched.isExclusive === true ? this.releasable(fetched) : fetched);
     }, this.fail);
+  }
+
+  /** Lets the consumer of the last chunk return the memory of the fetch to the store. */
+  private releasable(fetched: Fetched): Fetched {
+    const last = fetched.chunks.at(-1);
+    if (last === undefined) return fetched;
+    const release = (): void => this.calls.context.streams.recycle(last.bytes);
+    return { ...fetched, chunks: fetched.chunks.with(-1, { ...last, release }) };
   }
 
   private resize(wanted: number): void {

@@ -58,7 +58,13 @@ export interface Answers {
   status: StreamStatus;
   seek: Place & StreamEnd;
   /** The place after the chunks, and the size of each payload in the message, and that of an announced chunk at the place. */
-  fetch: Place & StreamEnd & { readonly sizes: readonly number[]; readonly largeBytes?: number };
+  fetch: Place &
+    StreamEnd & {
+      readonly sizes: readonly number[];
+      readonly largeBytes?: number;
+      /** True if no other fetch has got the memory of these chunks. */
+      readonly isExclusive?: boolean;
+    };
   tracked: { readonly rows: readonly (readonly [name: string, value: string])[] };
   turn: object;
   lease: { readonly isGranted: boolean };
@@ -74,7 +80,12 @@ export function fetchedOf({ answer, message }: { answer: Answers['fetch']; messa
 
 /** Returns the answer to a fetch for which these entries were read, and the payloads of the chunks that it wants. */
 export function selectChunks(
-  { entries, large, place }: Omit<EntriesRead, 'next'> & { readonly place: Place },
+  {
+    entries,
+    large,
+    place,
+    isShared,
+  }: Omit<EntriesRead, 'next'> & { readonly place: Place; readonly isShared: boolean },
   { filter }: Questions['fetch'],
   { nextOffset, lastChunkId }: StreamEnd,
 ): { readonly answer: Answers['fetch']; readonly payloads: readonly Buffer[] } {
@@ -86,7 +97,8 @@ export function selectChunks(
   // A read that begins after the first part of a chunk passes over the others.
   const position = large !== null && largeBytes === 0 ? place.position + 1 : place.position;
   const sizes = payloads.map(({ length }) => length);
-  return { answer: { position, offset: place.offset, nextOffset, lastChunkId, sizes, largeBytes }, payloads };
+  const answer = { position, offset: place.offset, nextOffset, lastChunkId, sizes, largeBytes, isExclusive: !isShared };
+  return { answer, payloads };
 }
 
 export type Topic = keyof Questions;
@@ -105,7 +117,7 @@ export function isUpstream(queue: LiveQueue): queue is Upstream {
 const NO_ADDRESS = new Address('', '');
 const NO_PROPERTIES = Buffer.alloc(2);
 /** More payloads are joined, because each part of a body needs a frame on a link. */
-const PARTS_MAX = 16;
+const PARTS_MAX = 32;
 
 /** Returns a message whose body consists of `parts`. It only carries them to another node. */
 export function carrierOf(parts: readonly Buffer[]): Message {

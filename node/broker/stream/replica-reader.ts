@@ -58,7 +58,8 @@ export class ReplicaReader implements DeadlineItem {
     const newest = isWhole ? large : entries.at(-1);
     if (newest === undefined) return null;
     const place = { position: read.next, offset: newest.head.endOffset };
-    const { answer, payloads } = selectChunks({ entries, large: isWhole ? large : null, place }, question, end);
+    const whole = { entries, large: isWhole ? large : null, place, isShared: false };
+    const { answer, payloads } = selectChunks(whole, question, end);
     return { ...answer, chunks: payloads.map(readChunk) };
   }
 

@@ -58,7 +58,7 @@ const UNREADABLE_OLDEST: Oldest = {
 type LastChunk = Pick<Checkpoint, 'lastChunkId' | 'timestampMs'>;
 const NO_CHUNK: LastChunk = { lastChunkId: -1, timestampMs: 0 };
 
-export type ContentRead = EntriesRead & { readonly place: Place };
+export type ContentRead = EntriesRead & { readonly place: Place; readonly isShared: boolean };
 
 export class StreamContent {
   readonly tracking = new Tracking();
@@ -83,7 +83,7 @@ export class StreamContent {
   private checkpoint = this.snapshot;
   private bytesSinceCheckpoint = 0;
   /** The running reads, which fetches of the same place share. */
-  private readonly reads = new Map<string, Promise<ContentRead>>();
+  private readonly reads = new Map<string, { readonly result: Promise<ContentRead>; isShared: boolean }>();
 
   constructor(writer: LogWriter, name: string, settings: StreamSettings) {
     this.writer = writer;
@@ -274,17 +274,21 @@ export class StreamContent {
   read(position: number, bytesMax: number, chunkBytesMax = Infinity): Promise<ContentRead> {
     const { position: last, nextOffset } = this.committed;
     const key = `${position} ${bytesMax} ${chunkBytesMax}`;
-    const reading =
-      this.reads.get(key) ??
-      this.reader
-        .read(Math.max(position, this.first), last, bytesMax, chunkBytesMax)
-        .then((read) => {
-          const offset = read.next > last ? nextOffset : ((read.large ?? read.entries.at(-1))?.head.endOffset ?? 0);
-          return { ...read, place: { position: Math.min(read.next, last + 1), offset } };
-        })
-        .finally(() => this.reads.delete(key));
+    const running = this.reads.get(key);
+    if (running !== undefined) {
+      running.isShared = true;
+      return running.result;
+    }
+    const result = this.reader
+      .read(Math.max(position, this.first), last, bytesMax, chunkBytesMax)
+      .finally(() => this.reads.delete(key))
+      .then((read): ContentRead => {
+        const offset = read.next > last ? nextOffset : ((read.large ?? read.entries.at(-1))?.head.endOffset ?? 0);
+        return { ...read, place: { position: Math.min(read.next, last + 1), offset }, isShared: reading.isShared };
+      });
+    const reading = { result, isShared: false };
     this.reads.set(key, reading);
-    return reading;
+    return result;
   }
 
   /** Returns the offset of the first chunk with at least this timestamp, or null. A binary search over the positions. */

@@ -44,11 +44,13 @@ class Flight {
   readonly bytes: number;
   readonly controlBytes: number;
   readonly buffers: readonly Buffer[];
+  readonly calls: readonly (() => void)[] | null;
 
-  constructor(bytes: number, controlBytes: number, buffers: readonly Buffer[]) {
+  constructor(bytes: number, controlBytes: number, buffers: readonly Buffer[], calls: Flight['calls']) {
     this.bytes = bytes;
     this.controlBytes = controlBytes;
     this.buffers = buffers;
+    this.calls = calls;
   }
 }
 
@@ -76,6 +78,7 @@ export class Outbox implements Flushable {
   private pieceStart = 0;
   private pieces: Buffer[] = [];
   private used: Buffer[] = [];
+  private calls: (() => void)[] | null = null;
   private pendingBytes = 0;
   private pendingControlBytes = 0;
   private readonly flights = new RingQueue<Flight>();
@@ -140,6 +143,12 @@ export class Outbox implements Flushable {
     for (const buffer of buffers) this.used.push(buffer);
   }
 
+  /** Calls `call` when the output up to the content that was just appended is sent. After `close`, it may not be called. */
+  whenSent(call: () => void): void {
+    this.calls ??= [];
+    this.calls.push(call);
+  }
+
   /** Writes the collected output, unless FLIGHTS_MAX writes are still incomplete. */
   flush(): void {
     if (this.flights.length < FLIGHTS_MAX || this.state !== 'open') this.flushAll();
@@ -158,6 +167,7 @@ export class Outbox implements Flushable {
     this.pieceStart = 0;
     this.pieces = [];
     this.used = [];
+    this.calls = null;
     this.pendingBytes = 0;
     this.pendingControlBytes = 0;
   }
@@ -177,7 +187,7 @@ export class Outbox implements Flushable {
 
   private send(): void {
     this.lastFlushBytes = this.pendingBytes;
-    this.flights.push(new Flight(this.pendingBytes, this.pendingControlBytes, this.used));
+    this.flights.push(new Flight(this.pendingBytes, this.pendingControlBytes, this.used, this.calls));
     this.owner.onSent(this.pendingBytes);
     this.socket.write(this.pieces, this.onWritten);
   }
@@ -193,6 +203,7 @@ export class Outbox implements Flushable {
     const flight = this.flights.shift();
     if (flight === null) return;
     for (const buffer of flight.buffers) this.pool.give(buffer);
+    if (flight.calls !== null) for (const call of flight.calls) call();
     this.unsentBytes -= flight.bytes;
     this.controlBytes -= flight.controlBytes;
     if (this.isFlushDue) this.turn.markDirty(this);

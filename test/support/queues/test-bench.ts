@@ -249,7 +249,7 @@ export class TestBench {
       messageTime: { nowMs: () => this.clock.wallMs() },
       turn: new TurnQueue((run) => this.endOfTurn.push(run)),
       store: this.store,
-      streams: { unwrittenBytes: 0 },
+      streams: { unwrittenBytes: 0, recycle() {} },
       positions: null,
       deadLetters: this.deadLetters,
       owner: this.owner,

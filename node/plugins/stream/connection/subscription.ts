@@ -154,7 +154,7 @@ export class Subscription implements ChunkSink {
     }
   }
 
-  private deliver({ bytes, records, firstOffset }: Chunk): void {
+  private deliver({ bytes, records, firstOffset, release }: Chunk): void {
     const { connection, deliverVersion, channel } = this.client;
     const { outbox } = connection;
     const headBytes = deliverVersion === 1 ? 9 : 17;
@@ -170,6 +170,7 @@ export class Subscription implements ChunkSink {
     }
     outbox.wroteContent(headBytes);
     outbox.appendContent(bytes, 0, bytes.length);
+    if (release !== undefined) outbox.whenSent(release);
     connection.counters.sentFrames++;
     channel.counters.deliverNoAck += records;
     this.consumed += records;

@@ -1,0 +1,67 @@
+/** Publishing and replays reuse their memory, and no client gets bytes that were overwritten. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FrameParser } from '../../../proto/stream/frame-parser.ts';
+import { Code, Key } from '../../../proto/stream/frames.ts';
+import { FREE_BUFFERS_MAX, ReadBuffers } from '../../../storage/segments/read-buffers.ts';
+import { frameOf, publishFrame, RawStreamClient } from './raw-client.ts';
+import { startStreamNode } from './support.ts';
+
+const FRAMES = 240;
+const bodyOf = (offset: number): string => `${offset} `.padEnd(100_000, `${offset}`);
+
+test('a parser keeps nothing of a lent chunk, wherever it is split and whenever it stops', () => {
+  const contents = ['first', 'the second', 'third'];
+  const input = Buffer.concat(contents.map((text) => frameOf(Key.create, [Buffer.from(text)])));
+  for (let split = 0; split <= input.length; split++) {
+    for (const stopAfter of [0, 1, 2, 3]) {
+      const frames: Buffer[] = [];
+      const onFrame = (_key: number, _version: number, bytes: Buffer, start: number, end: number): void => {
+        if (frames.push(parser.kept(bytes, start, end)) === stopAfter) parser.stop();
+      };
+      const parser = new FrameParser({ onFrame }, 100);
+      const shared = Buffer.alloc(input.length);
+      for (const piece of [input.subarray(0, split), input.subarray(split)]) {
+        parser.pushLent(shared.subarray(0, piece.copy(shared)));
+        shared.fill(0);
+      }
+      parser.resume();
+      assert.deepEqual(frames.map(String), contents, `split at ${split}, stop after ${stopAfter}`);
+    }
+  }
+});
+
+test('a buffer is used again once for each return, and only a few are kept', () => {
+  const buffers = new ReadBuffers();
+  const take = (): Buffer[] => Array.from({ length: 2 * FREE_BUFFERS_MAX }, () => buffers.take(300_000));
+  const first = take();
+  const foreign = Buffer.alloc(400_000);
+  for (const part of [...first, ...first, foreign]) buffers.give(part.subarray(5, 9));
+  const second = new Set(take().map(({ buffer }) => buffer));
+  assert.equal(second.size, 2 * FREE_BUFFERS_MAX);
+  assert.equal(first.filter(({ buffer }) => second.has(buffer)).length, FREE_BUFFERS_MAX);
+  assert.ok(!second.has(foreign.buffer));
+});
+
+test('a replay reuses the memory of its reads, but not what a slow consumer has yet to receive', async (t) => {
+  const { port } = await startStreamNode(t);
+  const [fast, slow] = [await RawStreamClient.connect(port), await RawStreamClient.connect(port)];
+  await fast.createWithPublisher('s');
+  for (let i = 0; i < FRAMES; i++) fast.socket.write(publishFrame(0, i, [bodyOf(i)]));
+  await fast.confirms(FRAMES);
+  const read = async (client: RawStreamClient): Promise<void> => {
+    for (let offset = 0; offset < FRAMES; ) {
+      for (const body of (await client.delivery()).bodies) assert.ok(body === bodyOf(offset++), `offset ${offset - 1}`);
+    }
+  };
+  const taken = t.mock.method(ReadBuffers.prototype, 'take');
+  // Both begin together, so that they share reads.
+  const codes = await Promise.all([slow, fast].map((client) => client.subscribe(0, 's', undefined, FRAMES)));
+  assert.deepEqual(codes, [Code.ok, Code.ok]);
+  slow.socket.pause();
+  await read(fast);
+  slow.socket.resume();
+  await read(slow);
+  const large = taken.mock.calls.map(({ result }) => result!).filter(({ length }) => length > 500_000);
+  assert.ok(new Set(large.map(({ buffer }) => buffer)).size < large.length);
+});
