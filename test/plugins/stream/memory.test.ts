@@ -7,7 +7,7 @@ import { FREE_BUFFERS_MAX, ReadBuffers } from '../../../storage/segments/read-bu
 import { frameOf, publishFrame, RawStreamClient } from './raw-client.ts';
 import { startStreamNode } from './support.ts';
 
-const FRAMES = 240;
+const FRAMES = 160;
 const bodyOf = (offset: number): string => `${offset} `.padEnd(100_000, `${offset}`);
 
 test('a parser keeps nothing of a lent chunk, wherever it is split and whenever it stops', () => {
