@@ -77,6 +77,20 @@ test('a borrowed buffer returns to the pool only after the output of its turn is
   assert.equal(pool.take(PART_BUFFER_BYTES), part);
 });
 
+test('the owner of content learns once that it is written, and not before', () => {
+  const { turns, socket, outbox } = outboxWith();
+  let calls = 0;
+  socket.isRead = false;
+  outbox.appendContent(Buffer.alloc(BORROWED_PIECE_BYTES_MIN), 0, BORROWED_PIECE_BYTES_MIN);
+  outbox.whenSent(() => calls++);
+  turns.endAll();
+  outbox.append(Buffer.from('next'));
+  turns.endAll();
+  assert.equal(calls, 0);
+  socket.drain();
+  assert.equal(calls, 1);
+});
+
 test('the pool drops parts that were unused for a while', () => {
   const timers = new FakeTimers();
   const pool = new BufferPool(timers);

@@ -43,7 +43,7 @@ test('a buffer is used again once for each return, and only a few are kept', () 
   assert.ok(!second.has(foreign.buffer));
 });
 
-test('a replay reuses the memory of its reads, but not what a slow consumer has yet to receive', async (t) => {
+test('replays reuse the memory of their reads, and a fast and a slow consumer get every byte', async (t) => {
   const { port } = await startStreamNode(t);
   const [fast, slow] = [await RawStreamClient.connect(port), await RawStreamClient.connect(port)];
   await fast.createWithPublisher('s');
