@@ -243,6 +243,20 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
     by: { lives: 'deferrals' },
   },
   {
+    name: 'confirmed transient messages enter the log before the queue gets a follower (decision 0040)',
+    file: 'cluster/replicas/queue-copy.js',
+    from: 'this.commits?.writeKept?.();',
+    to: '',
+    by: { test: 'cluster/replicas/deferred-publishes.test.js' },
+  },
+  {
+    name: 'skipped positions leave no gap above the watermark on disk (decision 0040)',
+    file: REPLICA,
+    from: 'this.applyUpTo(this.skipped);',
+    to: '',
+    by: { test: 'cluster/replicas/deferred-publishes.test.js' },
+  },
+  {
     name: 'a sick follower leaves only in favour of healthier members (rule 48)',
     file: IN_SYNC,
     from: 'nodes.severityOf(other.nodeId) < severity',
