@@ -2,7 +2,8 @@
  * Connects this node's clients to the replicated queues that it leads itself. The requests are the same as on a link,
  * but they are direct calls. The leader can therefore change without the clients noticing.
  *
- * Publishes are answered at the end of the turn, because a publisher expects no answer inside its call.
+ * Publishes are answered at the end of the turn, because a publisher expects no answer inside its call. Only
+ * `publishHere` returns one.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -16,21 +17,38 @@ import type {
   QueueRequestHandler,
   SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
+import { PublishOutcome } from '../queue/queue.ts';
 import type { QueueAnswers, QueueLane, QueueRequests, QueueSession } from './queue-session.ts';
 
 export class Loopback implements QueueSession, QueueLane {
   readonly requests: QueueRequests;
-  readonly answers: QueueAnswers;
+  readonly answers: LoopbackAnswers;
   readonly isOpen = true;
+  private readonly queues: QueueRequestHandler;
 
   /** @param queues receives the requests. @param clients receives the answers */
   constructor(turn: TurnQueue, queues: QueueRequestHandler, clients: QueueAnswerHandler) {
+    this.queues = queues;
     this.requests = new LoopbackRequests(queues);
     this.answers = new LoopbackAnswers(turn, clients);
   }
 
   laneOf(): QueueLane {
     return this;
+  }
+
+  publishHere(queueId: number, sequence: number, message: Message): boolean {
+    const { answers } = this;
+    const isNested = answers.calledSequence !== 0; // as for a dead letter
+    if (!isNested) {
+      answers.calledQueueId = queueId;
+      answers.calledSequence = sequence;
+      answers.isCallAccepted = false;
+    }
+    this.queues.onPublish(queueId, sequence, false, message);
+    if (isNested) return false;
+    answers.calledSequence = 0;
+    return answers.isCallAccepted;
   }
 }
 
@@ -115,6 +133,10 @@ interface PublishedRun {
 class LoopbackAnswers implements QueueAnswers, Flushable {
   readonly turnStage = TurnStage.stores; // the answers run before the confirms of the same turn
   isDirty = false;
+  /** The running call of `publishHere`. Its sequence is 0 if there is none. */
+  calledQueueId = 0;
+  calledSequence = 0;
+  isCallAccepted = false;
   private readonly turn: TurnQueue;
   private readonly clients: QueueAnswerHandler;
   private publishedRuns: PublishedRun[] = [];
@@ -125,6 +147,10 @@ class LoopbackAnswers implements QueueAnswers, Flushable {
   }
 
   published(queueId: number, outcome: number, sequence: number): void {
+    if (sequence === this.calledSequence && queueId === this.calledQueueId && outcome === PublishOutcome.accepted) {
+      this.isCallAccepted = true;
+      return;
+    }
     const last = this.publishedRuns.at(-1);
     if (last !== undefined && last.queueId === queueId && last.outcome === outcome) {
       if (last.first + last.count === sequence) {

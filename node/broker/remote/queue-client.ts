@@ -168,9 +168,9 @@ export class QueueClient implements LiveQueue {
     if (this.isDeleted) return PublishOutcome.gone;
     if (this.isAway) return PublishOutcome.unavailable;
     const session = this.laneFor(message.bodyBytes);
-    this.publishes.add(message, sink, token, session?.requests ?? null);
+    const isAccepted = this.publishes.add(message, sink, token, session);
     if (this.isFull(session)) this.pausePublisher(sink);
-    return PublishOutcome.pending;
+    return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
   }
 
   hurry(): void {

@@ -1,4 +1,5 @@
 /** The connection between a node with clients and a node that leads queues: a PeerSession or a Loopback. */
+import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
 
 /** The requests that the clients' node sends. */
@@ -33,6 +34,11 @@ export interface QueueLane {
   readonly answers: QueueAnswers;
   /** False while the lane is full. Send no more messages until the session reports room. */
   readonly isOpen: boolean;
+  /**
+   * Like `requests.publish`, on the lane to this node itself.
+   * @returns true if the queue has accepted the message inside the call. No answer follows then
+   */
+  publishHere?(queueId: number, sequence: number, message: Message): boolean;
 }
 
 /** Used instead of a queue id for records about the whole node. */

@@ -8,7 +8,7 @@
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { PublishOutcome, PublishSink, Queue } from '../queue/queue.ts';
-import type { QueueRequests } from './queue-session.ts';
+import type { QueueLane, QueueRequests } from './queue-session.ts';
 
 /**
  * Publishers are paused when the unanswered publishes exceed one of these limits. The limits are low because the acks
@@ -73,15 +73,23 @@ export class RemotePublishes {
     return this.nextSequence - this.firstSequence;
   }
 
-  /** Keeps and sends a publish. @param writer null while there is no link */
-  add(message: Message, sink: PublishSink, token: number, writer: QueueRequests | null): void {
+  /**
+   * Keeps and sends a publish.
+   * @param lane null while there is no link
+   * @returns true if a queue of this node has accepted the message at once. The sink is not called then
+   */
+  add(message: Message, sink: PublishSink, token: number, lane: QueueLane | null): boolean {
     if (this.span > this.slots.mask) this.grow();
     const sequence = this.nextSequence++;
     message.lentParts = NO_PARTS; // keep its buffers out of the pool: the message may be sent again after its delivery
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
-    if (writer === null) message.own();
-    else writer.publish(this.queue.id, sequence, false, unplaced(message, message.isRepeated), message);
+    const { id } = this.queue;
+    if (lane === null) message.own();
+    else if (lane.publishHere === undefined) {
+      lane.requests.publish(id, sequence, false, unplaced(message, message.isRepeated), message);
+    } else if (lane.publishHere(id, sequence, message)) return this.forget(sequence);
+    return false;
   }
 
   /** Passes on the leader's answer to `count` publishes, except for those that were already answered. */
@@ -110,17 +118,23 @@ export class RemotePublishes {
   }
 
   private tell(sequence: number, outcome: PublishOutcome): void {
+    const { mask, sinks, tokens } = this.slots;
+    const sink = sinks[sequence & mask];
+    if (this.forget(sequence)) sink!.onPublished(this.queue, tokens[sequence & mask]!, outcome);
+  }
+
+  /** Returns false if the publish was already answered. */
+  private forget(sequence: number): boolean {
     const message = this.unanswered(sequence);
-    if (message === null) return;
-    const { mask, messages, sinks, tokens } = this.slots;
+    if (message === null) return false;
+    const { mask, messages, sinks } = this.slots;
     const slot = sequence & mask;
-    const sink = sinks[slot]!;
     messages[slot] = null;
     sinks[slot] = null;
     this.bytes -= message.memoryBytes;
     while (this.span > 0 && messages[this.firstSequence & mask] === null) this.firstSequence++;
     if (this.span === 0 && mask >= SLOTS_KEPT_WHEN_EMPTY) this.slots = NO_SLOTS;
-    sink.onPublished(this.queue, tokens[slot]!, outcome);
+    return true;
   }
 
   private grow(): void {
