@@ -22,10 +22,11 @@ import { Health, type HealthLimits } from './health.ts';
 import { Liveness } from './liveness.ts';
 import { MembershipDriver } from './membership-driver.ts';
 import { MetadataDriver, TICK_MS } from './metadata-driver.ts';
-import type { MetadataDriverEvents, Timers } from './metadata-driver-options.ts';
+import type { MetadataDriverEvents } from './metadata-driver-options.ts';
 import { MissingVoters, type VotersEvents } from './missing-voters.ts';
 import type { Founding } from './registration.ts';
 import { StartRefused } from './start-refused.ts';
+import type { Timers } from './timers.ts';
 
 export interface ClusterMemberEvents extends Pick<MetadataDriverEvents, 'onFatal' | 'onLeader' | 'log'>, VotersEvents {
   /** Called every few seconds while the node has no cluster, with the reason. */

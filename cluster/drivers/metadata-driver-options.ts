@@ -6,11 +6,7 @@ import type { PeerNetwork } from '../peer-network.ts';
 import type { RaftLogLine } from '../raft/port-logger.ts';
 import type { RaftMessage } from '../raft/raft-group-api.ts';
 import type { Founding } from './registration.ts';
-
-export interface Timers {
-  /** Calls `run` every `intervalMs` until the returned function is called. */
-  every(intervalMs: number, run: () => void): () => void;
-}
+import type { Timers } from './timers.ts';
 
 export interface MetadataDriverEvents {
   /** Called when the node must stop, at most once. */

@@ -33,7 +33,6 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
-import type { Timers } from './metadata-driver-options.ts';
 import { addressText, type PeerAddress } from './peer/address.ts';
 import { Adoption } from './peer/adoption.ts';
 import { type OwnNode, PeerConnections } from './peer/connections.ts';
@@ -45,6 +44,7 @@ import type { LinkEnd, LinkHost, PeerLink } from './peer/peer-link.ts';
 import type { PeerLog } from './peer/refusal-log.ts';
 import { isQuiet } from './peer/refusals.ts';
 import type { PeerTls } from './peer/tls.ts';
+import type { Timers } from './timers.ts';
 
 export interface PeerLinksOptions {
   readonly node: OwnNode;

@@ -12,7 +12,7 @@
  * (`delivery.ts`).
  */
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { Timers } from '../metadata-driver-options.ts';
+import type { Timers } from '../timers.ts';
 import type { OwnPauses } from './own-pauses.ts';
 import type { PeerLink } from './peer-link.ts';
 
