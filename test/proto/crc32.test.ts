@@ -29,7 +29,7 @@ test('zlib checks only the remainder of a large input, and all of it without Web
     const { crc32 } = await import('${new URL('../../proto/base/crc32.js', import.meta.url)}');
     const bytes = Buffer.alloc(96_000, 'warren');
     process.stdout.write([crc32(bytes, 7) === slow(bytes, 7), checked].join());`;
-  const run = (...flags: string[]): string =>
-    execFileSync(process.execPath, [...flags, '--input-type=module', '--eval', program], { encoding: 'utf8' });
-  assert.deepEqual([run(), run('--no-expose-wasm')], ['true,4800', 'true,96000']);
+  const run = (first: string): string =>
+    execFileSync(process.execPath, ['--input-type=module', '--eval', first + program], { encoding: 'utf8' });
+  assert.deepEqual([run(''), run('delete globalThis.WebAssembly;')], ['true,4800', 'true,96000']);
 });

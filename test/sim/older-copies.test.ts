@@ -307,6 +307,7 @@ test('a node does not serve with a disk copy from before it joined the cluster',
 test('a node with a disk copy from before it joined exits as soon as a majority of the cluster is running', () => {
   const { world, nodes } = joinedLater(1);
   const [a, b, c] = nodes;
+  world.run(1000); // a and b are a majority after a crash only when their disks know that both vote
   for (const node of [a, b]) node.kill();
   world.start(c, nodes);
   world.runUntil(() => world.partOf(c)?.isServing === true, 5000, 'serving while the other nodes are down');
