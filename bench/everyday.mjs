@@ -1,6 +1,6 @@
 // Measures workloads that are shaped like those of applications, on three nodes: `node bench/everyday.mjs`, after
 // `npm run build`. Clients and the leaders of the queues are spread over the nodes. The brokers take turns, and the table
-// has medians. With --counts, it prints what a message causes in Warren instead, which does not depend on the machine's speed.
+// has medians. With --counts, it prints what a message causes in Warren instead. The more messages share a batch, the less that is.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
