@@ -10,7 +10,7 @@
 /** Maximum time for which something is held. */
 export const HELD_MS_MAX = 25;
 /** Time for which a busy queue waits for its own next batch. */
-export const OWN_BATCH_MS = 20;
+const OWN_BATCH_MS = 20;
 /** A queue is busy if its last two batches with messages were at most this far apart. */
 const BUSY_MS = 40;
 

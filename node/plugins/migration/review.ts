@@ -22,7 +22,7 @@ export function findingOf(kind: Finding['kind'], names: readonly string[], text:
 }
 
 /** Returns the value of an argument or of the policy. */
-export function settingOf(queue: SourceQueue, key: string): unknown {
+function settingOf(queue: SourceQueue, key: string): unknown {
   return queue.arguments?.[`x-${key}`] ?? queue.effective_policy_definition?.[key];
 }
 
