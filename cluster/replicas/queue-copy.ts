@@ -220,7 +220,7 @@ export class QueueCopy implements LeaderOutput {
     this.gathering.onSent(this.replica.last);
   }
 
-  /** Makes the next `flush` send what was held. */
+  /** Makes the next `flush` send the held settles and the watermark. */
   sendHeld(): void {
     this.gathering.hurry();
   }

@@ -39,7 +39,7 @@ export interface OpenAccess {
   readonly backends: ReadonlyMap<string, Backend>;
   /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
   forProtocol(protocol: string): Access;
-  /** Returns the current rights of the user who has set a parameter. */
+  /** Returns the current rights of a parameter's author. */
   logInAuthor(author: Author): Promise<AuthResult>;
   /** Drops all cached answers of other servers, and waits for the listeners of `onRevoked`. */
   revoke(user: string): Promise<void>;

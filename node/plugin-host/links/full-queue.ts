@@ -42,7 +42,7 @@ export class FullQueue {
     for (let waitedMs = 0; ; waitedMs += COUNT_EVERY_MS) {
       const count = await this.broker.call('queue.declare', { queue: this.queue, passive: true }).then(
         ({ messageCount }) => messageCount,
-        () => 0, // the next publish shows what is wrong
+        () => 0, // the next publish reports the fault
       );
       this.fullCount ??= count;
       this.isOver ||= 2 * count <= this.fullCount || count > this.fullCount || waitedMs >= PATIENCE_MS;

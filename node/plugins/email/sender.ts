@@ -22,7 +22,7 @@ const STALLED_MS = 30_000;
 const MAIL_PAUSE_MS = { first: 1000, max: 300_000 };
 const RELAY_PAUSE_MS = { first: 250, max: 30_000 };
 
-/** What is known about a mail that was deferred. */
+/** The earlier attempts to send a deferred mail. */
 interface History {
   readonly deferrals: number;
   /** The time of the first of its consecutive temporary refusals. */

@@ -88,15 +88,15 @@ export class Copy {
     const { node } = this;
     const { puts, removals } = await this.plan();
     await Promise.all(this.commandsFor(removals).map((command) => propose(node.metadata, command)));
-    // The last binding takes its auto-delete exchange with it, so what is missing is known only now.
+    // Deleting a binding can also delete its auto-delete exchange, so compare again.
     const missing = removals.length === 0 ? puts : (await this.plan()).puts;
     await node.operations.definitions.import(JSON.stringify(documentOf(missing)), { skipsUnsupported: true });
     await this.store(agreedBetween(this.old, this.onWarren(), this.agreed()));
   }
 
   /**
-   * Copies what was changed on Warren in these virtual hosts, and the users that have permissions there. The old broker
-   * keeps its queues, exchanges and users, and never gets the user `guest`.
+   * Copies Warren's changes in these virtual hosts to the old broker, with the users of these virtual hosts except `guest`.
+   * It deletes no queue, exchange or user there.
    */
   async toSource(source: Source, vhosts: ReadonlySet<string>, hasMirrors = true): Promise<void> {
     const here = this.onWarren();

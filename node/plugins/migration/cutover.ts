@@ -237,7 +237,7 @@ export class Cutover {
     await backlogs.move(destinationOf, onCounts);
   }
 
-  /** Closes what is left after a while: a direct client, or one that a node without a majority still relays. */
+  /** Waits until the old broker has no clients. Unless the cutover is forced, it closes those that stay too long. */
   private async untilSourceIsUnused(): Promise<void> {
     const { source, task } = this;
     const isUnused = async () => (await source.tracked(task.vhost)).length === 0;

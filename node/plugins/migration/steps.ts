@@ -263,7 +263,7 @@ export class Steps {
     return (stored(this.node.metadata.view, 'wish', vhost)?.side ?? 'source') !== side;
   }
 
-  /** When the bridges of an older migration have nothing left, the tasks of a cutover take what was in flight. */
+  /** Replaces the bridges of an older migration with cutover tasks. Returns the remaining clients and messages if it cannot. */
   private async takeOverBridges({ side, isForced }: EndRequest, source: Source, access: Access, ender: Ender) {
     const { node } = this;
     const bridging = stored(node.metadata.view, 'state')!;

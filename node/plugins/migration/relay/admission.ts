@@ -253,7 +253,7 @@ export class Admission implements Relay {
     return limits !== null;
   }
 
-  /** The old broker shows its limits only after a login. It gets no password of a user who has no business there. */
+  /** Logs in to learn the old broker's limits. It sends the password only if the user may enter the vhost. */
   private async learnOffer(targets: Targets, credentials: Credentials, login: AcceptedLogin, vhost: string) {
     const { clock } = this.node;
     if (clock.monotonicMs() < this.offersPausedUntilMs || (await this.vhostProblem(login, vhost)) !== null) return;

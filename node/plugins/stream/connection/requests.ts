@@ -1,7 +1,7 @@
 /**
  * The requests that a client can send after Open, each with its permission and response. The permissions are RabbitMQ's:
  * `configure` to create and delete, `write` to publish, `read` for the content of a stream. Unlike RabbitMQ 4.2, the
- * topology is shown only to a user who has a use for it.
+ * requests about the topology also need a permission.
  */
 import { unknownFrame } from '../../../../proto/stream/frame-parser.ts';
 import {
