@@ -35,6 +35,7 @@ const FEATURES = {
   large_message_lane: { level: 3, description: 'Large messages between nodes do not delay those of other queues' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },
+  node_zones: { level: 11, description: 'Replicas are spread over the zones of the nodes' },
   parameter_authors: { level: 10, description: 'Shovels and federation links record the backend of their author' },
   plugin_exchanges: { level: 4, description: 'Exchange types of plugins, and a stored order of their bindings' },
   plugin_tasks: { level: 5, description: 'Tasks of plugins, and exchanges that store messages' },
