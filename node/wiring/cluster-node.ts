@@ -27,6 +27,7 @@ import { warnAboutSickness } from '../alarms/sickness-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { referencedTimers, systemRepeater } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
+import { SystemTimers } from '../base/timers.ts';
 import { type ClusterSettings, mergeAddresses } from '../discovery/cluster-settings.ts';
 import { DnsSearch, systemResolver } from '../discovery/dns-search.ts';
 import { type PeerSearch, repeatSearch } from '../discovery/peer-search.ts';
@@ -168,7 +169,8 @@ export class ClusterNode {
       },
     });
     const { metadata, health } = member;
-    warnAboutSickness(health, warnings, (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId);
+    const nameOf = (nodeId: string): string => metadata.view.get('nodes', nodeId)?.name ?? nodeId;
+    warnAboutSickness(health, warnings, new SystemTimers(), nameOf);
     links.subscribe(
       new PortWatch({
         addressOf: (nodeId) => links.addressOf(nodeId),
