@@ -209,6 +209,16 @@ test('a request is repeated if its queue has moved, and fails with NOT_FOUND if 
   assert.equal((await client.one('channel.close')).replyText, "NOT_FOUND - no queue 'q' in vhost '/'");
 });
 
+test('a repeated deletion spares a new queue with the same name', async () => {
+  const client = await openClient();
+  client.session.queue('q').replies.remove = { type: 'moved' };
+  const successor = client.session.queue('declared again');
+  client.session.moved = successor;
+  client.send(1, { name: 'queue.delete', queue: 'q', ifUnused: false, ifEmpty: false, noWait: false });
+  assert.equal((await client.one('queue.delete-ok')).messageCount, 0);
+  assert.deepEqual(successor.calls, []);
+});
+
 test('a queue that never stops moving is reported as unavailable after a bounded time', async () => {
   const client = await openClient();
   const queue = client.session.queue('q');

@@ -27,18 +27,18 @@ export class QueueOperations {
   /** Removes the ready messages and returns their number. */
   async purge(vhost: string, name: string): Promise<number> {
     const reply = await this.ask(vhost, name, 'not_found', (queue, sink) => queue.purge(sink, 0));
+    if (reply.type === 'gone') throw new AdminRefusal('no-queue', 'not_found');
     return reply.type === 'purged' ? reply.count : 0;
   }
 
-  /** Returns the number of ready messages, or null if it is unknown because the queue was down. */
+  /** Returns the number of ready messages, or null if the queue was down or its leader's answer was lost. */
   async delete(
     vhost: string,
     name: string,
     conditions: { readonly ifEmpty: boolean; readonly ifUnused: boolean },
   ): Promise<number | null> {
     const reply = await this.ask(vhost, name, 'Queue not found', (queue, sink) => queue.remove(conditions, sink, 0));
-    if (reply.type !== 'removed') return 0;
-    return reply.isCountUnknown === true ? null : reply.count;
+    return reply.type === 'removed' && reply.isCountUnknown !== true ? reply.count : null;
   }
 
   /** Returns the result of a call of a stream. @throws AdminRefusal no-queue, invalid, unavailable */
@@ -54,22 +54,26 @@ export class QueueOperations {
     }
   }
 
-  /** Calls the queue, and repeats the call if the leader has moved. */
+  /**
+   * Calls the queue, and repeats the call if the leader has moved. Returns `gone` if the queue has ended meanwhile,
+   * which may be the effect of the first call. A new queue with the same name is not called.
+   */
   private async ask(
     vhost: string,
     name: string,
     missing: string,
     put: (queue: Queue, sink: QueueReplySink) => void,
   ): Promise<QueueReply> {
+    const first = this.queues.find(vhost, name);
+    if (first === null) throw new AdminRefusal('no-queue', missing);
     for (let attempt = 0; attempt < MOVED_RETRIES_MAX; attempt++) {
       const queue = this.queues.find(vhost, name);
-      if (queue === null) throw new AdminRefusal('no-queue', missing);
+      if (queue === null || queue.id !== first.id) return { type: 'gone' };
       const answer = replyTo((sink) => put(queue, sink));
       const reply = await within(ANSWER_MS_MAX, answer);
       if (reply === null) {
         throw new AdminRefusal('unavailable', `the leader of queue '${name}' did not answer in ${ANSWER_MS_MAX} ms`);
       }
-      if (reply.type === 'gone') throw new AdminRefusal('no-queue', missing);
       if (reply.type === 'refused') throw refusalOf(reply.refusal);
       if (reply.type !== 'moved') return reply;
       await new Promise((resolve) => setTimeout(resolve, MOVED_RETRY_MS));

@@ -34,7 +34,7 @@ export class UserDeclarations {
     await this.inSession((session) => session.declareQueue({ ...queue, isPassive: false, isExclusive: false }), node);
   }
 
-  /** Returns the number of ready messages, or null if the queue was down. */
+  /** Returns the number of ready messages, or null if it is unknown. */
   async deleteQueue(
     name: string,
     conditions: { readonly ifEmpty: boolean; readonly ifUnused: boolean },

@@ -75,7 +75,7 @@ export const changeCommands: readonly CliCommand[] = [
       const reply = await link.call('DeleteQueue', { vhost: options.vhost, name: args[0], ...options.own });
       const count = numberOf(reply, 'count');
       const messages = flagOf(reply, 'isCountUnknown')
-        ? 'an unknown number of messages, because it was down'
+        ? 'an unknown number of messages, because its leader was down or has changed'
         : `${count} ready message${count === 1 ? '' : 's'}`;
       say(`Queue was successfully deleted with ${messages}`);
     },

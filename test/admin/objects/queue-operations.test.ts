@@ -36,3 +36,30 @@ test('a deletion without a majority is reported as unavailable, not as an invali
   const deletion = new QueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: false, ifUnused: false });
   await assert.rejects(deletion, { kind: 'unavailable', message: 'no majority' });
 });
+
+const MOVED = { type: 'moved' } as const;
+for (const [title, reply, successorId] of [
+  ['the queue is missing', MOVED, null],
+  ['its name belongs to a new queue, which stays', MOVED, 2],
+  ['the queue ends before it answers', { type: 'gone' }, null],
+] as const) {
+  test(`a deletion whose answer was lost succeeds if ${title}`, async () => {
+    const asked: number[] = [];
+    const queueOf = (id: number) => {
+      const queue = {
+        id,
+        remove(_conditions: unknown, sink: QueueReplySink, token: number): void {
+          asked.push(id);
+          current = successorId === null ? null : queueOf(successorId);
+          sink.onQueueReply(queue, token, id === 1 ? reply : { type: 'removed', count: 5 });
+        },
+      } as Queue; // a deletion uses nothing else
+      return queue;
+    };
+    let current: Queue | null = queueOf(1);
+    const operations = new QueueOperations({ find: () => current });
+    const remove = () => operations.delete('/', 'q', { ifEmpty: false, ifUnused: false });
+    assert.deepEqual([await remove(), asked], [null, [1]]);
+    if (successorId === null) await assert.rejects(remove(), { kind: 'no-queue' });
+  });
+}
