@@ -300,7 +300,7 @@ export class RaftGroup implements Flushable {
     const snapshot = receivedSnapshot(ready);
     if (snapshot !== null) {
       this.persistence.replace(snapshot, hardState, () => this.finishReady(ready, snapshot));
-    } else if (ready.entries.length > 0 || ready.mustSync) {
+    } else if (ready.entries.length > 0 || ready.mustSync || commitsMembership(ready)) {
       const entries = ready.entries.map(toStoredEntry);
       if (this.isShortLived(ready)) this.writeBehind(ready, hardState, entries);
       else this.persistence.save(hardState, entries, true, () => this.finishReady(ready, null));
@@ -321,7 +321,7 @@ export class RaftGroup implements Flushable {
     const { voters, learners } = this.log.membership;
     const isAlone = voters.length === 1 && learners.length === 0 && voters[0] === this.nodeId;
     const isTermKnown = this.announcedLeader === this.nodeId && this.announcedTerm === this.node.raft.term;
-    const isPlain = ready.messages.length === 0 && ready.entries.every((entry) => entry.type === EntryType.EntryNormal);
+    const isPlain = ready.messages.length === 0 && ready.entries.every(isNormal) && !commitsMembership(ready);
     const isRoom = this.unwrittenCount + ready.entries.length <= UNWRITTEN_ENTRIES_MAX;
     return isAlone && isTermKnown && isPlain && isRoom && this.inputs.isRoundShortLived;
   }
@@ -358,7 +358,7 @@ export class RaftGroup implements Flushable {
   private committedOf(ready: Ready): CommittedEntry[] {
     return ready.committedEntries.map((entry): CommittedEntry => {
       const { index, term } = entry;
-      if (entry.type !== EntryType.EntryNormal) {
+      if (!isNormal(entry)) {
         this.applyMembership(entry);
         return { type: 'membership', index, term, membership: this.log.membership };
       }
@@ -399,6 +399,18 @@ export class RaftGroup implements Flushable {
     this.stop();
     this.events.onFault(error instanceof Error ? error : new Error(String(error)));
   }
+}
+
+function isNormal({ type }: Entry): boolean {
+  return type === EntryType.EntryNormal;
+}
+
+/**
+ * As in etcd, a change of the members takes effect when it is applied, not when it is appended. Its commit index must
+ * therefore be synced first. Otherwise, a crash would bring back the former members, whose majority may not be running.
+ */
+function commitsMembership({ committedEntries }: Ready): boolean {
+  return !committedEntries.every(isNormal);
 }
 
 function createNode(options: RaftGroupOptions, logger: Logger): RawNode {

@@ -45,6 +45,16 @@ function startInVain(world: MetadataWorld, node: SimNode, nodes: Three, reason =
   assert.equal(node.isRunning, false);
 }
 
+test('any two nodes elect a leader if all three crash as soon as they are voters', () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const { world, nodes } = cluster(seed);
+    for (const node of nodes) node.kill();
+    const pair = nodes.filter((_node, i) => i !== seed % 3);
+    for (const node of pair) world.start(node, nodes);
+    world.runUntil(() => pair.every((node) => world.partOf(node)!.isServing), 10_000, `two nodes serve, seed ${seed}`);
+  }
+});
+
 test('a node with an older copy of its disk is refused at every start, and joins as a new node with an empty disk', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const { world, nodes } = cluster(seed);
@@ -156,7 +166,6 @@ function committedWithRestored(seed: number) {
   const { world, nodes } = cluster(seed);
   const complete = world.controller!;
   const [restored, lagging] = nodes.filter((node) => node !== complete) as [SimNode, SimNode];
-  declare(world, complete, 'before'); // its sync also stores that all three nodes are voters
   const snapshot = restored.copyDisk();
   lagging.kill();
   declare(world, complete, 'since');
@@ -307,7 +316,6 @@ test('a node does not serve with a disk copy from before it joined the cluster',
 test('a node with a disk copy from before it joined exits as soon as a majority of the cluster is running', () => {
   const { world, nodes } = joinedLater(1);
   const [a, b, c] = nodes;
-  world.run(1000); // a and b are a majority after a crash only when their disks know that both vote
   for (const node of [a, b]) node.kill();
   world.start(c, nodes);
   world.runUntil(() => world.partOf(c)?.isServing === true, 5000, 'serving while the other nodes are down');
