@@ -137,6 +137,7 @@ export const longTests = [
   'conformance/mqtt/scripts',
   'conformance/random/random-client',
   'plugins/management/every-route',
+  'plugins/migration/streams',
   'plugins/mqtt/failures/interruptions',
   'plugins/stomp/failures/interruptions',
   'network/tls/grpc-tls',

@@ -207,6 +207,7 @@ export class Steps {
     // A message that a task has taken meanwhile is in neither count.
     const isClean = left.applications.length + left.waiting.length === 0 && (await ender.inTasks()).isIdle;
     if (!isClean && !request.isForced) return { state: 'running', ...left };
+    errors.push(...now.errors);
     if (request.vhost !== null) return { state: 'switched', ...left, errors };
     await ender.cleanUp().catch(tolerated);
     await this.store(ender.lastCommands());

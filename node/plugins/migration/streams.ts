@@ -5,13 +5,14 @@
  * the offsets. Back, two stored offsets pair a place in each stream, and the old broker's messages after its place are
  * those that have returned.
  */
+import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
 import { contentFramesBytes, methodFrame, writeContent } from '../../../proto/amqp091/frame-writer.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { chunkEntryRecords } from '../../../proto/stream/chunk.ts';
 import { PublishOutcome } from '../../broker/queue/queue.ts';
-import { chunkMessages } from '../../broker/stream/chunk-messages.ts';
+import { chunkMessages, codec } from '../../broker/stream/chunk-messages.ts';
 import { APPEND_ENTRIES_MAX, type Append, isStream, type Stream } from '../../broker/stream/stream.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
@@ -51,6 +52,12 @@ export interface StreamMove {
   onProgress(moved: number, left: number): void;
 }
 
+/** The next message here, and the offset from which it is to be found there once it has returned. */
+interface Pair {
+  readonly here: number;
+  readonly there: number;
+}
+
 /** Resolves when the destination has all messages of the source. It can be repeated, and continues where it was ended. */
 export async function copyStream(move: StreamMove): Promise<void> {
   const { node, task, name, back } = move;
@@ -62,10 +69,35 @@ export async function copyStream(move: StreamMove): Promise<void> {
   const isPaired = Number(offsets.get(THERE) ?? -1) > copied;
   const pair = isPaired ? { here: Number(offsets.get(HERE)), there: Number(offsets.get(THERE)) } : null;
   if (back !== null) return toSource(move, back, stream, copied, pair);
-  // No client has reached the old broker since a way back that is unfinished.
-  if (pair !== null && pair.here < (await stream.streamStatus()).nextOffset) return;
+  if (pair !== null && pair.here < (await stream.streamStatus()).nextOffset) return checkUnchanged(move, stream, pair);
   await copyTracking(move, stream);
   await toWarren(move, stream, pair === null ? copied : pair.there - 1);
+}
+
+/**
+ * After an unfinished way back, the old stream may only have messages of the last transaction behind its place.
+ * @throws Error if it has others, whose offsets are taken on Warren
+ */
+async function checkUnchanged(move: StreamMove, stream: Stream, { here, there }: Pair): Promise<void> {
+  const { name } = move;
+  const own: { offset: number; message: Message }[] = [];
+  for await (const { bytes, places } of piecesAfter(move, there - 1)) {
+    for (let at = 0; at < places.length; at += 3) {
+      if (own.length === 0) own.push(...(await nextRun(stream, here)));
+      const [expected, start] = [own.shift(), places[at + 1]!];
+      const isSubEntry = bytes[start]! >= 0x80;
+      const found = isSubEntry ? null : codec.read(bytes, start + 4, places[at + 2]!, 0, name);
+      if (found === null || expected === undefined || !bodyOf(found).equals(bodyOf(expected.message))) {
+        const reason = `has messages on Warren from offset ${here} that did not return, and others on the old broker`;
+        throw new Error(`the stream '${name}' ${reason}: read those that you need, and delete it on Warren`);
+      }
+      here = expected.offset + 1;
+    }
+  }
+}
+
+function bodyOf(message: Message): Buffer {
+  return withPlainBody(message).body();
 }
 
 /** Returns null unless the old broker has the route, which comes with rabbitmq_stream_management. */
@@ -156,13 +188,12 @@ async function* runsFrom({ node, task, access, old, name }: StreamMove, from: nu
   }
 }
 
-/** @param pair the next message here, and the offset from which it is to be found there once it has returned */
 async function toSource(
   move: StreamMove,
   change: api.Forwarding['change'],
   stream: Stream,
   copied: number,
-  pair: { here: number; there: number } | null,
+  pair: Pair | null,
 ): Promise<void> {
   const { task, old, name, onProgress } = move;
   let { here, there } = pair ?? { here: copied + 1, there: copied + 1 };
