@@ -3,6 +3,7 @@
  * It opens no port, see http-listener.ts.
  */
 import type { IncomingMessage } from 'node:http';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
 import type { BrokerOperations } from '../admin/operations.ts';
 import {
@@ -58,6 +59,8 @@ const PARAMETER_CHARACTERS_MAX = 4096;
 const METHODS: readonly HTTPMethods[] = ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'];
 /** Limit for the body of a request without login. It has room for a large token. */
 const LOGIN_BODY_BYTES_MAX = 128 * 1024;
+/** The router compiles code for each path and method, which takes milliseconds. Clients are served in between. */
+const PATHS_PER_TURN = 5;
 const NO_BODY = Buffer.alloc(0);
 
 export async function createRequestHandler(options: HttpServerOptions): Promise<RequestHandler> {
@@ -78,7 +81,8 @@ export async function createRequestHandler(options: HttpServerOptions): Promise<
   });
   app.setErrorHandler((error, request, reply) => server.sendError(error, request, reply));
   app.setNotFoundHandler((request, reply) => server.sendError(notFound(), request, reply));
-  for (const [path, routes] of byPath(options.routes)) {
+  for (const [index, [path, routes]] of [...byPath(options.routes)].entries()) {
+    if (index % PATHS_PER_TURN === 0) await nextTurn();
     const url = options.pathPrefix + path;
     for (const route of routes) {
       app.route({
@@ -105,6 +109,7 @@ export async function createRequestHandler(options: HttpServerOptions): Promise<
     const headers = { location: `${options.pathPrefix}/` };
     app.get('/', async (_request, reply) => server.send({ status: 301, headers, body: NO_BODY }, reply));
   }
+  await nextTurn();
   await app.ready();
   return (request, response, client) => {
     server.clients.set(request, client);
