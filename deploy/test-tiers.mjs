@@ -5,14 +5,7 @@
 // An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
 
 /** Files that run in both commands: with a sample of their cases in `npm test`. See test/support/case-count.ts. */
-export const sampledTests = [
-  'crash/kill',
-  'crash/plug',
-  'fuzz/parsers',
-  'fuzz/sessions',
-  'storage/database/damage',
-  'storage/level-files/keys-out-of-order',
-];
+export const sampledTests = ['crash/kill', 'crash/plug', 'fuzz/parsers', 'fuzz/sessions', 'storage/database/damage'];
 
 /** Files of `npm test` that need a process of their own, because they measure its heap or count its timers. */
 export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 'storage/messages/backlog'];
@@ -32,14 +25,21 @@ export const nightlyTests = [
   'limits/unfinished-work',
   'storage/reclaim/reclaim',
   'crash/damaged-tables',
+  'crash/disk-full-start',
+  'crash/lost-files',
+  'limits/slow-clients',
+  'limits/alarm-and-promises',
+  'storage/level-files/keys-out-of-order',
   'clustered/starved',
   'perf/perf',
   'sim/replication-lives',
   'sim/brokers',
   'sim/streams',
   'sim/tasks',
+  'sim/clocks',
+  'sim/links',
 
-  // The pages in detail. Kept: ui/every-page, which opens all of them, and the pages of nodes and queues.
+  // The pages in detail. Kept: ui/every-page, which opens all of them, the login, and the pages of queues.
   'ui/admin',
   'ui/all-protocols',
   'ui/clients',
@@ -47,21 +47,53 @@ export const nightlyTests = [
   'ui/examples',
   'ui/exchanges',
   'ui/frame',
+  'ui/guidance',
   'ui/large-lists',
   'ui/links',
   'ui/messages',
+  'ui/nodes',
   'ui/rabbitmq-ui',
   'ui/streams',
 
-  // Deployments. Kept: upgrade/rolling-upgrade, and the life of the StatefulSet, which builds the image and scales it.
+  // Deployments. Kept: upgrade/rolling-upgrade, clients-apt/migration, and the life of the StatefulSet, which builds the
+  // image, drains its nodes and scales it.
   'upgrade/middle-releases',
   'upgrade/bridged-migration',
   'clients-apt/provisioning',
+  'clients-apt/migration-applications',
   'deploy/image',
   'deploy/help',
   'clustered/scale-down',
   'discovery/stateful-set',
   'clustered/lost-disks',
+  'clustered/lost-volumes',
+  'clustered/maintenance-mode',
+  'clustered/membership',
+
+  // Clusters that lose nodes or data. Kept: clustered/replicated, streams and alarms, crash/damage, sim/lying-disks,
+  // mqtt/exactly-once/kill, and the part `faults`.
+  'alarms/blocked-joins',
+  'clustered/cluster',
+  'clustered/damaged-replicas',
+  'clustered/down-queues',
+  'clustered/lost-writes',
+  'clustered/stream-loss',
+  'plugins/http-publish/kill',
+
+  // Real processes. Kept: host/process, pack/pack, fixtures/data-formats, and the same features inside the test process.
+  'clients/amqplib-tutorial',
+  'deploy/rabbitmq-server',
+  'fixtures/unusable-definitions',
+  'logging/process',
+  'perf/process',
+  'plugin-host/running-node',
+
+  // Kept: the part `other-node` runs these files.
+  'admin/service/admin-floods',
+  'amqp091/announced-sizes',
+  'amqp091/streams',
+  'host/young-generation',
+  'network/tls/revocation',
 
   // What operators see while a node is down. Kept: clustered/administration, management-objects, mqtt/operations.
   'clustered/certificate-warnings',
@@ -103,16 +135,11 @@ export const longTests = [
   'crash/backlog',
   'crash/damage',
   'crash/disk-full-consumers',
-  'crash/disk-full-start',
-  'crash/lost-files',
   'crash/streams',
   'host/process',
   'limits/container',
   'limits/descriptors',
   'limits/memory-alarm',
-  'limits/slow-clients',
-  'logging/process',
-  'plugin-host/running-node',
   'storage/messages/kill',
 
   // Images, packages and benchmarks.
@@ -124,10 +151,8 @@ export const longTests = [
   // Many lives of simulated clusters, and many walks through the model.
   'cluster/replication/planted',
   'cluster/replication/walks',
-  'sim/clocks',
   'sim/failover',
   'sim/joining',
-  'sim/links',
   'sim/metadata',
   'sim/older-copies',
 
@@ -143,32 +168,55 @@ export const longTests = [
   'network/tls/grpc-tls',
 
   // Clusters of real processes.
-  'alarms/blocked-joins',
   'cli/reach/processes',
   'clustered/administration',
   'clustered/alarms',
-  'clustered/cluster',
   'clustered/credit',
-  'clustered/damaged-replicas',
-  'clustered/down-queues',
-  'clustered/lost-volumes',
-  'clustered/lost-writes',
-  'clustered/maintenance-mode',
   'clustered/management-objects',
   'clustered/members',
-  'clustered/membership',
   'clustered/queues-that-end',
   'clustered/replicated',
   'clustered/sick-node',
   'clustered/streams',
-  'clustered/stream-loss',
   'discovery/orders',
   'fixtures/data-formats',
   'plugins/email/outgoing',
-  'plugins/http-publish/kill',
   'admin/explain/explain-cluster',
   'plugins/mqtt/exactly-once/kill',
   'plugins/mqtt/operations',
   'plugins/stomp/cluster',
   'plugins/stream/cluster',
+
+  // Details of features that have other files in `npm test`.
+  'plugins/mqtt/retained',
+  'plugins/mqtt/delivery',
+  'plugins/mqtt/session',
+  'plugins/mqtt/session-subscriptions',
+  'plugins/mqtt/listeners',
+  'plugin-host/listener',
+  'plugin-host/links/blocked',
+  'plugin-host/uncaught',
+  'plugins/migration/relay-amqp',
+  'plugins/influxdb/exchange',
+  'wiring/boot-definitions',
+  'plugins/management/administration/access',
+  'plugins/management/administration/previews',
+  'plugins/management/objects/lists',
+  'plugins/stream/limits',
+  'plugins/shovel/operating',
+  'plugins/federation/queues',
+  'access/api-logins',
+  'access/planted-secrets',
+  'deploy/test-runner',
+  'sim/lying-disks',
+  'admin/declared/declared-operations',
+  'plugins/stomp/waiting-input',
+  'plugins/http-publish/waiting',
+  'plugins/stateful/crashes',
+  'plugin-host/policy-keys',
+  'plugins/stomp/listeners',
+  'config/load-files',
+  'logging/message-bodies',
+  'access/authors',
+  'cluster/drivers/peer-lossy',
 ];

@@ -17,7 +17,7 @@ import { sessionsOf } from './targets/sessions.ts';
 const SEEDS: readonly number[] = [3];
 const GROWTH_BYTES_MAX = 24 * 2 ** 20;
 const ownSeed = process.env['WARREN_FUZZ_SEED'];
-const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? caseCount({ short: 0.125, long: 1 }));
+const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? caseCount({ short: 0.0625, long: 1 }));
 
 for (const [protocol, targetOf] of [
   ['AMQP', sessionsOf],

@@ -11,6 +11,7 @@ import { faultTimesIn } from '../chaos/unplanned-faults.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
+import { isLongRun, sampleOf } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
 import { featuresDisabled, startOldCluster, type UpgradedNode } from './node.ts';
 import { oldRelease, PREVIOUS_RELEASE, type Release } from './old-release.ts';
@@ -19,12 +20,14 @@ const PER_SECOND = 20;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
-for (const release of [PREVIOUS_RELEASE, 'first'] as const) {
+for (const release of sampleOf(['first', PREVIOUS_RELEASE] as const)) {
   test(`a cluster is upgraded from ${release}: every queue serves, nothing is lost, all members agree`, (context) =>
     upgradeUnderLoad(context, release));
 }
 
-test('objects on a member of the first release are listed without rates, and the member is named', async (context) => {
+test('objects on a member of the first release are listed without rates, and the member is named', {
+  skip: !isLongRun && 'the sample does not build the first release',
+}, async (context) => {
   const [old, upgraded] = await startOldCluster(context, 2, oldRelease('first'));
   assert.ok(old !== undefined && upgraded !== undefined);
   await upgraded.stop();
