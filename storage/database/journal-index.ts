@@ -13,6 +13,8 @@ const FREE = 0;
 export class JournalIndex {
   /** The offset of the latest change of each key, in the order of their first changes. */
   readonly offsets: number[] = [];
+  /** The total size of these changes. */
+  liveBytes = 0;
   private readonly hashes: number[] = [];
   /** An index of `offsets` plus one, or `FREE`. The length is a power of two, and at least half of the slots are free. */
   private slots = new Int32Array(SLOTS_MIN);
@@ -21,7 +23,10 @@ export class JournalIndex {
   add(frames: Buffer, at: number): void {
     const hash = hashOf(frames, at + CHANGE_HEAD_BYTES, keyEnd(frames, at));
     const slot = this.slotOf(frames, hash, frames, at + CHANGE_HEAD_BYTES, keyEnd(frames, at));
+    this.liveBytes += changeEnd(frames, at) - at;
     if (this.slots[slot] !== FREE) {
+      const replaced = this.offsets[this.slots[slot]! - 1]!;
+      this.liveBytes -= changeEnd(frames, replaced) - replaced;
       this.offsets[this.slots[slot]! - 1] = at;
       return;
     }
@@ -39,6 +44,7 @@ export class JournalIndex {
   clear(): void {
     this.offsets.length = 0;
     this.hashes.length = 0;
+    this.liveBytes = 0;
     this.slots.fill(FREE);
   }
 

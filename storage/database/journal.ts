@@ -71,6 +71,11 @@ export class Journal {
     return this.frames.at;
   }
 
+  /** The size of the changes that a checkpoint would write. */
+  get liveBytes(): number {
+    return this.index.liveBytes;
+  }
+
   get keyCount(): number {
     return this.index.offsets.length;
   }

@@ -40,6 +40,13 @@ const KEYS_MAX = 8192;
  */
 const LIVE_SHARE_MAX = 0.7;
 const BYPASS_FACTOR_MAX = 64;
+/**
+ * A full journal grows to at most this many times its size while its checkpoint is not cheap. Otherwise, the large bodies
+ * that are on their way to a consumer would be a considerable part of each checkpoint.
+ */
+const GROWTH_FACTOR_MAX = 4;
+/** A checkpoint is cheap if it has at most this share of the journal's size. */
+const CHEAP_SHARE = 1 / 16;
 /** Room for a key in a read of LevelDB. */
 const KEY_BYTES_MAX = 32;
 
@@ -136,11 +143,12 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   };
 
   private takes(batch: WriteBatch, isSync: boolean): boolean {
-    const { journal } = this;
+    const { journal, bytesMax } = this;
     if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced || this.bypassBytes > 0) return false;
     if (batch.skipsJournal || (!isSync && journal.bytes === 0)) return false;
-    const hasRoom = journal.bytes + frameBytes(batch) <= this.bytesMax && journal.keyCount + batch.length <= KEYS_MAX;
-    return hasRoom && batch.bytes <= this.bytesMax / 2;
+    if (batch.bytes > bytesMax / 2 || journal.keyCount + batch.length > KEYS_MAX) return false;
+    const mayGrow = journal.liveBytes > CHEAP_SHARE * bytesMax && journal.liveBytes + batch.bytes <= bytesMax;
+    return journal.bytes + frameBytes(batch) <= (mayGrow ? GROWTH_FACTOR_MAX * bytesMax : bytesMax);
   }
 
   private async writeThrough(batch: WriteBatch, isSync: boolean): Promise<void> {

@@ -177,6 +177,21 @@ test('records that are deleted soon do not reach LevelDB', linuxOnly, async (t) 
   assert.deepEqual(Object.keys(await world.contents()), ['m99']);
 });
 
+for (const { name, bodyBytes, liveCount, sizeFactor } of [
+  { name: 'keeps its size while little is live', bodyBytes: 300, liveCount: 1, sizeFactor: 1 },
+  { name: 'grows fourfold while a quarter of its size is live', bodyBytes: 2000, liveCount: 2, sizeFactor: 4 },
+]) {
+  test(`the journal ${name}`, linuxOnly, async (t) => {
+    const world = await World.open(t);
+    for (let i = 0; i < 90; i++) await world.write({ [`m${i}`]: '.'.repeat(bodyBytes), [`m${i - liveCount}`]: null });
+    const factor = statSync(world.file).size / JOURNAL_BYTES;
+    assert.ok(factor > 0.9 * sizeFactor && factor <= sizeFactor, `the file has ${factor} times its size`);
+    assert.ok(world.level.bytes < 0.15 * 90 * bodyBytes, `LevelDB got ${world.level.bytes} bytes`);
+    await world.crash().then(() => world.start());
+    assert.equal(Object.keys(await world.contents()).length, liveCount);
+  });
+}
+
 test('a growing backlog bypasses the journal for longer each time', linuxOnly, async (t) => {
   const world = await World.open(t);
   let route = '';
