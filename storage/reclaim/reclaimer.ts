@@ -22,7 +22,7 @@ const IDLE_DELETED_BYTES_MAX = 8 * 1024 * 1024;
  * Under load, this share of the database must be deleted, but at most these bytes. The deletions of several queues share
  * a table, so a rewrite also copies the live records between them.
  */
-const BUSY_DEAD_SHARE = 0.75;
+const BUSY_DEAD_SHARE = 0.95;
 const BUSY_DEAD_BYTES_MAX = 512 * 1024 * 1024;
 /** Maximum size of one rewrite, which occupies LevelDB's only thread for about 0.1 s. */
 const PIECE_BYTES = 64 * 1024 * 1024;

@@ -142,10 +142,10 @@ test('a backlog that is being drained quickly is not rewritten before most of it
   const listener = new Listener();
   const log = bench.store.open(1, 1, listener);
   const items = await publish(log, listener, 0, MESSAGES);
-  await consume(log, listener, items.slice(0, 0.45 * MESSAGES));
+  await consume(log, listener, items.slice(0, 0.8 * MESSAGES));
   await bench.store.reclaimer.look();
   assert.equal(bench.store.reclaimer.compactions, 0);
-  await consume(log, listener, items.slice(0.45 * MESSAGES, 0.9 * MESSAGES));
+  await consume(log, listener, [...items.slice(0.8 * MESSAGES), ...(await publish(log, listener, MESSAGES, 2000))]);
   await bench.store.reclaimer.look();
   assert.ok(bench.store.reclaimer.compactions > 0);
   await bench.end();
