@@ -1,6 +1,6 @@
 /**
- * Remembers how many messages are live in the latest records of a replica's chain. Most messages are settled
- * soon. Their records can then be deleted without reading them again.
+ * Remembers the positions and sizes of the messages in the latest records of a replica's chain. When the messages are
+ * settled, their records can then be deleted without reading them again.
  *
  *   unknown, only on disk       |   record  record  record      <- written last
  *                               ^ all records from here on are known
@@ -9,22 +9,26 @@
  */
 import type { ChainEntry } from './chain-entry.ts';
 
-/** Maximum number of messages that all chains together remember. Each takes about 100 bytes. */
-const MESSAGES_MAX = 262_144;
+/** Maximum memory of all chains together: 262,144 records with one message each, or two million messages in full ones. */
+const BYTES_MAX = 32 * 1024 * 1024;
+/** Approximate memory of a record without its numbers, and of one number. */
+const RECORD_BYTES = 112;
+const NUMBER_BYTES = 8;
 const NO_BYTES = Buffer.alloc(0);
 
 export class RecentBudget {
-  messages = 0;
-  readonly messagesMax: number;
+  bytes = 0;
+  readonly bytesMax: number;
 
-  constructor(messagesMax = MESSAGES_MAX) {
-    this.messagesMax = messagesMax;
+  constructor(bytesMax = BYTES_MAX) {
+    this.bytesMax = bytesMax;
   }
 }
 
 export interface RecentRecord {
   readonly key: number;
-  readonly entries: readonly ChainEntry[];
+  /** Pairs of position and body size. An object per message would burden the garbage collector in a backlog. */
+  readonly messages: readonly number[];
   live: number;
 }
 
@@ -44,15 +48,22 @@ export class RecentRecords {
     return record === undefined ? Infinity : record.key;
   }
 
-  /** Adds a record. Its positions must be higher than all others. */
-  add(entries: readonly ChainEntry[]): void {
-    for (const entry of entries) entry.bytes = NO_BYTES; // the entries are written, so their bytes can be freed
-    this.records.push({ key: entries[0]!.position, entries, live: entries.length });
-    this.budget.messages += entries.length;
+  /** Adds the record with the entries from `start` to before `end`. Its positions must be higher than all others. */
+  add(entries: readonly ChainEntry[], start: number, end: number): void {
+    const messages = new Array<number>(2 * (end - start));
+    for (let i = start, at = 0; i < end; i++) {
+      const entry = entries[i]!;
+      messages[at++] = entry.position;
+      messages[at++] = entry.bodyBytes;
+      entry.bytes = NO_BYTES; // an entry in the old generation would keep them until the next full collection
+    }
+    const record = { key: messages[0]!, messages, live: end - start };
+    this.records.push(record);
+    this.budget.bytes += bytesOf(record);
   }
 
   get isOverBudget(): boolean {
-    return this.budget.messages > this.budget.messagesMax && this.records.length - this.start > 1;
+    return this.budget.bytes > this.budget.bytesMax && this.records.length - this.start > 1;
   }
 
   /** Removes and returns the oldest record. */
@@ -60,7 +71,7 @@ export class RecentRecords {
     const record = this.records[this.start];
     if (record === undefined) return null;
     this.start++;
-    this.budget.messages -= record.entries.length;
+    this.budget.bytes -= bytesOf(record);
     this.pack();
     return record;
   }
@@ -88,18 +99,23 @@ export class RecentRecords {
 
   /** Removes a record whose messages are all settled. */
   drop(record: RecentRecord): void {
-    this.budget.messages -= record.entries.length;
+    this.budget.bytes -= bytesOf(record);
     if (record === this.records[this.start]) this.pack();
   }
 }
 
-export function entryAt({ entries }: RecentRecord, position: number): ChainEntry {
+/** Returns the body size of a message of the record. */
+export function bodyBytesAt({ key, messages }: RecentRecord, position: number): number {
   let low = 0;
-  let high = Math.min(entries.length - 1, position - entries[0]!.position);
+  let high = Math.min(messages.length / 2 - 1, position - key);
   while (low < high) {
     const middle = (low + high + 1) >>> 1;
-    if (entries[middle]!.position <= position) low = middle;
+    if (messages[2 * middle]! <= position) low = middle;
     else high = middle - 1;
   }
-  return entries[low]!;
+  return messages[2 * low + 1]!;
+}
+
+function bytesOf({ messages }: RecentRecord): number {
+  return RECORD_BYTES + NUMBER_BYTES * messages.length;
 }

@@ -23,7 +23,7 @@ import { type ChainEntry, entryOf, firstAt, putInOrder } from '../messages/chain
 import type { LogStore } from '../messages/log-store.ts';
 import type { PositionRange } from '../messages/queue-record.ts';
 import { RangePages } from '../messages/range-pages.ts';
-import { entryAt, type RecentBudget, type RecentRecord, RecentRecords } from '../messages/recent-records.ts';
+import { bodyBytesAt, type RecentBudget, type RecentRecord, RecentRecords } from '../messages/recent-records.ts';
 import { DeadSpan } from '../reclaim/dead-span.ts';
 import { lastOf, putRecords } from './replica-records.ts';
 
@@ -246,20 +246,21 @@ export class ReplicaChain {
 
   private settleRecent(position: number): void {
     const record = this.recent.recordOf(position);
-    this.leaves(entryAt(record, position).bodyBytes);
+    this.leaves(bodyBytesAt(record, position));
     if (--record.live > 0) return;
     this.recent.drop(record);
     this.deadRecords.push(record.key);
   }
 
   /** Stops tracking a record in memory. */
-  private forget({ entries, live }: RecentRecord): void {
-    if (live === entries.length) return;
-    for (const { position, bodyBytes } of entries) {
+  private forget({ messages, live }: RecentRecord): void {
+    if (2 * live === messages.length) return;
+    for (let i = 0; i < messages.length; i += 2) {
+      const position = messages[i]!;
       if (!this.settled.has(position)) continue;
       this.uncollected.add(position, position);
       this.uncollectedCount++;
-      this.bodyBytes += bodyBytes; // the size counts again until the message is collected
+      this.bodyBytes += messages[i + 1]!; // the size counts again until the message is collected
     }
   }
 

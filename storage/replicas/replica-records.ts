@@ -31,7 +31,7 @@ export function putRecords(
     let at = RECORD_HEADER_BYTES;
     for (let i = start; i < end; i++) at = copyEntry(record, at, entries[i]!);
     batch.put(keys.key(entries[start]!.position), record);
-    recent?.add(start === 0 && end === entries.length ? entries : entries.slice(start, end));
+    recent?.add(entries, start, end);
     start = end;
   }
 }

@@ -196,3 +196,27 @@ test('collecting settled messages reads only their records', async (t) => {
   await new Promise<void>((resolve) => disk.log.whenCounted(resolve));
   assert.deepEqual([records, disk.log.lanes()[0]!.bodyBytes], [3, 17_000]);
 });
+
+for (const { name, bytesMax, isRead } of [
+  { name: 'without reading while 20 bytes per message may be remembered', bytesMax: 20 * 1000, isRead: false },
+  { name: 'by reading the records that had to be forgotten', bytesMax: 4000, isRead: true },
+]) {
+  test(`a drained backlog is counted and deleted ${name}`, async (t) => {
+    const disk = await LevelReplicaDisk.open();
+    Object.assign(disk.store.recent, { bytesMax });
+    for (let at = 0; at < 1000; at++) {
+      disk.log.append(publish(at, true, 1, 0, at % 10));
+      if (at === 150) disk.log.settle(8, 9); // in a record that is remembered, and forgotten later
+      if (at % 100 !== 99) continue;
+      disk.log.commit(at, []);
+      await disk.written();
+    }
+    assert.ok(disk.store.recent.bytes <= bytesMax);
+    const read = t.mock.method(disk.kv, 'read');
+    disk.log.settle(0, 989);
+    assert.deepEqual(await disk.lanes(), [[0, 10, 45, 10, 45]]);
+    assert.equal(read.mock.callCount() > 0, isRead);
+    disk.log.settle(990, 999);
+    assert.equal(disk.store.recent.bytes, 0);
+  });
+}
