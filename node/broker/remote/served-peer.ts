@@ -346,13 +346,13 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
     if (led === null && this.find(queueId) !== 'moved')
       this.session?.laneOf(queueId).answers.settled(queueId, number + count - 1);
-    else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1);
+    else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1, change !== undefined);
   }
 
   private settleAnswers(queue: Queue): SettleAnswers {
     let answers = this.settles.get(queue.id);
     if (answers === undefined) {
-      answers = new SettleAnswers(queue, this.currentSession);
+      answers = new SettleAnswers(queue, this.currentSession, this.context()!);
       this.settles.set(queue.id, answers);
     }
     return answers;

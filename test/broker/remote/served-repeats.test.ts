@@ -1,6 +1,7 @@
 /** Publishes that a node resends to the next leader of a queue. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DeadlineHeap } from '../../../node/broker/deadlines.ts';
 import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
@@ -10,6 +11,7 @@ import {
   SettleOutcome,
 } from '../../../node/broker/queue/queue.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
+import { ANSWER_EVERY_MS, UNANSWERED_MAX } from '../../../node/broker/remote/settle-answers.ts';
 import { message } from '../support/messages.ts';
 import { oneLane } from '../support/one-lane.ts';
 
@@ -34,10 +36,12 @@ function setUp(takenUntil: number) {
     clientNodes,
     hasTaken: (_publisher: number, sequence: number) => sequence <= takenUntil,
   };
+  const deadlines = new DeadlineHeap(() => {});
   const context = {
     led: { find: () => led as unknown as LedQueue },
     publisherIdOf: () => 5,
-    deadlines: { set: () => {} },
+    deadlines,
+    monotonicMs: () => 0,
   } as unknown as ServedPeerContext;
   const peer = new ServedPeer(() => context, 'b', 1);
   clientNodes.add(peer);
@@ -48,7 +52,7 @@ function setUp(takenUntil: number) {
   const settled = (_queueId: number, through: number): void => void settles.push(through);
   peer.attach(oneLane({ answers: { published, settled } }));
   const commit = (sequence: number): void => sink!.onPublished(queue, sequence, PublishOutcome.accepted);
-  return { peer, taken, answers, settles, commit, clientNodes };
+  return { peer, taken, answers, settles, commit, clientNodes, deadlines };
 }
 
 test('rule 20: a publish that a former leader accepted is confirmed without being enqueued again', () => {
@@ -86,11 +90,24 @@ test('rule 34: a publish for a former epoch is refused, so that it cannot overta
 });
 
 test('rule 34: a settle for a former epoch gets no answer, so that its node repeats it', () => {
-  const { peer, settles, clientNodes } = setUp(0);
+  const { peer, settles, clientNodes, deadlines } = setUp(0);
   clientNodes.delete(peer);
   peer.onSettle(1, 1, 70, 1, 5, SettleOutcome.accept, 1);
+  deadlines.advance(ANSWER_EVERY_MS);
   assert.deepEqual(settles, []);
   clientNodes.add(peer);
   peer.onSettle(1, 1, 70, 1, 5, SettleOutcome.accept, 1);
+  deadlines.advance(ANSWER_EVERY_MS);
   assert.deepEqual(settles, [1]);
+});
+
+test('one answer covers the settles of a period, unless they are many or carry annotations', () => {
+  const { peer, settles, deadlines } = setUp(0);
+  for (const number of [1, 2, 3]) peer.onSettle(1, number, 70, 1, number, SettleOutcome.accept, 1);
+  deadlines.advance(ANSWER_EVERY_MS - 1);
+  assert.deepEqual(settles, []);
+  deadlines.advance(ANSWER_EVERY_MS);
+  peer.onSettle(1, 4, 70, 1, 4, SettleOutcome.requeue, 1, { isFailed: true, annotations: Buffer.of(1) });
+  peer.onSettle(1, 5, 70, 1, 5, SettleOutcome.accept, UNANSWERED_MAX);
+  assert.deepEqual(settles, [3, 4, 4 + UNANSWERED_MAX]);
 });
