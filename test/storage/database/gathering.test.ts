@@ -115,12 +115,12 @@ test('if a client waits again right after a commit, the next commits are not del
 test('a large amount of data is written without a delay', async () => {
   const { patience, time, pauses } = somePatience();
   const kv = new SimDatabase((run) => void setImmediate(run));
-  const options = { ...DATABASE_OPTIONS, patience };
+  // With a clock that stands still, the commits of the start would look like those of a waiting client.
+  const options = { ...DATABASE_OPTIONS, patience: { ...patience, nowMs: () => time.nowMs++ } };
   const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), options);
   const listener = new Listener();
   const log = store.open(1, 1, listener);
   await someTurns();
-  time.nowMs += 1000;
   log.append(queued(0, { body: Buffer.alloc(1000) }));
   await someTurns();
   assert.deepEqual([listener.lastStored, pauses.length], [-1, 1]);
