@@ -16,6 +16,7 @@ const usage = `node bench/everyday.mjs [options]
   --only W1,WB        only these workloads (${Object.keys(workloads).join(',')})
   --rounds N          runs of each broker per workload (3)
   --seconds S         measured seconds per run (3)
+  --warmup S          unmeasured seconds before the first run of a workload, in which V8 compiles (12)
   --against CHECKOUT  compares with another built version of Warren instead of RabbitMQ
   --counts            counts commits, keys, frames and allocated bytes per message`;
 
@@ -34,12 +35,13 @@ const options = readOptions(usage, {
   only: { type: 'string', default: Object.keys(workloads).join(',') },
   rounds: { type: 'string', default: '3' },
   seconds: { type: 'string', default: '3' },
+  warmup: { type: 'string', default: '12' },
   against: { type: 'string' },
   counts: { type: 'boolean', default: false },
 });
 const keys = options.only.split(',');
-const [rounds, seconds] = [Number(options.rounds), Number(options.seconds)];
-if (!keys.every((key) => key in workloads) || !(rounds >= 1 && seconds > 0)) exitWithUsage(usage);
+const [rounds, seconds, firstWarmup] = [options.rounds, options.seconds, options.warmup].map(Number);
+if (!keys.every((key) => key in workloads) || !(rounds >= 1 && seconds > 0 && firstWarmup >= 0)) exitWithUsage(usage);
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
@@ -62,7 +64,7 @@ async function start(kind, variables = {}, checkout = root) {
 }
 
 /** @param isLast deletes the queues afterwards */
-async function run({ ports, pids }, key, isLast, warmup = warmupSeconds) {
+async function run({ ports, pids }, key, isLast, warmup) {
   const consumerPorts = [...ports.slice(1), ports[0]].join(',');
   const words = ['--con-port', consumerPorts, '--queue-prefix', key, '--duration', seconds, '--warmup', warmup];
   const written = () => pids.reduce((sum, pid) => sum + writtenBytesOf(pid), 0);
@@ -86,7 +88,7 @@ async function compare() {
     const runs = new Map(clusters.map((cluster) => [cluster, []]));
     for (let round = 1; round <= rounds; round++) {
       for (const cluster of round % 2 === 1 ? clusters : clusters.toReversed()) {
-        runs.get(cluster).push(await run(cluster, key, round === rounds));
+        runs.get(cluster).push(await run(cluster, key, round === rounds, round === 1 ? firstWarmup : warmupSeconds));
       }
     }
     for (const [index, { name, unit, isCost, read }] of workloads[key].figures.entries()) {
@@ -121,7 +123,7 @@ async function count() {
   };
   const rows = [];
   for (const key of keys.filter((it) => workloads[it].isSteady)) {
-    await run(cluster, key, false);
+    await run(cluster, key, false, firstWarmup);
     const before = await totals();
     const { consumed } = await run(cluster, key, false, 0);
     rows.push([key, ...(await totals()).map((total, index) => number((total - before[index]) / consumed))]);
