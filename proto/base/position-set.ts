@@ -77,9 +77,14 @@ export class PositionSet {
       until++;
     }
     this.changed(first);
-    if (until === from + 1) {
+    if (until === from + 1 || until === this.firsts.length) {
+      // One range is replaced, or the change is at the end. Both are frequent, and need no `splice`.
       this.firsts[from] = first;
       this.lasts[from] = last;
+      for (; until > from + 1; until--) {
+        this.firsts.pop();
+        this.lasts.pop();
+      }
     } else {
       this.firsts.splice(from, until - from, first);
       this.lasts.splice(from, until - from, last);

@@ -16,6 +16,8 @@
  *
  * In production `schedule` is `setImmediate`; in the simulator it adds to the simulated event list.
  */
+import { emptyList } from './empty-list.ts';
+
 export const TurnStage = { queues: 0, stores: 1, confirms: 2, sockets: 3, disk: 4, input: 5 } as const;
 export type TurnStage = (typeof TurnStage)[keyof typeof TurnStage];
 
@@ -72,7 +74,7 @@ export class TurnQueue {
       item.isDirty = false;
       item.flush();
     }
-    items.length = 0;
+    emptyList(items);
     this.spare = items;
   }
 }

@@ -16,7 +16,9 @@
  *
  * Source: behaviours 107 to 109. This class knows nothing about messages or queues.
  */
+
 import { ACK_FRAME_BYTES, writeAckFrame, writeNackFrame } from '../../../proto/amqp091/frame-writer.ts';
+import { emptyList } from '../../../proto/base/empty-list.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Outbox } from '../../network/output/outbox.ts';
 
@@ -134,7 +136,7 @@ export class Confirms implements Flushable {
     this.flushInOrder();
     const tags = this.outOfOrder;
     for (let i = 0; i < tags.length; i++) this.flushAlone(tags[i]!);
-    tags.length = 0;
+    emptyList(tags);
     this.owner.onConfirmsSent();
   }
 
