@@ -21,9 +21,10 @@ import { FeatureUpgrade } from './feature-upgrade.ts';
 import { Health, type HealthLimits } from './health.ts';
 import { Liveness } from './liveness.ts';
 import { MembershipDriver } from './membership-driver.ts';
-import { MetadataDriver, TICK_MS } from './metadata-driver.ts';
+import { MetadataDriver } from './metadata-driver.ts';
 import type { MetadataDriverEvents } from './metadata-driver-options.ts';
 import { MissingVoters, type VotersEvents } from './missing-voters.ts';
+import { Pace, TICK_MS } from './pace.ts';
 import type { Founding } from './registration.ts';
 import { StartRefused } from './start-refused.ts';
 import type { Timers } from './timers.ts';
@@ -76,6 +77,8 @@ export interface ClusterMemberOptions {
 }
 
 export class ClusterMember {
+  /** The timer for all periodic work of the member. */
+  readonly pace: Pace;
   readonly metadata: MetadataDriver;
   readonly health: Health;
   readonly liveness: Liveness;
@@ -101,12 +104,15 @@ export class ClusterMember {
   constructor(options: ClusterMemberOptions) {
     this.options = options;
     const { node, network, turn, timers, clock, random, store, events } = options;
+    const pace = new Pace(timers, clock, (nowMs) => this.mayRest(nowMs));
+    this.pace = pace;
     this.metadata = new MetadataDriver({
       node,
       founding: null,
       store,
       turn,
-      timers,
+      timers: pace,
+      pace,
       random,
       network,
       events: {
@@ -118,6 +124,7 @@ export class ClusterMember {
     });
     const { metadata } = this;
     this.health = new Health(node.nodeId, options.healthLimits, metadata.view);
+    this.health.subscribe(() => pace.wake());
     this.liveness = new Liveness(node, metadata, network, clock, turn, options.nodeTimeoutMs, this.health);
     metadata.catchUp = () => this.liveness.catchUp();
     this.membership = new MembershipDriver(node, metadata, network, (nodeId) => this.liveness.appliedIndexOf(nodeId), {
@@ -146,11 +153,12 @@ export class ClusterMember {
     // Subscribe last, so that the other parts already know a link when this listener starts the metadata log.
     network.subscribe({
       onLinkUp: ({ name }) => {
+        pace.wake();
         this.linkedNames.add(name);
         if (metadata.hasLostWrites) this.refuseIfLinked();
         else this.resumeIfAllLinked();
       },
-      onLinkDown() {},
+      onLinkDown: () => pace.wake(),
     });
   }
 
@@ -176,7 +184,7 @@ export class ClusterMember {
       return;
     }
     this.done = done;
-    this.stopTicks = this.options.timers.every(TICK_MS, () => this.tick());
+    this.stopTicks = this.pace.every(TICK_MS, (ticks) => this.tick(ticks));
     if (this.metadata.hasLostWrites) this.waitForRefusal();
     else if (!this.metadata.isNew) this.restart();
     else if (this.isAlone) this.found();
@@ -296,16 +304,26 @@ export class ClusterMember {
     return isAlone ? peerNames.filter((name) => name !== node.name) : [];
   }
 
-  private tick(): void {
+  private mayRest(nowMs: number): boolean {
+    const { metadata, pace } = this;
+    // The first heartbeat of a rest leaves together with that of raft.
+    if (!pace.isResting && metadata.isController && !metadata.isHeartbeatNext) return false;
+    return this.done === null && metadata.isCalm && this.liveness.isCalm(nowMs) && this.health.isCalm;
+  }
+
+  private tick(ticks: number): void {
     if (this.linkingTicks === 1) this.resume();
     else if (this.linkingTicks > 1) this.linkingTicks--;
     this.discovery.tick();
-    this.liveness.tick();
-    this.membership.tick();
-    this.stepDownIfSick();
-    this.clusterTime.tick();
-    this.missingVoters.tick();
-    this.featureUpgrade.tick();
+    this.liveness.tick(ticks, this.pace.isResting);
+    for (let i = 0; i < ticks; i++) {
+      this.membership.tick();
+      this.stepDownIfSick();
+      this.clusterTime.tick();
+      this.missingVoters.tick();
+      this.featureUpgrade.tick();
+    }
+    if (!this.health.isCalm) this.pace.wake();
   }
 
   /** Lets a healthier node lead the metadata log, because every change waits for the controller's disk and process. */

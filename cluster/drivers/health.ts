@@ -15,6 +15,7 @@ import { hasFeature } from '../metadata/features.ts';
 import type { MetadataView } from '../metadata-client.ts';
 import { Severity } from '../replication/role.ts';
 import { DelayMeter } from './delay-meter.ts';
+import { TICK_MS } from './pace.ts';
 
 /** A slow node has at least this many times the delay of its peers. */
 const SLOW_FACTOR = 5;
@@ -22,8 +23,6 @@ const SLOW_FACTOR = 5;
 const SUSPECT_MS = 600;
 /** The probation doubles at most this often. A node that stays healthy for the longest one starts again at the first. */
 const DOUBLINGS_MAX = 5;
-/** Time between two calls of `examine`. */
-const EXAMINE_MS = 50;
 
 export interface HealthLimits {
   /** Smallest delay at which a node can count as slow. Setting `cluster.slow_node_delay`. */
@@ -102,6 +101,12 @@ export class Health {
     return this.of(this.nodeId).isDiskStalled;
   }
 
+  /** Whether no node is sick, and the delays of this one and of its links are far from counting as slow. */
+  get isCalm(): boolean {
+    for (const { sickness } of this.conditions.values()) if (sickness !== null) return false;
+    return Math.max(this.of(this.nodeId).delayMs, ...this.roundTripsMs.values()) < this.limits.slowDelayMs / 2;
+  }
+
   /** Returns true if enough other nodes to form a majority are linked and can write. */
   get canOthersServe(): boolean {
     const able = [...this.conditions].filter(([nodeId, { isDiskStalled }]) => nodeId !== this.nodeId && !isDiskStalled);
@@ -127,12 +132,15 @@ export class Health {
     this.update(nodeId, null);
   }
 
-  /** Judges this node. Call it every 50 ms: a late call shows that the process was busy or did not run. */
-  examine({ alarms, isDiskStalled, diskDelayMs }: Symptoms, nowMs: number): void {
+  /**
+   * Judges this node. Call it at each wake-up: a late call shows that the process was busy or did not run.
+   * @param plannedMs the planned time since the last call
+   */
+  examine({ alarms, isDiskStalled, diskDelayMs }: Symptoms, nowMs: number, plannedMs = TICK_MS): void {
     const coveredMs = Math.max(0, nowMs - this.examinedAtMs);
     this.examinedAtMs = nowMs;
     const { meters, roundTripsMs } = this;
-    meters['slow-process'].add(Math.floor(Math.max(0, coveredMs - EXAMINE_MS)), coveredMs);
+    meters['slow-process'].add(Math.floor(Math.max(0, coveredMs - plannedMs)), coveredMs);
     meters['slow-disk'].add(diskDelayMs, coveredMs);
     // The fastest link counts, because the others may be slow at their far end. A single link does not tell which end is.
     meters['slow-network'].add(roundTripsMs.size < 2 ? 0 : Math.min(...roundTripsMs.values()), coveredMs);

@@ -16,7 +16,8 @@
  *
  * With up to three voters, the controller and one other voter are a majority. A heartbeat then confirms itself, because
  * its receiver accepts it only in the same term. So half as many are needed. They leave together with those of raft, and
- * the members send their `alive` together with the answers.
+ * the members send their `alive` together with the answers. A resting controller (`Pace`) sends one every 200 ms,
+ * and repeats it when the `alive` arrives. The lease of a member is therefore as recent as with one every 100 ms.
  *
  * This class makes no decisions about queues. Source: docs/internals/replication.md, rules 37 and 39.
  */
@@ -44,7 +45,9 @@ import {
 import type { Membership } from '../raft/raft-log.ts';
 import type { Health } from './health.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
-import { type NodeSigns, NodeStates } from './node-states.ts';
+import { NodeStates } from './node-states.ts';
+import { REST_TICKS, TICK_MS } from './pace.ts';
+import { type Peer, setIncarnation, unknownPeer } from './peer-signs.ts';
 
 /** Ticks (50 ms each) between two `alive` messages, and between two heartbeats that confirm themselves. */
 const ALIVE_TICKS = 2;
@@ -63,15 +66,10 @@ const CAUGHT_UP_STEADY_MS = 1000;
  * from its own copy.
  */
 const CATCH_UP_MS_MAX = 2000;
+/** The longest silence of another node that is normal while the cluster rests. */
+const CALM_SILENCE_MS = (REST_TICKS + 1) * TICK_MS;
 /** Number of remembered heartbeats, and of remembered `alive` messages. They cover a few seconds. */
 const REMEMBERED = 64;
-
-interface Peer extends NodeSigns {
-  appliedIndex: number;
-  aliveNumber: number;
-  aliveAtMs: number;
-  answeredNumber: number;
-}
 
 interface Behind {
   readonly resolve: () => void;
@@ -152,19 +150,33 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     health.subscribe((nodeId) => nodeId === node.nodeId && turn.markDirty(this));
   }
 
-  /** Call it every 50 ms. */
-  tick(): void {
-    const isAliveDue = --this.aliveTicks <= 0 || this.driver.isHeartbeatNext;
+  /** Call it at each wake-up. @param ticks the ticks since the last one */
+  tick(ticks: number, isResting: boolean): void {
+    this.aliveTicks -= ticks;
+    // A resting member sends `alive` only when a heartbeat arrives.
+    const isAliveDue = isResting ? this.driver.isController : this.aliveTicks <= 0 || this.driver.isHeartbeatNext;
     if (isAliveDue) this.sendAlive(ALIVE_TICKS);
     this.answerBehind();
     if (!this.driver.isController) return;
     const { membership } = this.driver.status!;
     // Without a link, the answers of the other members must show soon whether the node is alive.
     const isLinked = membership.voters.every((id) => id === this.node.nodeId || this.network.linkOf(id) !== 0);
-    if (isAliveDue || !isLinked || !isAnyPairMajority(membership)) this.beat();
+    if (isAliveDue || !isLinked || !isAnyPairMajority(membership)) this.beat(isResting);
     const nowMs = this.clock.monotonicMs();
     // Without the lease, this node may have been paused and unable to hear the other nodes.
     if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs);
+  }
+
+  /** Returns whether this node has caught up, and all members are up and were heard recently. */
+  isCalm(nowMs: number): boolean {
+    const { status, view } = this.driver;
+    if (status === null || !isAnyPairMajority(status.membership) || !this.isCaughtUp(nowMs)) return false;
+    for (const { nodeId, isUp } of view.rows('nodes')) {
+      if (isUp === false) return false;
+      if (nodeId === this.node.nodeId) continue;
+      if (this.network.linkOf(nodeId) === 0 || nowMs - this.peerOf(nodeId).heardAtMs > CALM_SILENCE_MS) return false;
+    }
+    return true;
   }
 
   /** Returns whether this node holds the lease. Only then may it commit without another replica (rule 39). */
@@ -302,6 +314,9 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     const roundTripMs = vitals === null || sentMs === null ? null : peer.aliveAtMs - sentMs - vitals.heardAgoMs;
     this.health.onAlive(nodeId, alive, roundTripMs);
     this.driver.reportApplied(nodeId, incarnation, appliedIndex);
+    if (!peer.isRepeatDue) return;
+    peer.isRepeatDue = false;
+    if (this.driver.isController && this.driver.status!.term === this.beatTerm) this.sendBeat([nodeId], false);
   }
 
   /** Returns when this node has sent an `alive`. Null if it does not remember that. */
@@ -315,7 +330,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.turn.markDirty(this);
     this.noteCaughtUp();
     // A new controller needs the answers of the members before it can declare its predecessor dead.
-    if (this.driver.appliedTerm !== this.beatTerm && this.driver.isController) this.beat();
+    if (this.driver.appliedTerm !== this.beatTerm && this.driver.isController) this.beat(false);
   }
 
   // Controller
@@ -324,19 +339,27 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     if (this.isLeaseHeld(this.clock.monotonicMs())) this.nodeStates.proposeEnded();
   }
 
-  private beat(): void {
-    const status = this.driver.status!;
-    const { term, membership, committedIndex } = status;
+  private beat(isResting: boolean): void {
+    const { term, membership, committedIndex } = this.driver.status!;
     const nowMs = this.clock.monotonicMs();
     if (this.beatTerm !== term) this.becomeController(term, nowMs);
     const number = ++this.beatNumber;
     this.remember({ term, number, sinceMs: nowMs, index: committedIndex });
+    this.sendBeat([...membership.voters, ...membership.learners], isResting);
+  }
+
+  /** Sends the current heartbeat. */
+  private sendBeat(nodeIds: readonly string[], isRepeatDue: boolean): void {
+    const { term, membership, committedIndex } = this.driver.status!;
+    const number = this.beatNumber;
     const confirmedNumber = isAnyPairMajority(membership) ? number : this.confirmedNumber(membership.voters);
     const applied = this.appliedByMembers();
-    for (const nodeId of [...membership.voters, ...membership.learners]) {
+    for (const nodeId of nodeIds) {
       const link = nodeId === this.node.nodeId ? 0 : this.network.linkOf(nodeId);
       if (link === 0) continue;
-      const heardNumber = this.peerOf(nodeId).aliveNumber;
+      const peer = this.peerOf(nodeId);
+      peer.isRepeatDue = isRepeatDue;
+      const heardNumber = peer.aliveNumber;
       const frame = encodeHeartbeat({ term, number, heardNumber, confirmedNumber, committedIndex, applied });
       this.network.send(nodeId, link, PeerChannel.control, frame);
     }
@@ -403,9 +426,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     const sinceMs = this.sentMsOf(heardNumber);
     if (sinceMs !== null) this.remember({ term, number, sinceMs, index: committedIndex });
     this.confirm(term, confirmedNumber);
+    if (this.received?.term === term && this.received.number === number) return; // a repetition
     this.received = { nodeId, link, term, number };
     this.answer(this.received);
-    if (confirmedNumber === number) this.sendAlive(ALIVE_TICKS + 1); // the next heartbeat comes before that tick
+    // The next heartbeat comes before that tick, unless the controller rests.
+    if (confirmedNumber === number) this.sendAlive(ALIVE_TICKS + 1);
   }
 
   private answer({ nodeId, link, term, number }: ReceivedBeat): void {
@@ -461,21 +486,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   private peerOf(nodeId: string): Peer {
     let peer = this.peers.get(nodeId);
     if (peer === undefined) {
-      peer = {
-        heardAtMs: Number.NEGATIVE_INFINITY,
-        reportedAtMs: Number.NEGATIVE_INFINITY,
-        linkedAtMs: Number.NEGATIVE_INFINITY,
-        refusedAtMs: -1,
-        isPortClosed: false,
-        heardNodes: null,
-        incarnation: 0,
-        appliedIndex: 0,
-        aliveNumber: 0,
-        aliveAtMs: 0,
-        answeredNumber: 0,
-        isProposing: false,
-        endedIncarnation: 0,
-      };
+      peer = unknownPeer();
       this.peers.set(nodeId, peer);
     }
     return peer;
@@ -485,11 +496,4 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
 /** Returns whether the controller and any other member include a majority of the voters. */
 function isAnyPairMajority({ voters, learners }: Membership): boolean {
   return voters.length <= (learners.length === 0 ? 3 : 1);
-}
-
-function setIncarnation(peer: Peer, incarnation: number): void {
-  if (incarnation === peer.incarnation) return;
-  peer.incarnation = incarnation;
-  peer.appliedIndex = 0;
-  peer.aliveNumber = 0;
 }

@@ -5,6 +5,7 @@ import type { NodeDefinition } from '../metadata/definitions.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { RaftLogLine } from '../raft/port-logger.ts';
 import type { RaftMessage } from '../raft/raft-group-api.ts';
+import type { Pace } from './pace.ts';
 import type { Founding } from './registration.ts';
 import type { Timers } from './timers.ts';
 
@@ -26,6 +27,8 @@ export interface MetadataDriverOptions {
   readonly store: RaftStore;
   readonly turn: TurnQueue;
   readonly timers: Timers;
+  /** Present if `timers` can rest. */
+  readonly pace?: Pick<Pace, 'passedTicks' | 'wake'>;
   /** 0 <= x < 1. */
   readonly random: () => number;
   readonly events: MetadataDriverEvents;

@@ -34,6 +34,7 @@ import {
   type PeerNetwork,
 } from '../peer-network.ts';
 import type { MembershipChange } from '../raft/membership.ts';
+import { MessageType } from '../raft/port.ts';
 import { foundingEntry } from '../raft/port-conversion.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
 import type { ElectionHurry, RaftMessage, RaftStatus, ReceivedSnapshot } from '../raft/raft-group-api.ts';
@@ -43,6 +44,7 @@ import { indexToCompact } from './log-compaction.ts';
 import { MetadataApplier } from './metadata-applier.ts';
 import type { MetadataDriverOptions } from './metadata-driver-options.ts';
 import { whyNoMajority } from './missing-voters.ts';
+import { TICK_MS } from './pace.ts';
 import { ProposalIntake } from './proposal-intake.ts';
 import { COMMAND_CHARS_MAX, type ProposalRoute, type ProposalSink, Proposals } from './proposals.ts';
 import { type LoadedRaft, RaftStoreRows } from './raft-store-rows.ts';
@@ -51,11 +53,9 @@ import { type Founding, type OwnStarts, Registration } from './registration.ts';
 import { StartRefused } from './start-refused.ts';
 import { VoteGuard } from './vote-guard.ts';
 
+export { TICK_MS } from './pace.ts';
 export { COMMAND_CHARS_MAX } from './proposals.ts';
 export type { Founding } from './registration.ts';
-
-/** Interval of raft's ticks. */
-export const TICK_MS = 50;
 
 type DriverState = 'new' | 'starting' | 'running' | 'stopped';
 
@@ -175,6 +175,11 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     return this.group?.isHeartbeatNext === true;
   }
 
+  /** Whether no proposal waits, and raft has a leader that was heard recently. */
+  get isCalm(): boolean {
+    return this.driverState === 'running' && !this.proposals.hasPending && this.group?.isCalm === true;
+  }
+
   /** True if the store was empty: the node founds a cluster or waits for one. */
   get isNew(): boolean {
     return this.loaded.isNew;
@@ -258,6 +263,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
       sink.reject(new MetadataUnavailable(reason));
       return;
     }
+    this.options.pace?.wake();
     this.proposals.submit(command, waitsForAll, sink);
   }
 
@@ -274,6 +280,8 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   // LocalRaft, for the transport and for changes of the membership
 
   step(message: RaftMessage): boolean {
+    const isRoutine = message.type === MessageType.MsgHeartbeat || message.type === MessageType.MsgHeartbeatResp;
+    if (!isRoutine) this.options.pace?.wake();
     return this.group !== null && this.votes.admits(message, this.group) && this.group.step(message);
   }
 
@@ -378,6 +386,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
       appliedIndex: loaded.appliedIndex,
       turn,
       random,
+      passedTicks: () => this.options.pace?.passedTicks ?? 0,
       persistence: this.storeRows,
       events: {
         onCommitted: (entries) => this.applier.push(entries),
@@ -390,7 +399,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
         log: (line) => events.log(line),
       },
     });
-    this.stopTicks = timers.every(TICK_MS, () => this.tick());
+    this.stopTicks = timers.every(TICK_MS, (ticks) => this.tick(ticks));
     this.group.start();
   }
 
@@ -432,8 +441,8 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     this.watch.setLive(others);
   }
 
-  private tick(): void {
-    this.group?.tick();
+  private tick(ticks = 1): void {
+    this.group?.tick(ticks);
     this.watch.tick();
     this.proposals.tick(this.applier.isBusy, !this.options.store.isWritable);
     this.registration.tick();

@@ -204,6 +204,10 @@ export class Proposals {
     }
   }
 
+  get hasPending(): boolean {
+    return this.pending.size > 0 || this.unsent.size > 0;
+  }
+
   /**
    * Advances the deadlines by one tick.
    * @param isHeldUp true while committed entries wait to be applied. Deadlines are suspended then, because the answers

@@ -62,6 +62,8 @@ export interface RaftGroupOptions {
   readonly turn: TurnQueue;
   /** 0 <= x < 1: spreads election time-outs. */
   readonly random: () => number;
+  /** Returns the ticks that have passed since the last call of `tick`. Absent if each tick has its own call. */
+  readonly passedTicks?: () => number;
   readonly persistence: RaftPersistence;
   readonly events: RaftGroupEvents;
 }

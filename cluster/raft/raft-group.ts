@@ -78,6 +78,9 @@ export class RaftGroup implements Flushable {
   private readonly events: RaftGroupEvents;
   private readonly node: RawNode;
   private readonly inputs = new RaftInputs(ELECTION_TICKS);
+  private readonly passedTicks: () => number;
+  /** The ticks of the next call of `tick` that were applied already. */
+  private earlyTicks = 0;
   private inFlight: Ready | null = null;
   /** Number of entries that are committed but not on disk yet. They need not survive the process. */
   private unwrittenCount = 0;
@@ -91,6 +94,7 @@ export class RaftGroup implements Flushable {
     this.turn = options.turn;
     this.persistence = options.persistence;
     this.events = options.events;
+    this.passedTicks = options.passedTicks ?? (() => 0);
     this.node = createNode(options, portLogger(options.events));
   }
 
@@ -162,10 +166,23 @@ export class RaftGroup implements Flushable {
     return state === StateType.StateLeader && heartbeatElapsed + 1 >= HEARTBEAT_TICKS;
   }
 
-  /** Advances raft's clock by one tick. */
-  tick(): void {
-    this.inputs.addTick();
+  /** Whether this node is the leader, or has heard from it within half of the shortest election time-out. */
+  get isCalm(): boolean {
+    const { state, lead, electionElapsed } = this.node.raft;
+    if (state === StateType.StateLeader) return true;
+    return lead !== '' && electionElapsed + this.passedTicks() - this.earlyTicks <= ELECTION_TICKS / 2;
+  }
+
+  /** Advances raft's clock by the ticks since the last call. */
+  tick(ticks = 1): void {
+    this.advanceTo(ticks);
+    this.earlyTicks = 0;
     this.turn.markDirty(this);
+  }
+
+  /** Applies the ticks that passed before an input, so that they do not count as silence after it. */
+  private advanceTo(ticks: number): void {
+    for (; this.earlyTicks < ticks; this.earlyTicks++) this.inputs.addTick();
   }
 
   /**
@@ -186,6 +203,7 @@ export class RaftGroup implements Flushable {
       this.events.onOtherHistory();
       return false;
     }
+    this.advanceTo(this.passedTicks());
     if (!this.inputs.pushMessage(message)) return false;
     this.turn.markDirty(this);
     return true;
@@ -234,6 +252,7 @@ export class RaftGroup implements Flushable {
   /** Starts the next election earlier, because the link with the leader was closed. */
   hurryElection(hurry: ElectionHurry): void {
     if (this.isStopped) return;
+    this.advanceTo(this.passedTicks());
     this.inputs.hurry = hurry;
     this.turn.markDirty(this);
   }

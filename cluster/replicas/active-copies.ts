@@ -17,6 +17,10 @@ export class ActiveCopies {
   /** In the order in which they were last advanced. */
   private readonly copies = new Set<Pick<QueueCopy, 'advance' | 'isIdle'>>();
 
+  get isEmpty(): boolean {
+    return this.copies.size === 0;
+  }
+
   add(copy: Pick<QueueCopy, 'advance' | 'isIdle'>): void {
     this.copies.add(copy);
   }

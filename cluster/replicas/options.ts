@@ -6,6 +6,7 @@ import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
 import type { Health } from '../drivers/health.ts';
+import type { Pace } from '../drivers/pace.ts';
 import type { ProposalSink } from '../drivers/proposals.ts';
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition, QueueDefinition } from '../metadata/definitions.ts';
@@ -56,6 +57,7 @@ export interface ReplicationOptions {
   readonly after: (ms: number, run: () => void) => void;
   readonly liveness: ReplicationLiveness;
   readonly health: Pick<Health, 'severityOf' | 'subscribe'>;
+  readonly pace: Pick<Pace, 'wake'>;
   readonly policies: QueuePolicies;
   /** Must subscribe to the metadata before the replication driver does. */
   readonly placement: QueuePlacement;

@@ -75,6 +75,10 @@ export class PlacementController implements MetadataListener {
     }
   }
 
+  get isWalking(): boolean {
+    return this.walk !== null;
+  }
+
   /** Call this every 50 ms. */
   tick(): void {
     const { isController } = this.metadata;

@@ -26,11 +26,16 @@ export interface MemoryReaders {
   collect(): number;
 }
 
+/** A reading is reused for this long, while V8's heap and buffers change by less than `STEADY_BYTES`. */
+const REUSE_MS = 1000;
+const STEADY_BYTES = 1024 * 1024;
+
 export class SystemMemoryReaders implements MemoryReaders {
   private readonly heapLimit = new HeapLimit();
   private readonly nativeBytes: number;
   /** The last value that was read. */
   private residentBytes: number;
+  private last: { readonly reading: MemoryReading; readonly atMs: number; readonly v8Bytes: number } | null = null;
   private collector: GarbageCollector | null = null;
 
   /** @param nativeBytesMax memory that the databases may use in addition to their current use */
@@ -41,6 +46,17 @@ export class SystemMemoryReaders implements MemoryReaders {
   }
 
   read(): MemoryReading {
+    const { used_heap_size: heapBytes, external_memory: externalBytes } = getHeapStatistics();
+    const v8Bytes = heapBytes + externalBytes;
+    const atMs = performance.now();
+    const { last } = this;
+    if (last !== null && atMs - last.atMs < REUSE_MS && Math.abs(v8Bytes - last.v8Bytes) < STEADY_BYTES)
+      return last.reading;
+    this.last = { reading: this.measure(), atMs, v8Bytes };
+    return this.last.reading;
+  }
+
+  private measure(): MemoryReading {
     const { heapUsed, arrayBuffers } = this.readUsage();
     const { residentBytes } = this;
     const inUseBytes = Math.min(residentBytes, this.nativeBytes + heapUsed + arrayBuffers);
@@ -64,6 +80,7 @@ export class SystemMemoryReaders implements MemoryReaders {
     this.collector ??= garbageCollector();
     const startedAtMs = performance.now();
     this.collector.collectAll();
+    this.last = null;
     return performance.now() - startedAtMs;
   }
 }

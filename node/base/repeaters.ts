@@ -2,7 +2,8 @@
  * Repeating timers. Tests replace them.
  *
  * Waking up costs an idle process more than its periodic work does. So all intervals that are multiples of 50 ms share
- * one timer of the system. Their work ends in the same turn, and their frames for another node leave in one write.
+ * one timer of the system. Their work ends in the same turn, and their frames for another node leave in one write. The
+ * timer slows down to 200 ms if one job has that interval and the others have longer ones.
  */
 
 export interface Repeater {
@@ -10,8 +11,9 @@ export interface Repeater {
   every(intervalMs: number, run: () => void): () => void;
 }
 
-/** Interval of the shared timer. */
+/** Intervals of the shared timer. */
 const SHARED_MS = 50;
+const SLOW_MS = 200;
 
 interface Job {
   readonly intervalMs: number;
@@ -25,6 +27,7 @@ export class SharedTimer {
   private readonly nowMs: () => number;
   private readonly jobs = new Set<Job>();
   private timer: NodeJS.Timeout | null = null;
+  private timerMs = SHARED_MS;
 
   constructor(nowMs: () => number) {
     this.nowMs = nowMs;
@@ -51,18 +54,24 @@ export class SharedTimer {
   }
 
   private updateTimer(): void {
-    this.timer ??= setInterval(() => this.tick(), SHARED_MS);
-    if ([...this.jobs].some((job) => job.isReferenced)) this.timer.ref();
+    const jobs = [...this.jobs];
+    const frequent = jobs.filter((job) => job.intervalMs <= SLOW_MS);
+    const timerMs = frequent.length === 1 && frequent[0]!.intervalMs === SLOW_MS ? SLOW_MS : SHARED_MS;
+    if (this.timer !== null && (jobs.length === 0 || timerMs !== this.timerMs)) {
+      clearInterval(this.timer);
+      this.timer = null;
+    }
+    if (jobs.length === 0) return;
+    this.timerMs = timerMs;
+    this.timer ??= setInterval(() => this.tick(), timerMs);
+    if (jobs.some((job) => job.isReferenced)) this.timer.ref();
     else this.timer.unref();
-    if (this.jobs.size > 0) return;
-    clearInterval(this.timer);
-    this.timer = null;
   }
 
   private tick(): void {
     const nowMs = this.nowMs();
     for (const job of this.jobs) {
-      if (nowMs - job.ranAtMs < job.intervalMs - SHARED_MS / 2) continue;
+      if (nowMs - job.ranAtMs < job.intervalMs - this.timerMs / 2) continue;
       job.ranAtMs = nowMs;
       job.run();
     }

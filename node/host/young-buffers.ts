@@ -23,12 +23,13 @@ const UNWRITTEN_BYTES_MAX = 1024 * 1024;
 /** Upper bound of the threshold, which doubles while collections free little. At this size, V8 collects anyway. */
 const STAYING_BYTES_MAX = 32 * 1024 * 1024;
 /**
- * Bounds of the interval between two checks. It is shortest while the size of the buffers changes, and longest while
- * the size is constant.
+ * Bounds of the interval between two checks. It is shortest while the size of the buffers changes quickly. From the
+ * upper bound on, the checks use the shared timer, at `QUIET_MS`.
  */
 const WAIT_MS_MIN = 5;
 const WAIT_MS_MAX = 50;
-const BUSY_BYTES = 64 * 1024;
+const QUIET_MS = 250;
+const BUSY_BYTES = 512 * 1024;
 
 export class BufferRule {
   /** Time until the next check. */
@@ -74,7 +75,7 @@ export function keepBuffersFew(unwrittenBytes: () => number): void {
     isBusy = rule.waitMs < WAIT_MS_MAX;
     if (isBusy) setTimeout(look, rule.waitMs).unref();
   };
-  systemRepeater.every(WAIT_MS_MAX, () => {
+  systemRepeater.every(QUIET_MS, () => {
     if (!isBusy) look();
   });
 }

@@ -25,7 +25,7 @@ import { PeerQuestions } from '../admin/peers/peer-questions.ts';
 import { OutsiderWarnings } from '../alarms/outsider-warnings.ts';
 import { warnAboutSickness } from '../alarms/sickness-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import { referencedTimers, systemRepeater } from '../base/repeaters.ts';
+import { referencedTimers } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { type ClusterSettings, mergeAddresses } from '../discovery/cluster-settings.ts';
@@ -114,7 +114,7 @@ export class ClusterNode {
       listen: settings.listen,
       tls: tls?.pems ?? null,
       clock,
-      timers: systemRepeater,
+      timers: { every: (intervalMs, run) => member!.pace.every(intervalMs, run) },
       turn,
       random: Math.random,
       judge: (identity, starts) => member?.objectionTo(identity, starts) ?? null,

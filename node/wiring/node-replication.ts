@@ -14,7 +14,6 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { LostDiskWarnings } from '../alarms/lost-disk-warnings.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import { referencedTimers } from '../base/repeaters.ts';
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
@@ -47,7 +46,7 @@ export class NodeReplication {
     this.parts = parts;
     const { options, stores, turn, node, member, network } = parts;
     const { log, clock, config } = options;
-    const { metadata, liveness, health } = member;
+    const { metadata, liveness, health, pace } = member;
     this.policies = new MetadataPolicySource(metadata.view, (text) => log.info(text));
     metadata.subscribe(this.policies);
     const { values, isSet } = config;
@@ -66,6 +65,7 @@ export class NodeReplication {
       after: (ms, run) => void setTimeout(run, ms),
       liveness,
       health,
+      pace,
       policies,
       placement: this.placement,
       replicaLagMaxMs: config.values.clusterReplicaLagMaxMs,
@@ -86,10 +86,12 @@ export class NodeReplication {
     const lostDisks = new LostDiskWarnings(warnings, member.metadata.view, options.clock, options.log);
     member.metadata.subscribe(lostDisks);
     let ticks = 0;
-    this.stopTicks = referencedTimers.every(REPLICATION_TICK_MS, () => {
+    this.stopTicks = member.pace.every(REPLICATION_TICK_MS, (passedTicks) => {
       this.examine(alarms);
       this.driver.tick();
-      if (++ticks % WARNING_TICKS !== 0) return;
+      ticks += passedTicks;
+      if (ticks < WARNING_TICKS) return;
+      ticks = 0;
       lostDisks.show();
       const vacant = this.driver.promotions.late(options.clock.monotonicMs());
       replicaWarnings.show(vacant, this.driver.disputes.list());
@@ -103,7 +105,7 @@ export class NodeReplication {
     const nowMs = options.clock.monotonicMs();
     const isDiskStalled = stores.stalls.look(nowMs) > options.config.values.clusterDiskStallMaxMs;
     const alarms = { memory: board.isRaised('memory'), disk: board.isRaised('disk') };
-    member.health.examine({ alarms, isDiskStalled, diskDelayMs: stores.stalls.delayMs }, nowMs);
+    member.health.examine({ alarms, isDiskStalled, diskDelayMs: stores.stalls.delayMs }, nowMs, member.pace.plannedMs);
   }
 
   /** Transfers the leadership of this node's queues where possible, within a time limit. */

@@ -40,6 +40,17 @@ test('after a pause of the process, a job runs once at the next tick', (context)
   assert.deepEqual(runs, ['250 at 1050', '250 at 1300']);
 });
 
+test('the timer slows down for a single job of 200 ms, and longer jobs run with it', (context) => {
+  const { runs, every, pass } = mocked(context);
+  every(250);
+  const stop = every(50);
+  pass(50);
+  stop();
+  every(200);
+  pass(400);
+  assert.deepEqual(runs, ['50 at 50', '250 at 250', '200 at 250', '250 at 450', '200 at 450']);
+});
+
 test('an interval that is no multiple of 50 ms is exact', (context) => {
   const { runs, every, pass } = mocked(context);
   every(20);

@@ -1,6 +1,7 @@
 /** The signs of life of an idle cluster: how many there are, and what they guarantee. Time is simulated. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { MetadataWorld } from './support/metadata-world.ts';
 import type { SimNode } from './support/sim-node.ts';
@@ -18,12 +19,12 @@ function idleCluster(kinds: readonly ('disc' | 'ram')[]) {
   return { world, nodes, ask };
 }
 
-for (const [count, heartbeats] of [
-  [2, 10],
-  [3, 10],
-  [5, 20],
+for (const [count, heartbeats, alives] of [
+  [2, 10, 5],
+  [3, 10, 5],
+  [5, 20, 10],
 ] as const) {
-  test(`each of ${count} idle nodes gets ${heartbeats} heartbeats a second, and never counts as behind`, (context) => {
+  test(`each of ${count} idle nodes sends ${alives} signs of life a second, and never counts as behind`, (context) => {
     const { world, nodes, ask } = idleCluster(Array(count).fill('disc'));
     const carry = context.mock.method(world.network, 'carry');
     for (let ms = 0; ms < 2000; ms += 10) {
@@ -32,9 +33,43 @@ for (const [count, heartbeats] of [
     }
     const perSecond = (kind: FrameKind, senders: number): number =>
       Math.round(carry.mock.calls.filter((call) => call.arguments[3][0] === kind).length / 2 / senders / (count - 1));
-    assert.deepEqual([perSecond(FrameKind.heartbeat, 1), perSecond(FrameKind.alive, count)], [heartbeats, 10]);
+    assert.deepEqual([perSecond(FrameKind.heartbeat, 1), perSecond(FrameKind.alive, count)], [heartbeats, alives]);
   });
 }
+
+/** Cuts off a node of a resting cluster at several moments of the rest, and returns how long it takes until `isNoticed`. */
+function timesToNotice(
+  isController: boolean,
+  isNoticed: (others: ClusterMember[], nodeId: string) => boolean,
+): number[] {
+  return [0, 40, 80, 120, 160, 195].map((offsetMs) => {
+    const { world, nodes } = idleCluster(['disc', 'disc', 'disc']);
+    world.run(offsetMs);
+    assert.ok(nodes.every((node) => world.partOf(node)!.member.pace.isResting));
+    const lost = nodes.find((node) => (node === world.controller) === isController)!;
+    const others = nodes.filter((node) => node !== lost);
+    for (const { name } of others) {
+      world.network.block(lost.name, name);
+      world.network.block(name, lost.name);
+    }
+    const members = others.map((node) => world.partOf(node)!.member);
+    let ms = 0;
+    for (; !isNoticed(members, world.partOf(lost)!.process.nodeId) && ms < 5000; ms += 10) world.run(10);
+    return ms;
+  });
+}
+
+test('a silent member of a resting cluster is down after the node time-out', () => {
+  const times = timesToNotice(false, ([one], nodeId) => one!.metadata.view.get('nodes', nodeId)!.isUp === false);
+  assert.ok(Math.min(...times) >= 1300 && Math.max(...times) <= 1600, `${times}`);
+});
+
+test('the members of a resting cluster give up a silent controller within the election time-out', () => {
+  const times = timesToNotice(true, (others, nodeId) =>
+    others.every(({ metadata }) => metadata.status!.leader !== nodeId),
+  );
+  assert.ok(Math.min(...times) >= 300 && Math.max(...times) <= 1050, `${times}`);
+});
 
 for (const [name, kinds] of [
   ['one of five voters', ['disc', 'disc', 'disc', 'disc', 'disc']],

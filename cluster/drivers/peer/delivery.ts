@@ -83,16 +83,18 @@ export class Delivery {
    *
    * @param sentMessages number of messages sent on the bulk connection
    * @param isHeard whether the control connection works
+   * @param passedChecks the number of checks that this one stands for
    * @returns whether to send a probe on the bulk connection
    */
-  check(sentMessages: number, isHeard: boolean): boolean {
+  check(sentMessages: number, isHeard: boolean, passedChecks = 1): boolean {
     if (sentMessages > this.deliveredMessages) {
-      if (isHeard) this.stalledChecks++;
+      if (isHeard) this.stalledChecks += passedChecks;
       this.idleChecks = 0;
       return false;
     }
     this.stalledChecks = 0;
-    if (++this.idleChecks < PROBE_CHECKS) return false;
+    this.idleChecks += passedChecks;
+    if (this.idleChecks < PROBE_CHECKS) return false;
     this.idleChecks = 0;
     return true;
   }

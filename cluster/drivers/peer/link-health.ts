@@ -52,7 +52,7 @@ export class LinkHealth {
   }
 
   start(timers: Timers): void {
-    this.stopChecks = timers.every(this.timings.lifeMs / CHECKS_PER_INTERVAL, () => this.check());
+    this.stopChecks = timers.every(this.timings.lifeMs / CHECKS_PER_INTERVAL, (checks) => this.check(checks));
   }
 
   stop(): void {
@@ -60,12 +60,13 @@ export class LinkHealth {
     this.stopChecks = null;
   }
 
-  private check(): void {
+  /** @param checks the number of checks that this one stands for */
+  private check(checks = 1): void {
     this.pauses.onTimer(this.timings.lifeMs / CHECKS_PER_INTERVAL);
     const nowMs = this.clock.monotonicMs();
     for (const link of this.linkByNode.values()) {
-      link.keepAlive(CHECKS_PER_INTERVAL);
-      link.checkDelivery(nowMs - link.lastHeardMs < HEARD_FACTOR * this.timings.lifeMs);
+      link.keepAlive(CHECKS_PER_INTERVAL, checks);
+      link.checkDelivery(nowMs - link.lastHeardMs < HEARD_FACTOR * this.timings.lifeMs, checks);
       // Judge later, so that data that has already arrived is read first.
       if (this.isSilent(link) || this.isStalled(link)) setImmediate(() => this.judge(link));
     }

@@ -221,9 +221,9 @@ export class PeerLink implements Flushable {
     return messages === null ? null : { step: 'received', messages };
   }
 
-  /** Sends `alive` if nothing was sent during the last `checks - 1` calls. Call it regularly. */
-  keepAlive(checks: number): void {
-    this.quietChecks = this.hasSpoken ? 0 : this.quietChecks + 1;
+  /** Sends `alive` if nothing was sent during the last `checks - 1` checks. Call it regularly. */
+  keepAlive(checks: number, passedChecks: number): void {
+    this.quietChecks = this.hasSpoken ? 0 : this.quietChecks + passedChecks;
     if (this.quietChecks >= checks - 1) this.sendStep({ step: 'alive' });
     this.hasSpoken = false;
     if (this.quietChecks >= checks - 1) this.quietChecks = 0;
@@ -234,13 +234,13 @@ export class PeerLink implements Flushable {
    * Call it regularly, after `keepAlive`.
    * @param isHeard whether the control connection works
    */
-  checkDelivery(isHeard: boolean): void {
+  checkDelivery(isHeard: boolean, passedChecks: number): void {
     if (!this.hasProbes) return;
     const report = this.takeReport();
     if (report !== null) this.sendStep(report);
     this.mayReport = true;
     const { sentMessages } = this.outboxes[PeerChannel.bulk];
-    if (this.delivery.check(sentMessages, isHeard)) this.sendStep({ step: 'probe' }, PeerChannel.bulk);
+    if (this.delivery.check(sentMessages, isHeard, passedChecks)) this.sendStep({ step: 'probe' }, PeerChannel.bulk);
   }
 
   /**

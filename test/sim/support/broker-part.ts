@@ -98,6 +98,7 @@ export class BrokerPart implements NodePart {
       after: (ms, run) => machine.post(ms, run),
       liveness: member.liveness,
       health: member.health,
+      pace: member.pace,
       policies: this.policies,
       placement: this.placement,
       replicaLagMaxMs: options.replicaLagMaxMs,
@@ -167,12 +168,12 @@ export class BrokerPart implements NodePart {
     this.broker = broker;
     driver.begin(this.seenLeaderships(broker.leaderships!));
     const watches = [this.stores!.stalls, new StallWatch(this.streams.slots)];
-    process.timers.every(REPLICATION_TICK_MS, () => {
+    metadata.member.pace.every(REPLICATION_TICK_MS, () => {
       const nowMs = clock.monotonicMs();
       const isDiskStalled = Math.max(...watches.map((watch) => watch.look(nowMs))) > DISK_STALL_MAX_MS;
       const diskDelayMs = Math.max(...watches.map(({ delayMs }) => delayMs));
       const alarms = { memory: false, disk: broker.alarms.isRaised('disk') };
-      metadata.member.health.examine({ alarms, isDiskStalled, diskDelayMs }, nowMs);
+      metadata.member.health.examine({ alarms, isDiskStalled, diskDelayMs }, nowMs, metadata.member.pace.plannedMs);
       driver.tick();
     });
     this.advance();

@@ -34,7 +34,7 @@ export class ReplicationPart implements NodePart, LeadershipListener {
     this.metadata = metadata;
     this.events = events;
     this.store = new SimReplicas(process.disk, process.diskSchedule, () => events.onText(this, 'log cut'));
-    const { machine, nodeId, incarnation, network, turn, clock, timers } = process;
+    const { machine, nodeId, incarnation, network, turn, clock } = process;
     const policies = new MetadataPolicySource(member.metadata.view, (text) => events.onText(this, text));
     member.metadata.subscribe(policies);
     this.placement = new QueuePlacement(member.metadata.view, policies);
@@ -50,6 +50,7 @@ export class ReplicationPart implements NodePart, LeadershipListener {
       after: (ms, run) => machine.post(ms, run),
       liveness: member.liveness,
       health: member.health,
+      pace: member.pace,
       policies,
       placement: this.placement,
       replicaLagMaxMs: REPLICA_LAG_MAX_MS,
@@ -57,7 +58,7 @@ export class ReplicationPart implements NodePart, LeadershipListener {
       isSpreadingLeaders: true,
       events: { info: (text) => events.onText(this, text), warn: (text) => events.onText(this, text) },
     });
-    timers.every(REPLICATION_TICK_MS, () => this.tick());
+    member.pace.every(REPLICATION_TICK_MS, () => this.tick());
   }
 
   begin(): void {}
