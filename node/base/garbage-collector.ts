@@ -7,14 +7,30 @@ export interface GarbageCollector {
   collectYoung(): void;
   /** Collects the whole heap. Takes tens of milliseconds or more. */
   collectAll(): void;
+  /** Begins an incremental collection that compacts the heap and shrinks the young generation. V8 may decline. */
+  shrink(): void;
 }
+
+let gc: unknown = null;
 
 /** Returns the collector. V8 exposes `gc` only in contexts that are created while the flag is set. */
 export function garbageCollector(): GarbageCollector {
-  setFlagsFromString('--expose-gc');
-  const collect: unknown = runInNewContext('gc');
-  setFlagsFromString('--no-expose-gc');
-  if (typeof collect !== 'function') return { collectYoung() {}, collectAll() {} };
-  // In V8 11, `type: 'major'` has no effect, so a full collection passes no options.
-  return { collectYoung: () => void collect({ type: 'minor' }), collectAll: () => void collect() };
+  if (gc === null) {
+    setFlagsFromString('--expose-gc');
+    gc = runInNewContext('gc');
+    setFlagsFromString('--no-expose-gc');
+  }
+  const collect = gc;
+  if (typeof collect !== 'function') return { collectYoung() {}, collectAll() {}, shrink() {} };
+  return {
+    collectYoung: () => void collect({ type: 'minor' }),
+    // In V8 11, `type: 'major'` has no effect, so a full collection passes no options.
+    collectAll: () => void collect(),
+    // After a young collection, V8 begins to mark if the old generation has used this percentage of its room to grow.
+    shrink: () => {
+      setFlagsFromString('--optimize-for-size --incremental-marking-hard-trigger=1');
+      collect({ type: 'minor' });
+      setFlagsFromString('--no-optimize-for-size --incremental-marking-hard-trigger=0');
+    },
+  };
 }
