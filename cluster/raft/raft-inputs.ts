@@ -91,7 +91,11 @@ export class RaftInputs {
     const isOnlyProposals =
       this.ticks === 0 && this.messages.length === 0 && this.reports.length === 0 && this.hurry === null;
     for (const report of this.reports.splice(0)) report();
-    for (; this.ticks > 0; this.ticks--) node.tick();
+    for (; this.ticks > 0; this.ticks--) {
+      // Ticks that arrive together cause one heartbeat, with the last of them.
+      if (this.ticks >= node.raft.heartbeatTimeout) node.raft.heartbeatElapsed = 0;
+      node.tick();
+    }
     if (!this.runMessages(node)) return;
     if (this.messages.length === 0) this.runHurry(node);
     this.runProposals(node, nodeId, isOnlyProposals);

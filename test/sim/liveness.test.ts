@@ -33,7 +33,12 @@ for (const [count, heartbeats, alives] of [
     }
     const perSecond = (kind: FrameKind, senders: number): number =>
       Math.round(carry.mock.calls.filter((call) => call.arguments[3][0] === kind).length / 2 / senders / (count - 1));
-    assert.deepEqual([perSecond(FrameKind.heartbeat, 1), perSecond(FrameKind.alive, count)], [heartbeats, alives]);
+    const rates = [
+      perSecond(FrameKind.heartbeat, 1),
+      perSecond(FrameKind.alive, count),
+      perSecond(FrameKind.raftMessage, 2),
+    ];
+    assert.deepEqual(rates, [heartbeats, alives, alives]);
   });
 }
 
