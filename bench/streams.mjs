@@ -46,6 +46,8 @@ const present = names.filter((name) => {
   if (reason !== null) console.error(`skipped: ${reason}`);
   return reason === null;
 });
+const runCount = keys.length * present.length * values.rounds;
+console.error(`${runCount} runs of at least ${(times.warmupMs + 2 * times.measuredMs) / 1000} s each`);
 const rows = [];
 for (const [nodes, start] of [
   [1, startNode],

@@ -14,18 +14,21 @@ let runs = 0;
 
 export async function runLoad(broker, { isAmqp, size }, { warmupMs, measuredMs }) {
   const stream = `bench-${++runs}`;
-  const admin = await new StreamClient(broker.streamPort).open();
-  await admin.create(stream);
-  const side = await (isAmqp ? amqpSide : streamSide)(broker, stream, size);
+  const limited = (work) => Promise.race([work, failAfter(warmupMs + measuredMs + stallMs)]);
+  const admin = await limited(new StreamClient(broker.streamPort).open());
+  await limited(admin.create(stream));
+  const side = await limited((isAmqp ? amqpSide : streamSide)(broker, stream, size));
   let [sent, confirmed, isSending] = [0, 0, true];
+  let onAllConfirmed = () => {};
   const fill = () => {
     for (; isSending && sent - confirmed + batch <= unconfirmedMax; sent += batch) side.send();
   };
   side.onConfirm((count) => {
     confirmed += count;
     fill();
+    if (confirmed === sent) onAllConfirmed();
   });
-  const wait = (work) => Promise.race([work, side.client.failed, failAfter(measuredMs + stallMs)]);
+  const wait = (work) => limited(Promise.race([work, side.client.failed]));
   fill();
   await wait(sleep(warmupMs));
   const published = await measure(broker, async () => {
@@ -34,7 +37,7 @@ export async function runLoad(broker, { isAmqp, size }, { warmupMs, measuredMs }
     return confirmed - before;
   });
   isSending = false;
-  while (confirmed < sent) await wait(sleep(10));
+  if (confirmed < sent) await wait(new Promise((resolve) => (onAllConfirmed = resolve)));
   const replayed = await measure(broker, async () => {
     const untilMs = performance.now() + measuredMs;
     let count = 0;
@@ -45,7 +48,7 @@ export async function runLoad(broker, { isAmqp, size }, { warmupMs, measuredMs }
     return count;
   });
   side.client.close();
-  await admin.delete(stream);
+  await limited(admin.delete(stream));
   admin.close();
   return { publish: published, replay: replayed };
 }

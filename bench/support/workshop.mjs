@@ -1,9 +1,9 @@
 // Manages the processes and temporary folders of a benchmark, so that nothing is left behind. In: commands and folder
-// names. Out: children and exit codes. `close()` ends and deletes everything, as do SIGINT, SIGTERM and an uncaught
-// error. Knows no brokers.
+// names. Out: children and exit codes. `close()` ends and deletes everything, as do SIGHUP, SIGINT, SIGTERM and an
+// uncaught error. Knows no brokers.
 import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const gracefulEndMsMax = 60_000;
@@ -20,10 +20,10 @@ export class Workshop {
   constructor(parentFolder = tmpdir()) {
     this.#parentFolder = parentFolder;
     process.once('exit', () => this.#endNow());
-    for (const signal of ['SIGINT', 'SIGTERM']) {
+    for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM']) {
       process.once(signal, () => {
         process.stderr.write(`${signal}: stopping the started processes\n`);
-        process.exit(signal === 'SIGINT' ? 130 : 143);
+        process.exit(128 + constants.signals[signal]);
       });
     }
   }
