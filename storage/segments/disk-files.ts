@@ -14,6 +14,8 @@ const OPEN_FILES_MAX = 64;
 
 interface OpenFile {
   readonly handle: Promise<FileHandle>;
+  /** The result of `handle`. With it, a read starts before the sockets of this turn are written, and overlaps with that. */
+  ready?: FileHandle;
   users: number;
 }
 
@@ -109,7 +111,8 @@ export class DiskFiles implements Files {
     file.users++;
     if (this.opened.size > this.openMax) this.forget(this.opened.keys().next().value!);
     try {
-      return await work(await file.handle);
+      file.ready ??= await file.handle;
+      return await work(file.ready);
     } catch (error) {
       if (this.opened.get(name) === file) this.opened.delete(name); // a fault: the next call opens the file again
       throw error;

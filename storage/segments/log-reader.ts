@@ -15,7 +15,7 @@ import type { Reading } from './record.ts';
 import { findKey, readRecords, survey } from './search.ts';
 
 /** Maximum size of one answer. Its checksums are calculated on the event loop. */
-const READ_BYTES_MAX = 2 * 1024 * 1024;
+const READ_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface ReaderHost {
   readonly reads: ReadQueue;

@@ -5,15 +5,17 @@
 
 /** Smaller reads are not pooled, and the sizes of buffers are multiples of this one. */
 const STEP_BYTES = 256 * 1024;
-export const FREE_BUFFERS_MAX = 4;
+export const FREE_BUFFERS_MAX = 8;
 
 export class ReadBuffers {
   private readonly taken = new WeakSet<ArrayBufferLike>();
   private free: ArrayBufferLike[] = [];
+  private isUsed = false;
 
   /** Returns uninitialised memory. */
   take(bytes: number): Buffer {
     if (bytes < STEP_BYTES) return Buffer.allocUnsafe(bytes);
+    this.isUsed = true;
     const index = this.free.findIndex(({ byteLength }) => byteLength >= bytes && byteLength <= 2 * bytes);
     const memory =
       index >= 0
@@ -28,8 +30,9 @@ export class ReadBuffers {
     if (this.taken.delete(buffer) && this.free.push(buffer) > FREE_BUFFERS_MAX) this.free.shift();
   }
 
-  /** Frees the unused buffers. */
-  clear(): void {
-    this.free = [];
+  /** Frees the returned buffers, unless one was taken since the last call. */
+  trim(): void {
+    if (!this.isUsed) this.free = [];
+    this.isUsed = false;
   }
 }

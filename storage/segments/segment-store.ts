@@ -191,7 +191,7 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
 
   /** Repeats what has waited for space, and saves the states that have waited longest. */
   tick(): void {
-    this.files.buffers?.clear();
+    this.files.buffers?.trim();
     this.reads.retry();
     for (const writer of this.stuck) this.ready.add(writer);
     this.save(SAVES_PER_TICK);

@@ -136,6 +136,10 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
     return chunk;
   }
 
+  peek(): Chunk | null {
+    return this.chunks.peek();
+  }
+
   private fetch(): void {
     if (this.isFetching || this.position < 0 || this.largeBytes > 0 || this.chunkBytes > this.windowBytes) return;
     this.isFetching = true;

@@ -6,7 +6,7 @@ import { Loans, type LoansHost } from './loans.ts';
 import type { Fetched } from './questions.ts';
 
 export const WINDOW_BYTES_MIN = 32 * 1024;
-const WINDOW_BYTES_MAX = 2 * 1024 * 1024;
+const WINDOW_BYTES_MAX = 4 * 1024 * 1024;
 /** Limit of all windows, without their minimum. */
 export const WINDOWS_BYTES_MAX = 32 * 1024 * 1024;
 

@@ -94,6 +94,8 @@ export interface ChunkReader {
   seek(start: StreamStart): Promise<void>;
   /** Returns the next chunk, or null. The first one may begin before the start. Call it only if the client takes output. Hot path. */
   next(): Chunk | null;
+  /** Returns the next chunk if it is fetched already, without taking it. */
+  peek(): Chunk | null;
   stepDown(): void;
   close(): void;
 }

@@ -141,5 +141,5 @@ test('the windows of all readers stay within their limit, and the room of a clos
   assert.ok(windows.reduce((sum, bytes) => sum + bytes - WINDOW_BYTES_MIN, 0) <= WINDOWS_BYTES_MAX);
   assert.equal(windows.at(-1), WINDOW_BYTES_MIN);
   for (const bytes of windows) budget.resize(bytes, 0);
-  assert.equal(grown(), 2 * 1024 * 1024);
+  assert.equal(grown(), 4 * 1024 * 1024);
 });

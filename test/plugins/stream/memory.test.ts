@@ -1,6 +1,8 @@
 /** Publishing and replays reuse their memory, and no client gets bytes that were overwritten. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TcpClientSocket } from '../../../node/network/client-socket.ts';
+import { HIGH_WATER_BYTES } from '../../../node/network/output/outbox.ts';
 import { FrameParser } from '../../../proto/stream/frame-parser.ts';
 import { Code, Key } from '../../../proto/stream/frames.ts';
 import { FREE_BUFFERS_MAX, ReadBuffers } from '../../../storage/segments/read-buffers.ts';
@@ -41,6 +43,45 @@ test('a buffer is used again once for each return, and only a few are kept', () 
   assert.equal(second.size, 2 * FREE_BUFFERS_MAX);
   assert.equal(first.filter(({ buffer }) => second.has(buffer)).length, FREE_BUFFERS_MAX);
   assert.ok(!second.has(foreign.buffer));
+});
+
+test('returned buffers are kept while reads continue, and freed after a tick without one', () => {
+  const buffers = new ReadBuffers();
+  const first = buffers.take(300_000);
+  const isKeptFor = (ticks: number): boolean => {
+    buffers.give(first);
+    for (let i = 0; i < ticks; i++) buffers.trim();
+    return buffers.take(300_000).buffer === first.buffer;
+  };
+  assert.deepEqual([1, 1, 2].map(isKeptFor), [true, true, false]);
+});
+
+test('a replay sends the chunks of a read in one write, and the next read has begun before that', async (t) => {
+  const { port } = await startStreamNode(t);
+  const client = await RawStreamClient.connect(port);
+  await client.createWithPublisher('s');
+  for (let i = 0; i < FRAMES; i++) client.socket.write(publishFrame(0, i, [bodyOf(i)]));
+  await client.confirms(FRAMES);
+  const taken = t.mock.method(ReadBuffers.prototype, 'take');
+  const { write } = TcpClientSocket.prototype;
+  const writes: { bytes: number; isNextReadBegun: boolean }[] = [];
+  t.mock.method(
+    TcpClientSocket.prototype,
+    'write',
+    function (this: TcpClientSocket, ...args: Parameters<typeof write>) {
+      const [pieces] = args;
+      const isNextReadBegun = taken.mock.calls.at(-1)?.result?.buffer !== pieces.at(-1)!.buffer;
+      writes.push({ bytes: pieces.reduce((sum, { length }) => sum + length, 0), isNextReadBegun });
+      write.apply(this, args);
+    },
+  );
+  assert.equal(await client.subscribe(0, 's', undefined, FRAMES), Code.ok);
+  for (let count = 0; count < FRAMES; ) count += (await client.delivery()).bodies.length;
+  const large = writes.filter(({ bytes }) => bytes > 2 * HIGH_WATER_BYTES);
+  assert.ok(
+    large.some(({ isNextReadBegun }) => isNextReadBegun),
+    JSON.stringify(writes),
+  );
 });
 
 test('replays reuse the memory of their reads, and a fast and a slow consumer get every byte', async (t) => {

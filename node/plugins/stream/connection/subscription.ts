@@ -19,6 +19,7 @@ import type {
 } from '../../../broker/stream/stream.ts';
 import { STREAM_NAME_BYTES_MAX } from '../../../broker/stream/stream.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
+import { BORROWED_PIECE_BYTES_MIN } from '../../../network/output/outbox.ts';
 import { invalid } from '../declarations.ts';
 import type { Client } from './client.ts';
 
@@ -146,11 +147,13 @@ export class Subscription implements ChunkSink {
   /** Hot path. */
   onReadable(): void {
     const { outbox } = this.client.connection;
-    while (this.credit > 0 && this.isActive && this.state === 'open' && outbox.isFlowOpen) {
+    let hasRoom = outbox.isFlowOpen;
+    while (hasRoom && this.credit > 0 && this.isActive && this.state === 'open') {
       const chunk = this.reader!.next();
       if (chunk === null) return;
       this.credit--;
       this.deliver(chunk);
+      hasRoom = outbox.isFlowOpen || needsNoMemory(this.reader!.peek(), chunk);
     }
   }
 
@@ -253,6 +256,14 @@ export class Subscription implements ChunkSink {
     const consumer = { ...this.request, ...flags, priority: 0, prefetch: 0, ackTimeoutMs: 0 };
     events.listener?.onConsumer(identity, this.stream.definition.name, consumer, isCreated);
   }
+}
+
+/**
+ * Returns whether the output would only refer to `next`, in memory that it keeps for `last` anyway. So the large chunks of
+ * one read leave in one write.
+ */
+function needsNoMemory(next: Chunk | null, last: Chunk): boolean {
+  return next?.bytes.buffer === last.bytes.buffer && next.bytes.length >= BORROWED_PIECE_BYTES_MIN;
 }
 
 /** @throws StreamError */
