@@ -9,7 +9,9 @@
  *
  * Source: docs/internals/replication.md, rule 22.
  */
+
 import type { PeerIdentity } from '../proto/peer/peer-identity.ts';
+import type { OutgoingFrame } from '../proto/peer/split-frame.ts';
 
 /**
  * The two channels to a peer. Each one delivers frames in order and has its own connection, so that control
@@ -81,7 +83,7 @@ export interface PeerNetwork {
    * @param frame 2 to `PEER_FRAME_BYTES_MAX` bytes. It belongs to the network from now on: do not change it.
    *   The link to a peer ends if more than 64 MiB wait on one of its channels.
    */
-  send(nodeId: string, link: number, channel: PeerChannel, frame: Uint8Array): boolean;
+  send(nodeId: string, link: number, channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean;
   /** Returns the number of the current link, or 0 if there is none. */
   linkOf(nodeId: string): number;
   /** Returns the bytes on the bulk channel that the peer's flow control has not accepted yet. 0 without a link. */

@@ -4,6 +4,7 @@
  * operation in the next turn. The store keeps nothing. The result is the processor time of all three replicas
  * per message.
  */
+
 import { FollowerLog } from '../../cluster/replication/follower-log.ts';
 import { LeaderLog } from '../../cluster/replication/leader-log.ts';
 import { Replica } from '../../cluster/replication/replica.ts';
@@ -11,6 +12,7 @@ import type { QueueRole } from '../../cluster/replication/role.ts';
 import { SyncPace } from '../../cluster/replication/sync-pace.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { decodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
+import { joinFrame } from '../../proto/peer/split-frame.ts';
 import type { RecoveredReplica, ReplicaLog, ReplicaLogListener } from '../../storage/replicas/replica-store.ts';
 import { answerHelp } from './usage.ts';
 
@@ -103,7 +105,7 @@ const leader = new LeaderLog(
   replica(),
   role,
   {
-    send: (nodeId, frame) => toFollowers.get(nodeId)!.push(frame),
+    send: (nodeId, frame) => toFollowers.get(nodeId)!.push(joinFrame(frame)),
     canSend: () => true,
     severityOf: () => 0,
     propose: () => {},

@@ -20,6 +20,7 @@ import type { Clock } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { FRAME_HEADER_BYTES, FRAME_KIND_FIRST } from '../../proto/peer/frame-kinds.ts';
+import { headOf, type OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import type { MetadataTables } from '../metadata/definitions.ts';
 import type { DiskStart } from '../metadata/disk-starts.ts';
 import { FIRST_FEATURE_LEVEL } from '../metadata/features.ts';
@@ -258,10 +259,11 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     for (let kind = FRAME_KIND_FIRST; kind < 256; kind++) this.handlers[kind] ??= ignored;
   }
 
-  send(nodeId: string, link: number, channel: PeerChannel, frame: Uint8Array): boolean {
+  send(nodeId: string, link: number, channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
+    const kind = headOf(frame)[0]!;
     invariant(
-      frame.length >= FRAME_HEADER_BYTES && frame.length <= LINK_FRAME_BYTES_MAX && frame[0]! >= FRAME_KIND_FIRST,
-      `a frame of ${frame.length} bytes and kind ${frame[0]} is not to be sent`,
+      frame.length >= FRAME_HEADER_BYTES && frame.length <= LINK_FRAME_BYTES_MAX && kind >= FRAME_KIND_FIRST,
+      `a frame of ${frame.length} bytes and kind ${kind} is not to be sent`,
     );
     const current = this.linkByNode.get(nodeId);
     if (current === undefined || current.number !== link) return false;

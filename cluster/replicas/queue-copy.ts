@@ -7,7 +7,9 @@
  * The broker is told about a leadership when all operations of former epochs are committed.
  * `cluster/replication` makes all decisions.
  */
+
 import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
+import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import { choiceOf, type ReplicatedDefinition } from '../metadata/election.ts';
 import { type FetchMode, FollowerLog } from '../replication/follower-log.ts';
@@ -41,7 +43,7 @@ export interface CopyHost {
    * or the cluster considers it dead.
    */
   isAway(nodeId: string): boolean;
-  send(nodeId: string, frame: Buffer): void;
+  send(nodeId: string, frame: OutgoingFrame): void;
   /** Returns false if too much data is waiting for that node. The replica is woken when there is room. */
   canSend(nodeId: string, copy: QueueCopy): boolean;
   isLeaseHeld(): boolean;
@@ -342,7 +344,7 @@ export class QueueCopy implements LeaderOutput {
 
   // LeaderOutput
 
-  send(nodeId: string, frame: Buffer): void {
+  send(nodeId: string, frame: OutgoingFrame): void {
     this.host.send(nodeId, frame);
   }
 

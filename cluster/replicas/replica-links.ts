@@ -2,6 +2,7 @@
  * Sends replication frames to other nodes, on the bulk channel. Each link has a `ReplicaOutbox`, which applies
  * back-pressure. Frames for a node without a link are dropped.
  */
+import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import { PeerChannel, type PeerNetwork } from '../peer-network.ts';
 import { ReplicaOutbox, type ReplicaSender } from './replica-outbox.ts';
 
@@ -34,7 +35,7 @@ export class ReplicaLinks {
   }
 
   /** @param frame one of `replication-frames` */
-  send(nodeId: string, frame: Buffer): void {
+  send(nodeId: string, frame: OutgoingFrame): void {
     this.outboxOf(nodeId)?.send(frame);
   }
 

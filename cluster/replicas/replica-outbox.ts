@@ -4,8 +4,10 @@
  *
  * The frames of one queue stay in order. Replication needs no order between queues.
  */
+
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { queueIdOf } from '../../proto/peer/replication-frames.ts';
+import { headOf, type OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import { LARGE_BYTES, LinkPace, PACED_BYTES_MAX, type PacedFrames } from '../link-pace.ts';
 import { PEER_QUEUE_HIGH_BYTES, PeerChannel, type PeerNetwork } from '../peer-network.ts';
 
@@ -21,7 +23,7 @@ export class ReplicaOutbox implements PacedFrames {
   private readonly nodeId: string;
   private readonly pace: LinkPace;
   /** By queue id. The first queue has the next turn. */
-  private readonly waiting = new Map<number, RingQueue<Buffer>>();
+  private readonly waiting = new Map<number, RingQueue<OutgoingFrame>>();
   private waitingBytes = 0;
   /** Senders that wait for room in the network, and for room here. */
   private readonly awaitingDrain = new Set<ReplicaSender>();
@@ -35,8 +37,8 @@ export class ReplicaOutbox implements PacedFrames {
   }
 
   /** @param frame one of `replication-frames` */
-  send(frame: Buffer): void {
-    const queueId = queueIdOf(frame);
+  send(frame: OutgoingFrame): void {
+    const queueId = queueIdOf(headOf(frame));
     let frames = this.waiting.get(queueId);
     if (frames === undefined) {
       if (frame.length < LARGE_BYTES) {

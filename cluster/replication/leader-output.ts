@@ -1,13 +1,14 @@
 /**
  * What the log of a leader needs from its node.
  */
+import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import type { InSyncChange } from './in-sync-set.ts';
 import type { Severity } from './role.ts';
 import type { SyncPace } from './sync-pace.ts';
 
 export interface LeaderOutput {
   /** Sends a frame. The frame belongs to the network afterwards. */
-  send(nodeId: string, frame: Buffer): void;
+  send(nodeId: string, frame: OutgoingFrame): void;
   /** Returns false if too much data is waiting for that node. `flush` is called again when there is room. */
   canSend(nodeId: string): boolean;
   /** Returns how sick a node is, also this one. `advance` is called after a change. */

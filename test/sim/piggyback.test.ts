@@ -4,12 +4,14 @@
  * Method: node a leads the queues. A worker on node b acknowledges each message. The test records the batches that the
  * leader sends, in simulated time.
  */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { HELD_MS_MAX } from '../../cluster/replicas/piggyback.ts';
 import { type Queue, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { OperationKind, readOperations } from '../../proto/entry/operation.ts';
 import { decodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
+import { joinFrame } from '../../proto/peer/split-frame.ts';
 import { message } from '../broker/support/messages.ts';
 import { serveQueues } from './support/pulsed-cluster.ts';
 
@@ -39,7 +41,7 @@ async function workers(context: TestContext) {
   const network = nodes[0]!.network!;
   const send = network.send.bind(network);
   context.mock.method(network, 'send', (...sent: Parameters<typeof send>) => {
-    const [nodeId, , , bytes] = sent;
+    const [nodeId, bytes] = [sent[0], joinFrame(sent[3])];
     const frame = bytes[0] === ReplicationKind.batch ? decodeFrame(Buffer.from(bytes)) : null;
     if (frame?.kind === ReplicationKind.batch && nodeId === nodes[2]!.nodeId) {
       const kinds = readOperations(frame.bytes, 0, frame.bytes.length, 1, 0, frame.count).map(({ kind }) => kind);

@@ -3,11 +3,13 @@
  *
  * Method: a simulated cluster whose disks count the bytes that are read. The stream is larger than what nodes keep in memory.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasFeature } from '../../cluster/metadata/features.ts';
 import type { ChunkReader, Stream } from '../../node/broker/stream/stream.ts';
 import { ReplicationKind } from '../../proto/peer/replication-frames.ts';
+import { headOf } from '../../proto/peer/split-frame.ts';
 import { appendOf } from '../broker/stream/scene.ts';
 import { fault } from '../support/storage/sim-files.ts';
 import { BrokerWorld } from './support/broker-world.ts';
@@ -118,7 +120,7 @@ test('a replay skips nothing while the replica of its node lacks chunks', async 
   // The follower gets its sync point and later chunks, but none of those that it has missed.
   const { send } = driver;
   driver.send = (nodeId, frame) => {
-    if (frame[0] !== ReplicationKind.bodies) send.call(driver, nodeId, frame);
+    if (headOf(frame)[0] !== ReplicationKind.bodies) send.call(driver, nodeId, frame);
   };
   world.start(follower, world.nodes);
   await world.liveUntil(() => world.brokerOf(follower) !== null, 10_000, 'the restart');

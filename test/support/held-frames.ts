@@ -1,4 +1,5 @@
 /** The sending side of one link. Frames stay queued until the test takes them. */
+
 import {
   type FrameHandler,
   PEER_QUEUE_LOW_BYTES,
@@ -7,6 +8,7 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../../cluster/peer-network.ts';
+import { joinFrame, type OutgoingFrame } from '../../proto/peer/split-frame.ts';
 
 export class HeldFrames implements PeerNetwork {
   readonly port = 0;
@@ -21,9 +23,9 @@ export class HeldFrames implements PeerNetwork {
 
   handle(_kind: number, _handler: FrameHandler): void {}
 
-  send(_nodeId: string, link: number, _channel: PeerChannel, frame: Uint8Array): boolean {
+  send(_nodeId: string, link: number, _channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     if (link !== this.link) return false;
-    this.sent.push(frame);
+    this.sent.push(joinFrame(frame));
     return true;
   }
 

@@ -11,9 +11,11 @@
  * Every byte counts as queued until the other end's flow control has accepted it. The stream provides the memory
  * of the messages. While it has none, frames wait here and are later packed together.
  */
+
 import { crc32 } from '../../../proto/base/crc32.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
+import { copyFrame, type OutgoingFrame } from '../../../proto/peer/split-frame.ts';
 import type { PeerStream } from './stream.ts';
 
 /** Size of the parts of a large frame. */
@@ -42,7 +44,7 @@ export class PeerOutbox {
   private readonly stream: PeerStream;
   private readonly onTakenBytes: () => void;
   private readonly counts: SentCounts;
-  private readonly frames = new RingQueue<Uint8Array>();
+  private readonly frames = new RingQueue<OutgoingFrame<Uint8Array>>();
   /** If the first frame is sent in parts: the number of its bytes that are already in messages. */
   private partOffset = 0;
   /** Bytes of frames that are in no message yet. */
@@ -64,7 +66,7 @@ export class PeerOutbox {
     return this.waitingBytes + this.stream.unsentBytes;
   }
 
-  push(frame: Uint8Array): void {
+  push(frame: OutgoingFrame<Uint8Array>): void {
     this.frames.push(frame);
     this.waitingBytes += frame.length;
     this.pushedBytes += frame.length;
@@ -119,14 +121,14 @@ export class PeerOutbox {
     for (let i = 0; i < count; i++) {
       const frame = this.frames.shift()!;
       message.writeUInt32BE(frame.length, at);
-      message.set(frame, at + LENGTH_BYTES);
+      copyFrame(message, at + LENGTH_BYTES, frame, 0, frame.length);
       at += LENGTH_BYTES + frame.length;
       this.waitingBytes -= frame.length;
     }
     return message;
   }
 
-  private nextPart(frame: Uint8Array): Buffer | null {
+  private nextPart(frame: OutgoingFrame<Uint8Array>): Buffer | null {
     const offset = this.partOffset;
     const count = Math.min(MESSAGE_BYTES_MAX, frame.length - offset);
     const message = this.stream.reserve(PART_HEADER_BYTES + count);
@@ -135,7 +137,7 @@ export class PeerOutbox {
     message[1] = PART_FORMAT;
     message.writeUInt32BE(frame.length, MESSAGE_HEADER_BYTES);
     message.writeUInt32BE(offset, MESSAGE_HEADER_BYTES + 4);
-    message.set(frame.subarray(offset, offset + count), PART_HEADER_BYTES);
+    copyFrame(message, PART_HEADER_BYTES, frame, offset, offset + count);
     this.waitingBytes -= count;
     this.partOffset += count;
     if (this.partOffset === frame.length) {

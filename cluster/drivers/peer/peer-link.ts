@@ -13,8 +13,10 @@
  * From protocol version 2, a candidate must first show that full packets arrive on both connections, in both
  * directions (`peer/delivery.ts`).
  */
+
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { FRAME_KIND_FIRST, FrameKind } from '../../../proto/peer/frame-kinds.ts';
+import type { OutgoingFrame } from '../../../proto/peer/split-frame.ts';
 import { PeerChannel, type PeerIdentity } from '../../peer-network.ts';
 import { Delivery } from './delivery.ts';
 import type { PassedHandshake } from './handshake.ts';
@@ -188,7 +190,7 @@ export class PeerLink implements Flushable {
   }
 
   /** Queues a frame. Returns false if the link is over, or will end with this turn because too much is waiting. */
-  send(channel: PeerChannel, frame: Uint8Array): boolean {
+  send(channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     if (!this.isOpen || this.isOverfull) return false;
     const outbox = this.outboxes[channel];
     if (outbox.queuedBytes + frame.length > LINK_QUEUE_BYTES_MAX) this.isOverfull = true;

@@ -21,6 +21,7 @@
  *
  * Source: docs/internals/cluster-links.md, "Relayed links"; docs/internals/replication.md, rule 22.
  */
+
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import {
   decodeRelayed,
@@ -32,6 +33,7 @@ import {
   readTakenBytes,
   takenBytes,
 } from '../../../proto/peer/relay-frames.ts';
+import { joinFrame, type OutgoingFrame } from '../../../proto/peer/split-frame.ts';
 import {
   type FrameHandler,
   PEER_QUEUE_LOW_BYTES,
@@ -154,7 +156,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     this.isIgnoringOthers = true;
   }
 
-  send(nodeId: string, link: number, channel: PeerChannel, frame: Uint8Array): boolean {
+  send(nodeId: string, link: number, channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     const line = this.lines.get(nodeId);
     if (line === undefined || line.number !== link) return false;
     if (line.via === null) return this.direct.send(nodeId, line.link, channel, frame);
@@ -165,7 +167,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
       this.options.after(0, () => this.giveUp(line, `more than ${RELAYED_BYTES_MAX} bytes are queued`));
       return false;
     }
-    return this.relay(line.via, nodeId, line.link, 'frame', channel, frame);
+    return this.relay(line.via, nodeId, line.link, 'frame', channel, joinFrame(frame));
   }
 
   linkOf(nodeId: string): number {

@@ -1,4 +1,5 @@
 /** A connection of a link as a TCP or TLS socket: when it is used, its flow control, and its limits before the proof. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -7,10 +8,11 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import type { PeerCard } from '../../../cluster/drivers/peer/link-codec.ts';
-import { PeerOutbox } from '../../../cluster/drivers/peer/outbox.ts';
+import { MESSAGE_BYTES_MAX, PeerOutbox, WHOLE_BYTES_MAX } from '../../../cluster/drivers/peer/outbox.ts';
 import { SocketStream } from '../../../cluster/drivers/peer/socket/socket-stream.ts';
 import { WINDOW_BYTES } from '../../../cluster/drivers/peer/stream.ts';
 import { socketOptions } from '../../../cluster/drivers/peer/tls.ts';
+import { type OutgoingFrame, SplitFrame } from '../../../proto/peer/split-frame.ts';
 import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { cardOf, codec, framesIn } from './support/raw-peer.ts';
 import { readSocketBytes, socketBytes } from './support/socket-bytes.ts';
@@ -148,6 +150,24 @@ test('the frames of a turn leave at once, in one write', () => {
     readSocketBytes(writes[0]!).flatMap((item) => (item === 'credit' ? [] : framesIn(item))),
     frames,
   );
+});
+
+test('a split frame leaves as the same bytes as a whole one, wherever it is split', () => {
+  const written = (frame: OutgoingFrame): Buffer => {
+    const { stream, writes } = inMemory();
+    stream.admit();
+    const outbox = new PeerOutbox(stream, () => {});
+    outbox.push(frame);
+    outbox.flush();
+    return Buffer.concat(writes);
+  };
+  for (const bytes of [100, WHOLE_BYTES_MAX, WHOLE_BYTES_MAX + 1, 600_000]) {
+    const whole = Buffer.alloc(bytes, 'a period of 23 letters.');
+    for (const at of [2, 42, MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX + 1, bytes].filter((one) => one <= bytes)) {
+      const split = new SplitFrame(whole.subarray(0, at), whole.subarray(at));
+      assert.ok(written(split).equals(written(whole)), `${bytes} bytes, split at ${at}`);
+    }
+  }
 });
 
 test('frames beyond the window stay queued until credit arrives, and excess credit ends the stream', async () => {

@@ -1,11 +1,13 @@
 /**
  * The batches that a leader builds for a large body. Each copy of a body costs as much as many small messages.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WHOLE_BYTES_MAX } from '../../../cluster/drivers/peer/outbox.ts';
 import { PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
 import { encodeBatch } from '../../../proto/peer/replication-frames.ts';
+import { SplitFrame } from '../../../proto/peer/split-frame.ts';
 import { queued } from '../../storage/support.ts';
 import { ScriptedWorld } from './model/scripted-world.ts';
 
@@ -19,5 +21,7 @@ test('a full part is encoded in a batch of its own, which fits into one message 
   assert.equal(batch.bytes.buffer, part.buffer);
   assert.equal(batch.bytes.buffer.byteLength, batch.bytes.length);
   assert.equal(partBody(batch.operations()[0]!.entry).toString('latin1', 0, 8), 'bodybody');
-  assert.ok(encodeBatch({ queueId: 1, epoch: 1, session: 1 }, 0, 1, 1, 1, batch.bytes).length <= WHOLE_BYTES_MAX);
+  const frame = encodeBatch({ queueId: 1, epoch: 1, session: 1 }, 0, 1, 1, 1, batch.bytes);
+  assert.ok(frame.length <= WHOLE_BYTES_MAX);
+  assert.ok(frame instanceof SplitFrame && frame.rest === batch.bytes, 'the frame of a follower is not a copy');
 });

@@ -18,6 +18,7 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../../../cluster/peer-network.ts';
+import { joinFrame, type OutgoingFrame } from '../../../proto/peer/split-frame.ts';
 import type { Random } from '../../fuzz/core/random.ts';
 import type { EventList } from './event-list.ts';
 import type { SimNode } from './sim-node.ts';
@@ -125,10 +126,10 @@ export class SimEndpoint implements PeerNetwork {
     this.handlers.set(kind, handler);
   }
 
-  send(nodeId: string, link: number, channel: PeerChannel, frame: Uint8Array): boolean {
+  send(nodeId: string, link: number, channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     const up = this.up.get(nodeId);
     if (up === undefined || up.number !== link) return false;
-    this.network.carry(up, up.from(this), channel, Buffer.from(frame));
+    this.network.carry(up, up.from(this), channel, Buffer.from(joinFrame(frame)));
     return true;
   }
 

@@ -2,6 +2,7 @@
  * A node of the model. It applies one state of the metadata after the other, and runs its role with the
  * classes of cluster/replication. It can crash.
  */
+
 import { FollowerLog } from '../../../../cluster/replication/follower-log.ts';
 import { LeaderLog } from '../../../../cluster/replication/leader-log.ts';
 import { Replica } from '../../../../cluster/replication/replica.ts';
@@ -9,6 +10,7 @@ import { Severity } from '../../../../cluster/replication/role.ts';
 import { SyncPace } from '../../../../cluster/replication/sync-pace.ts';
 import { WaitingJoins } from '../../../../cluster/replication/waiting-joins.ts';
 import { decodeFrame, encodeFrame, ReplicationKind } from '../../../../proto/peer/replication-frames.ts';
+import { joinFrame } from '../../../../proto/peer/split-frame.ts';
 import { SimReplicaLog, SimReplicaState } from '../../../support/storage/sim-replica-store.ts';
 import { type Checked, checkCopies } from './checks.ts';
 import type { FromClient } from './client.ts';
@@ -191,7 +193,7 @@ export class ModelNode {
       replica,
       role,
       {
-        send: (nodeId, frame) => world.send(this.id, nodeId, frame),
+        send: (nodeId, frame) => world.send(this.id, nodeId, joinFrame(frame)),
         canSend: () => true,
         severityOf: (nodeId) => world.nodes.get(nodeId)?.severity ?? Severity.none,
         propose: (change) => world.propose({ type: 'alter', from: this.id, change }),
