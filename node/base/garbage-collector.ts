@@ -7,7 +7,7 @@ export interface GarbageCollector {
   collectYoung(): void;
   /** Collects the whole heap. Takes tens of milliseconds or more. */
   collectAll(): void;
-  /** Begins an incremental collection that compacts the heap and shrinks the young generation. V8 may decline. */
+  /** Begins an incremental collection that compacts the heap and shrinks the young generation. One that is running already does not. */
   shrink(): void;
 }
 
@@ -26,11 +26,11 @@ export function garbageCollector(): GarbageCollector {
     collectYoung: () => void collect({ type: 'minor' }),
     // In V8 11, `type: 'major'` has no effect, so a full collection passes no options.
     collectAll: () => void collect(),
-    // After a young collection, V8 begins to mark if the old generation has used this percentage of its room to grow.
+    // After a young collection, V8 decides whether to begin a full one. The flags apply only to that decision.
     shrink: () => {
-      setFlagsFromString('--optimize-for-size --incremental-marking-hard-trigger=1');
+      setFlagsFromString('--optimize-for-size --stress-incremental-marking');
       collect({ type: 'minor' });
-      setFlagsFromString('--no-optimize-for-size --incremental-marking-hard-trigger=0');
+      setFlagsFromString('--no-optimize-for-size --no-stress-incremental-marking');
     },
   };
 }

@@ -32,9 +32,9 @@ export class ShrinkRule {
   look(collections: number, youngBytes: number, oldBytes: () => number): boolean {
     if (this.counts.push(collections) > LOOKS) this.counts.shift();
     this.savedLooks = Math.min(this.savedLooks + 1, SAVED_LOOKS_MAX);
-    if (this.savedLooks < ATTEMPT_LOOKS || this.counts.length < LOOKS || youngBytes <= ROOMY_BYTES / 2) return false;
+    if (this.savedLooks < ATTEMPT_LOOKS || this.counts.length < LOOKS || youngBytes < ROOMY_BYTES / 3) return false;
     const sum = this.counts.reduce((all, count) => all + count);
-    if (sum * Math.round(youngBytes / ROOMY_BYTES) > COLLECTIONS_MAX || oldBytes() > OLD_BYTES_MAX) return false;
+    if (sum * youngBytes > COLLECTIONS_MAX * ROOMY_BYTES || oldBytes() > OLD_BYTES_MAX) return false;
     this.savedLooks -= ATTEMPT_LOOKS;
     this.counts.length = 0;
     return true;

@@ -8,7 +8,7 @@
  *
  * To save memory, it grows only while collections are frequent, or while many messages wait for the disk: these live for
  * tens of milliseconds, and a small generation would copy each of them twice. Below 16 MiB, pauses are always short
- * enough, so it reaches that size in one step.
+ * enough, so a high load reaches that size in one step.
  *
  * In: the time and duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only
  * setting of the young generation that can be changed at run time.
@@ -59,9 +59,10 @@ export class GrowthRule {
 
   /** Returns the growth factor for the current size and the unwritten messages. 1 means no growth. */
   factor(youngBytes: number, unwrittenBytes: number, nowMs: number): number {
-    const isBusy = this.startsMs.length === BUSY_COLLECTIONS && nowMs - this.startsMs[0]! <= BUSY_MS;
-    if (!isBusy && unwrittenBytes < MUCH_UNWRITTEN_BYTES) return 1;
-    if (youngBytes < ROOMY_BYTES) return Math.min(GROWTH_TO_ROOMY, Math.ceil(ROOMY_BYTES / youngBytes));
+    const spanMs = this.startsMs.length === BUSY_COLLECTIONS ? nowMs - this.startsMs[0]! : Number.POSITIVE_INFINITY;
+    const isUrgent = spanMs <= BUSY_MS / 2 || unwrittenBytes >= MUCH_UNWRITTEN_BYTES;
+    if (!isUrgent && spanMs > BUSY_MS) return 1;
+    if (youngBytes < ROOMY_BYTES) return Math.min(isUrgent ? GROWTH_TO_ROOMY : 2, Math.ceil(ROOMY_BYTES / youngBytes));
     const factorMax = Math.max(1, Math.round(YOUNG_BYTES_MAX / youngBytes));
     return Math.min(this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1, factorMax);
   }

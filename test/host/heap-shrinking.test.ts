@@ -11,7 +11,8 @@ for (const [name, counts, youngMib, oldMib, seconds] of [
   ['the heap shrinks three seconds after the load has fallen', [9, 9, 1, 1, 1], 16, 30, [5]],
   ['the same number of collections is more load in a larger young generation', [1, 1, 1, 0, 0], 32, 30, [5]],
   ['after three attempts, further ones are 15 seconds apart', Array(40).fill(0), 16, 30, [3, 6, 9, 18, 33]],
-  ['a small young generation is left alone', [0, 0, 0, 0], 8, 30, []],
+  ['a small young generation is left alone', [0, 0, 0, 0], 4, 30, []],
+  ['a smaller one shrinks with more collections', [3, 2, 2, 2], 8, 30, [4]],
   ['a large old generation is not compacted', [0, 0, 0, 0], 32, 100, []],
 ] as const) {
   test(name, () => {
@@ -32,15 +33,11 @@ test('V8 shrinks the young generation of a process that keeps allocating', () =>
     const keep = (total) => { for (let count = 0; count < total; count++) kept.push({ count }); };
     keep(800_000);
     setGrowthFactor(1);
-    collector.collectAll();
     const before = youngBytes();
-    let attempts = 0;
-    for (; attempts < 20 && youngBytes() > before / 2; attempts++) {
-      keep(10_000);
-      collector.shrink();
-      for (let turn = 0; turn < 200; turn++) await nextTurn(new Array(5000).fill(turn));
-    }
-    console.log(attempts < 20);`;
+    collector.collectAll(); // nothing has grown since this collection
+    collector.shrink();
+    for (let turn = 0; turn < 20_000 && youngBytes() > before / 4; turn++) await nextTurn(new Array(5000).fill(turn));
+    console.log(youngBytes() <= before / 4);`;
   const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
   assert.deepEqual([stdout, stderr], ['true\n', '']);
 });

@@ -33,7 +33,8 @@ test('a small young generation grows to 16 MiB only while collections are freque
   const cases = [
     { count: 40, everyMs: 10, quietMs: 0, factor: 8 },
     { count: 39, everyMs: 10, quietMs: 0, factor: 1 },
-    { count: 400, everyMs: 100, quietMs: 0, factor: 8 },
+    { count: 400, everyMs: 50, quietMs: 0, factor: 8 },
+    { count: 400, everyMs: 100, quietMs: 0, factor: 2 },
     { count: 400, everyMs: 200, quietMs: 0, factor: 1 },
     { count: 400, everyMs: 10, quietMs: 4000, factor: 1 },
   ];
