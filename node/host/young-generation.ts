@@ -3,12 +3,12 @@
  *
  * V8 doubles the young generation, from 1 up to 32 MiB, as objects survive. A larger generation needs fewer
  * collections. But a collection copies all survivors, which takes 15 ms or more at 32 MiB if most objects survive, as
- * in a growing backlog. So doubling is allowed only while the expected pause is short. `heap-shrinking.ts` makes the
- * generation small again.
+ * in a growing backlog. So doubling is allowed only while the expected pause is short. V8 shrinks the generation again
+ * when idle.
  *
- * To save memory, it grows only while collections are frequent, or while many messages wait for the disk: these live for
- * tens of milliseconds, and a small generation would copy each of them twice. Below 16 MiB, pauses are always short
- * enough, so a high load reaches that size in one step.
+ * Below 16 MiB, pauses are always short enough, and the load decides. A quiet node keeps the small generation, which
+ * saves memory. It grows to 16 MiB in one step when collections become frequent, or when many messages wait for the
+ * disk: these live for tens of milliseconds, and a small generation would copy each of them twice.
  *
  * In: the time and duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only
  * setting of the young generation that can be changed at run time.
@@ -25,7 +25,7 @@ const PAUSE_MS_MAX = 8;
  * which takes less than a second under load.
  */
 const FADING = 0.98;
-/** The young generation may grow while at least this many bytes of messages wait for the disk. */
+/** A small young generation grows quickly while at least this many bytes of messages wait for the disk. */
 const MUCH_UNWRITTEN_BYTES = 256 * 1024;
 /**
  * The node is busy if this many collections took place within `BUSY_MS`. Loading the code of the management API causes
@@ -34,7 +34,7 @@ const MUCH_UNWRITTEN_BYTES = 256 * 1024;
 const BUSY_COLLECTIONS = 40;
 const BUSY_MS = 4000;
 /** Smallest young generation of a busy node. */
-export const ROOMY_BYTES = 16 * 1024 * 1024;
+const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;
 /**
  * Maximum size of the young generation. This is V8's limit up to Node.js 22; Node.js 24 would use 128 MiB of resident
@@ -59,10 +59,11 @@ export class GrowthRule {
 
   /** Returns the growth factor for the current size and the unwritten messages. 1 means no growth. */
   factor(youngBytes: number, unwrittenBytes: number, nowMs: number): number {
-    const spanMs = this.startsMs.length === BUSY_COLLECTIONS ? nowMs - this.startsMs[0]! : Number.POSITIVE_INFINITY;
-    const isUrgent = spanMs <= BUSY_MS / 2 || unwrittenBytes >= MUCH_UNWRITTEN_BYTES;
-    if (!isUrgent && spanMs > BUSY_MS) return 1;
-    if (youngBytes < ROOMY_BYTES) return Math.min(isUrgent ? GROWTH_TO_ROOMY : 2, Math.ceil(ROOMY_BYTES / youngBytes));
+    if (youngBytes < ROOMY_BYTES) {
+      const isBusy = this.startsMs.length === BUSY_COLLECTIONS && nowMs - this.startsMs[0]! <= BUSY_MS;
+      if (!isBusy && unwrittenBytes < MUCH_UNWRITTEN_BYTES) return 1;
+      return Math.min(GROWTH_TO_ROOMY, Math.ceil(ROOMY_BYTES / youngBytes));
+    }
     const factorMax = Math.max(1, Math.round(YOUNG_BYTES_MAX / youngBytes));
     return Math.min(this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1, factorMax);
   }
@@ -111,6 +112,6 @@ export function keepCollectionsShort(unwrittenBytes: () => number): void {
 }
 
 /** Returns the size of the young generation, including both semi-spaces. */
-export function youngBytes(): number {
+function youngBytes(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')!.space_size;
 }

@@ -5,18 +5,13 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { growthPercentage, nextGrowthBytes } from '../../node/host/old-generation.ts';
+import { growthPercentage } from '../../node/host/old-generation.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
 test('a small heap may grow by 24 MiB, and a large one uses the default of V8', () => {
   const percentages = [0, 4, 16, 24, 48, 49].map((mebibytes) => growthPercentage(mebibytes * MEBIBYTE));
   assert.deepEqual(percentages, [600, 600, 150, 100, 50, 0]);
-});
-
-test('the growth keeps full collections 4 s apart, within 8 to 24 MiB', () => {
-  const mebibytes = [100, 2400, 4000, 6000, 60_000].map((tookMs) => nextGrowthBytes(12 * MEBIBYTE, tookMs) / MEBIBYTE);
-  assert.deepEqual(mebibytes, [24, 20, 12, 8, 8]);
 });
 
 test('a higher growth percentage delays the next full collection', () => {

@@ -12,7 +12,7 @@ test('a young generation of 16 MiB doubles only while recent collections were sh
   const rule = new GrowthRule();
   const factorAfter = (pauseMs: number): number => {
     rule.onCollection(0, pauseMs);
-    return rule.factor(16 * MIB, MIB, 0);
+    return rule.factor(16 * MIB, 0, 0);
   };
   assert.deepEqual([0.5, 4, 4.1, 0.5].map(factorAfter), [2, 2, 1, 1]);
   factorAfter(16);
@@ -33,8 +33,7 @@ test('a small young generation grows to 16 MiB only while collections are freque
   const cases = [
     { count: 40, everyMs: 10, quietMs: 0, factor: 8 },
     { count: 39, everyMs: 10, quietMs: 0, factor: 1 },
-    { count: 400, everyMs: 50, quietMs: 0, factor: 8 },
-    { count: 400, everyMs: 100, quietMs: 0, factor: 2 },
+    { count: 400, everyMs: 100, quietMs: 0, factor: 8 },
     { count: 400, everyMs: 200, quietMs: 0, factor: 1 },
     { count: 400, everyMs: 10, quietMs: 4000, factor: 1 },
   ];
@@ -43,15 +42,6 @@ test('a small young generation grows to 16 MiB only while collections are freque
     for (let i = 1; i <= count; i++) rule.onCollection(i * everyMs, 16);
     assert.equal(rule.factor(2 * MIB, 0, count * everyMs + quietMs), factor, `${count} every ${everyMs} ms`);
   }
-});
-
-test('a young generation of 16 MiB does not double while collections are rare', () => {
-  const factors = [100, 200].map((everyMs) => {
-    const rule = new GrowthRule();
-    for (let i = 1; i <= 400; i++) rule.onCollection(i * everyMs, 1);
-    return rule.factor(16 * MIB, 0, 400 * everyMs);
-  });
-  assert.deepEqual(factors, [2, 1]);
 });
 
 test('the young generation does not grow beyond 32 MiB', () => {
