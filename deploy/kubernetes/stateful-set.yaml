@@ -73,6 +73,9 @@ spec:
                   name: warren
                   key: password
                   optional: true
+            # The pod stops if the Secret has only one of these two keys.
+            - name: WARREN_REQUIRE_DEFAULT_USER
+              value: 'true'
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
           # The TLS ports are open only if warren.conf configures them. The ports of MQTT, STOMP, streams and SMTP also

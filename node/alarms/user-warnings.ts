@@ -1,6 +1,6 @@
 /**
- * Warns if there is no user, or if the default user still exists although the definitions that were loaded at the
- * start contain their own users.
+ * Warns if there is no user, if a renamed default user has the password of guest, or if the default user still exists
+ * although the definitions that were loaded at the start contain their own users.
  */
 import type { Change } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
@@ -11,6 +11,8 @@ import type { Warnings } from './warnings.ts';
 export interface DefaultLogin {
   readonly user: string;
   readonly password: Secret;
+  /** True if the user may log in from other hosts. */
+  readonly isRemote: boolean;
 }
 
 export class UserWarnings implements MetadataListener {
@@ -33,12 +35,24 @@ export class UserWarnings implements MetadataListener {
 
   check(): void {
     this.checkDefaultUser();
+    this.checkGuestPassword();
     if (this.view.size('users') > 0) this.warnings.clear('no-user');
     else
       this.warnings.raise(
         'no-user',
         'there is no user, so no client can log in; add one: warrenctl add_user NAME PASSWORD',
       );
+  }
+
+  private checkGuestPassword(): void {
+    const { user: name, isRemote } = this.login;
+    const user = isRemote && name !== 'guest' ? this.view.get('users', name) : null;
+    if (user === null || !isPasswordOf('guest', user.passwordHash, user.hashingAlgorithm)) {
+      this.warnings.clear('guest-password');
+      return;
+    }
+    const text = `user '${name}' has the password guest and can log in from other hosts`;
+    this.warnings.raise('guest-password', `${text}; change it: warrenctl change_password ${name} PASSWORD`);
   }
 
   private checkDefaultUser(): void {

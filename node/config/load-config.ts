@@ -1,9 +1,10 @@
 /** Reads all sources of the configuration of a `warren` process: rabbitmq-env.conf, environment, files and flags. */
 
 import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from './config.ts';
+import { missingPassword, requireDefaultLogin } from './environment/default-login.ts';
 import { withEnvFile } from './environment/env-file.ts';
 import { readErlangArguments } from './environment/erlang-arguments.ts';
-import { readSecretFiles, tolerateSecretFiles } from './environment/secret-files.ts';
+import { readSecretFiles, tolerateLoginProblems } from './environment/secret-files.ts';
 import { unusedVariableWarnings } from './environment/unused-variables.ts';
 import { loadConfigFiles } from './load-files.ts';
 import type { PluginSettings } from './plugin-settings.ts';
@@ -34,5 +35,7 @@ export function loadConfig(
     [...warnings, ...sources.flatMap((source) => source.warnings), ...unusedVariableWarnings(environment)],
     environment,
   );
-  return { config: tolerateSecretFiles(config, secrets.problems), files: files.files, environment };
+  requireDefaultLogin(config, environment);
+  const loginProblems = [...secrets.problems, ...missingPassword(config, environment)];
+  return { config: tolerateLoginProblems(config, loginProblems), files: files.files, environment };
 }

@@ -58,7 +58,7 @@ export async function leaveCluster(
   });
   const own = { ...options, adminEndpoint: null, giveUp: null, onFatal: (error: Error) => fail(error) };
   const time = new RunningTime(options.clock, stores.timeNotes);
-  const founding = foundingOf(options.config.values, name, randomBytes, false);
+  const founding = foundingOf(options.config, name, randomBytes, false);
   const warnings = new Warnings(options.log);
   const cluster = await ClusterNode.open({ options: own, settings, stores, turn, time, node, founding, warnings });
   stores.tellRaftFaults(cluster.member.metadata);

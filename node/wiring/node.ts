@@ -53,7 +53,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   for (const text of readRules(config.values).warnings) log.warn(text);
   await pluginHost.start(data.warnings, stops, testing?.pluginTimers);
 
-  const founding = foundingOf(config.values, data.name, randomBytes, definitions.users.length > 0);
+  const founding = foundingOf(config, data.name, randomBytes, definitions.users.length > 0);
   const member = { ...data, founding, options: { ...basics, adminEndpoint, giveUp, onFatal } };
   const agreed = { ...basics, ...data, ...(await joinAgreement(member, stops)), clock: data.time.sharedClock };
   const loaded = { ...agreed, ...(await loadBroker(agreed, pluginHost.exchangeTypes, stops, testing?.createQueue)) };
@@ -64,7 +64,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   await pluginHost.serve(node, operations, stops);
 
   await definitions.import(node.metadata, pluginHost.exchangeTypes, node.placement);
-  checkUsers(node, definitions);
+  await checkUsers(node, definitions);
   await openPorts(node, pluginHost, stops);
   const admin = adminEndpoint === null ? null : await openAdmin(node, adminEndpoint, operations, stops);
   stops.add(node.handOver);

@@ -1,6 +1,7 @@
 /** The steps of a start that create the core of a node. `node.ts` has their order. */
 import { randomBytes } from 'node:crypto';
 import { RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 import { pooledRandom } from '../../proto/base/random-pool.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { BackendRegistry } from '../access/backends/registry.ts';
@@ -32,6 +33,7 @@ import { NodeTls } from '../network/tls/node-tls.ts';
 import { nameOf, openStores, type StoreOptions } from '../stores/stores.ts';
 import type { joinAgreement } from './agreement.ts';
 import type { BootDefinitions } from './boot-definitions.ts';
+import { isUserRequired, restoreAdministrator } from './founding.ts';
 import { stampOf } from './stamp-settings.ts';
 
 type Stored = Basics & Awaited<ReturnType<typeof openData>>;
@@ -139,10 +141,16 @@ export async function startGuards(node: Loaded, backends: BackendRegistry, stops
   return { unfinished, alarms, scrubber, access };
 }
 
-/** Warns of the users that the default settings and the imported definitions have created. */
-export function checkUsers({ config, log, warnings, metadata }: NodeParts, definitions: BootDefinitions): void {
-  const { defaultUser: user, defaultPass: password, isGuestRemote } = config.values;
-  const userWarnings = new UserWarnings(metadata.view, warnings, { user, password }, definitions.users);
+/** Completes and checks the users that the default settings and the imported definitions have created. */
+export async function checkUsers({ config, log, warnings, metadata }: NodeParts, definitions: BootDefinitions) {
+  const { defaultUser: user, defaultPass: password, isGuestRemote, loopbackUsers } = config.values;
+  // A fault: the cluster accepts no changes. The next start tries again.
+  await restoreAdministrator(config, metadata, randomBytes).catch((error: unknown) =>
+    log.warn(`there is no administrator, and user '${user}' could not be created: ${errorText(error)}`),
+  );
+  const login = { user, password, isRemote: !loopbackUsers.includes(user) };
+  const replacements = isUserRequired(config) ? [] : definitions.users;
+  const userWarnings = new UserWarnings(metadata.view, warnings, login, replacements);
   metadata.subscribe(userWarnings);
   userWarnings.check();
   // The Docker image lets guest in from other hosts by default.

@@ -163,6 +163,29 @@ test('a node with data or definitions starts without its password file, but neve
   }
 });
 
+test('a default login that is incomplete by accident stops the node, and the message names the missing key', () => {
+  const [USER, PASS] = ['RABBITMQ_DEFAULT_USER', 'RABBITMQ_DEFAULT_PASS'];
+  const required = 'warren.require_default_user = true';
+  for (const [content, environment, keys] of [
+    [required, { [USER]: 'admin' }, ['password']],
+    [required, { [USER]: 'admin', [PASS]: '' }, ['password']],
+    [`${required}\ndefault_pass =`, { [USER]: 'admin' }, ['password']],
+    [`${required}\nload_definitions = users.json`, { [USER]: 'admin' }, ['password']],
+    [required, { [PASS]: 'secret' }, ['username']],
+    [required, { [USER]: '', [PASS]: '' }, ['username', 'password']],
+    [required, {}, []],
+    [`${required}\ndefault_user = admin`, { [PASS]: 'secret' }, []],
+    ['cluster_formation.peer_discovery_backend = k8s', { [USER]: 'admin' }, ['password']],
+    ['', { [USER]: 'admin', [PASS]: '' }, ['password']],
+    ['', { [USER]: '', [PASS]: '' }, []],
+    ['', { [USER]: 'admin' }, []],
+  ] as const) {
+    const start = () => load(`warren.data_dir = ${join(folder, 'new')}\n${content}`, environment);
+    if (keys.length === 0) start();
+    else assert.throws(start, new RegExp(`${keys.length} mistake.*${keys.map((key) => `"${key}"`).join('.*')}`, 's'));
+  }
+});
+
 test('a listener key that one file repeats opens each of its ports once', () => {
   const { values } = load(['1', '2', '127.0.0.1:2'].map((text) => `listeners.tcp.default = ${text}`).join('\n'));
   assert.deepEqual(

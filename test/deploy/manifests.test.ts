@@ -68,7 +68,7 @@ test('every selector matches the pods', () => {
 test('Warren accepts its configuration without a warning, and finds the other pods by the headless service', () => {
   const { values, warnings, isSet } = configOfPod();
   assert.deepEqual([isSet.has('loopbackUsers'), values.loopbackUsers], [true, ['guest']]);
-  assert.deepEqual(warnings, []);
+  assert.deepEqual([values.isDefaultUserRequired, warnings], [true, []]);
   const { serviceName, replicas, podManagementPolicy } = set.spec!;
   const pods = Array.from({ length: replicas! }, (_, i) => `rabbit@${set.metadata.name}-${i}.${serviceName}`);
   const name = wantedName(values, `${set.metadata.name}-1`)!;
@@ -198,9 +198,7 @@ test('a pod may read its own StatefulSet and nothing else', () => {
 
 test('the manifests contain no secret, and the documented command creates the required one', () => {
   assert.ok(!readResources().some(({ kind }) => kind === 'Secret'));
-  const wanted = container
-    .env!.filter(({ name }) => name !== 'RABBITMQ_ENABLED_PLUGINS_FILE')
-    .map(({ valueFrom }) => valueFrom!.secretKeyRef!);
+  const wanted = container.env!.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []);
   for (const path of ['deploy/kubernetes/kustomization.yaml', 'docs/operating/deployment.md']) {
     const text = readFileSync(join(repositoryRoot, path), 'utf8');
     const [, name, literals] = /create secret generic (\S+) ((?:\\\n|.)*)/.exec(text)!;

@@ -80,6 +80,45 @@ test('a new node whose definitions have users has no default user', async (t) =>
   await again.node.stop();
 });
 
+const ADMIN = { default_user: 'admin', default_pass: 'summer' };
+const REQUIRED_ADMIN = { ...ADMIN, 'warren.require_default_user': true };
+
+test('definitions suppress guest but not a required user, which stays deleted beside another administrator', async (t) => {
+  const unnamed = await (await placeOf(t)).boot(OWN_ADMIN, { 'warren.require_default_user': true });
+  assert.deepEqual(await users(unnamed), ['lena']);
+  await unnamed.node.stop();
+  const place = await placeOf(t);
+  const booted = await place.boot(OWN_ADMIN, REQUIRED_ADMIN);
+  assert.deepEqual([await booted.mayLogIn('admin', 'summer'), booted.admin.node.status().warnings], [true, []]);
+  await booted.admin.users.delete('admin');
+  await booted.node.stop();
+  const again = await place.boot(OWN_ADMIN, REQUIRED_ADMIN);
+  assert.deepEqual(await users(again), ['lena']);
+  await again.node.stop();
+});
+
+test('a required user is created at a later start if only guest is an administrator', async (t) => {
+  const place = await placeOf(t);
+  const guest = { name: 'guest', password: 'guest', tags: ['administrator'] };
+  const definitions = { users: [guest, { name: 'app', password: 'winter', tags: [] }] };
+  for (const [settings, isCreated] of [
+    [ADMIN, false],
+    [REQUIRED_ADMIN, true],
+  ] as const) {
+    const booted = await place.boot(definitions, settings);
+    assert.equal(await booted.mayLogIn('admin', 'summer'), isCreated);
+    await booted.node.stop();
+  }
+});
+
+test('a renamed default user with the password guest causes a warning until it is changed', async (t) => {
+  const { admin, node } = await (await placeOf(t)).boot(null, { default_user: 'admin' });
+  assert.match(admin.node.status().warnings.join(), /^user 'admin' has the password guest and can log in from other/);
+  await admin.users.changePassword('admin', 'another');
+  assert.deepEqual(admin.node.status().warnings, []);
+  await node.stop();
+});
+
 test('the founder of a cluster imports with all features, and its shovels are not paused', async (t) => {
   const value = { 'src-uri': 'amqp://', 'src-queue': 'a', 'dest-uri': 'amqp://', 'dest-queue': 'b' };
   const parameters = [{ vhost: '/', component: 'shovel', name: 's', value }];

@@ -77,6 +77,8 @@ spec:
                   name: {{ .Values.userSecret | default .Release.Name | quote }}
                   key: password
                   optional: {{ not .Values.userSecret }}
+            - name: WARREN_REQUIRE_DEFAULT_USER
+              value: 'true'
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
           ports:

@@ -15,13 +15,13 @@ export const keyBySecretFileVariable = {
 };
 
 /**
- * Turns the problems of `readSecretFiles` into warnings if the node has users from its data or from definitions. If the
+ * Turns the problems of the default login into warnings if the node has users from its data or from definitions. If the
  * node creates the default user later, for example after a reset, that user gets the configured password or a random
  * one.
  *
- * @throws ConfigError if the node depends on the files
+ * @throws ConfigError if the node depends on that login
  */
-export function tolerateSecretFiles(config: ResolvedConfig, problems: readonly Problem[]): ResolvedConfig {
+export function tolerateLoginProblems(config: ResolvedConfig, problems: readonly Problem[]): ResolvedConfig {
   if (problems.length === 0) return config;
   const { values, isSet, warnings } = config;
   const hasData = !values.isEphemeral && hasStoredName(values.dataDir);

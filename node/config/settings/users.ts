@@ -31,6 +31,13 @@ export const userSettings = {
     environment: 'RABBITMQ_DEFAULT_PASS',
     doc: 'Password of the default user.',
   }),
+  isDefaultUserRequired: scalar({
+    key: 'warren.require_default_user',
+    environment: 'WARREN_REQUIRE_DEFAULT_USER',
+    type: boolean,
+    default: false,
+    doc: 'If `default_user` or `default_pass` is set, the node starts only with both. It creates that user even if `load_definitions` has users, and again if it starts in a cluster without an administrator outside `loopback_users`. The chart and the manifests for Kubernetes set it.',
+  }),
   defaultVhost: scalar({
     key: 'default_vhost',
     type: filledText,
