@@ -55,6 +55,8 @@ export interface PeerLinksOptions {
   /** Null: other nodes can't dial this one. */
   readonly listen: { readonly host: string | null; readonly port: number } | null;
   readonly tls: PeerTls | null;
+  /** If true, a node with `tls` also accepts links without it, and dials without it after TLS has failed. */
+  readonly allowsPlain?: boolean;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly turn: TurnQueue;

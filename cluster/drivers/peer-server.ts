@@ -19,12 +19,17 @@ import { addressOf, cut, gateStreams, http2ServersOf, isCompressed } from './pee
 import { ListenerCredentials, type PeerTls } from './peer/tls.ts';
 import { detectTunnel } from './peer/tool-tunnel.ts';
 
+/** The first byte of a TLS connection (RFC 8446, 5.1). */
+const TLS_HANDSHAKE = 22;
+
 export interface PeerServerOptions {
   /** Null: all interfaces, IPv6 and IPv4. */
   readonly host: string | null;
   /** 0: any free port. */
   readonly port: number;
   readonly tls: PeerTls | null;
+  /** If true, connections without TLS are accepted although there is `tls`. */
+  readonly allowsPlain: boolean;
   /** Maximum number of connections that have not proved that they know the cookie. */
   readonly pendingMax: number;
   /** How long a connection may take to prove itself. */
@@ -33,7 +38,7 @@ export interface PeerServerOptions {
   onCrowd(max: number): void;
   /** @param isBulk null for a socket, whose hello names its kind */
   onStream(stream: PeerStream, isBulk: boolean | null): void;
-  /** Takes over connections of warrenctl. Not used with TLS, which admits only nodes with a certificate. */
+  /** Takes over connections of warrenctl. Not used if TLS is required, which admits only nodes with a certificate. */
   readonly onTool: ((socket: Socket) => void) | null;
   /** Called when the listener has failed. Existing connections continue. */
   onFault(error: Error): void;
@@ -54,8 +59,11 @@ export class PeerServer {
       Control: (call: ServerDuplexStream<Buffer, Buffer>) => this.begin(call, false),
       Bulk: (call: ServerDuplexStream<Buffer, Buffer>) => this.begin(call, true),
     });
-    this.credentials = new ListenerCredentials(options.tls);
+    const { onTool, tls, allowsPlain } = options;
+    this.credentials = new ListenerCredentials(tls);
     const injector = this.grpc.createConnectionInjector(this.credentials);
+    const isMixed = tls !== null && allowsPlain;
+    const plainInjector = isMixed ? this.grpc.createConnectionInjector(new ListenerCredentials(null)) : injector;
     gateStreams(this.grpc, (stream, headers, serve) => {
       if (!this.isAllowed(stream, headers)) return cut(stream);
       const socket = listener.socketAt(addressOf(stream));
@@ -64,15 +72,15 @@ export class PeerServer {
     });
     // TLS connections without ALPN. The server has already checked their certificates.
     for (const server of http2ServersOf(this.grpc)) server.on('unknownProtocol', (socket) => this.beginSocket(socket));
-    const { onTool, tls } = options;
     listener.serve((socket) => {
-      if (tls !== null) return injector.injectConnection(socket);
+      if (tls !== null && !isMixed) return injector.injectConnection(socket);
       detectTunnel(socket, (isTunnel, rest) => {
         if (isTunnel && onTool !== null) onTool(listener.release(socket));
+        else if (isMixed && !isTunnel && rest[0] === TLS_HANDSHAKE) injector.injectConnection(socket);
         // HTTP/2 would parse all of `rest`, even after the gate has ended the connection.
         else if (isTunnel || rest.length > UNPROVED_BYTES_MAX) socket.destroy();
         else if (isLinkSocket(rest)) this.beginSocket(socket);
-        else injector.injectConnection(socket);
+        else plainInjector.injectConnection(socket);
       });
     });
   }

@@ -9,6 +9,8 @@ export interface LinkOptions {
   /** HOST:PORT. */
   readonly address: string;
   readonly cookie: string;
+  /** The PEM text of the server's authority. Without it, the connection has no TLS. */
+  readonly ca?: string;
   /** The time limit for all calls together. */
   readonly timeoutMs: number;
   readonly connectMs?: number;

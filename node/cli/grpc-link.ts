@@ -31,7 +31,9 @@ export class GrpcLink implements AdminLink {
     this.deadline = new Date(Date.now() + options.timeoutMs);
     this.methods = loadAdminMethods();
     keepGrpcQuiet();
-    this.client = new Client(options.address, credentials.createInsecure(), {
+    const { address, ca } = options;
+    const security = ca === undefined ? credentials.createInsecure() : credentials.createSsl(Buffer.from(ca));
+    this.client = new Client(address, security, {
       'grpc.max_receive_message_length': messageBytesMax,
       'grpc.enable_http_proxy': 0,
       'grpc.use_local_subchannel_pool': 1, // a new link does not inherit the back-off of a failed one
@@ -49,7 +51,8 @@ export class GrpcLink implements AdminLink {
       return await GrpcLink.attempt(options, false, connectBy);
     } catch (error) {
       const isOtherService = error instanceof LinkFault && (error.kind === 'unreachable' || error.kind === 'failed');
-      if (!isOtherService || options.instanceId || Date.now() >= connectBy.getTime() - RETRY_MS_MIN) throw error;
+      const hasNoTunnel = options.instanceId || options.ca !== undefined;
+      if (!isOtherService || hasNoTunnel || Date.now() >= connectBy.getTime() - RETRY_MS_MIN) throw error;
       return GrpcLink.attempt(options, true, connectBy);
     }
   }
@@ -144,7 +147,9 @@ export class GrpcLink implements AdminLink {
   private connect(connectBy: Date): Promise<void> {
     const channel = this.client.getChannel();
     return new Promise((resolve, reject) => {
-      const fail = (): void => reject(new LinkFault('unreachable', `no node answers at ${this.options.address}`));
+      const { address, ca } = this.options;
+      const how = ca === undefined ? '' : ' with TLS and a certificate for that host from the given authority';
+      const fail = (): void => reject(new LinkFault('unreachable', `no node answers at ${address}${how}`));
       const watch = (): void => {
         const state = channel.getConnectivityState(true);
         if (state === connectivityState.READY) resolve();

@@ -12,6 +12,8 @@ export interface CliOptions {
   readonly address: string | null;
   readonly cookieFile: string | null;
   readonly cookie: string | null;
+  /** The authority of `warren.admin_tls.port`, or null to connect without TLS. */
+  readonly caFile: string | null;
   readonly dataDir: string;
   readonly isDataDirGiven: boolean;
   readonly vhost: string;
@@ -53,6 +55,7 @@ const COMMON_FLAGS: readonly string[] = [
   '--address <address>',
   '--cookie-file <file>',
   '--erlang-cookie <cookie>',
+  '--cacertfile <file>',
   '--data-dir <dir>',
   '-p, --vhost <vhost>',
   '-q, --quiet',
@@ -229,6 +232,7 @@ function optionsOf(given: Readonly<Record<string, unknown>>, ownOptions: readonl
     address: textOrNull(given['address']),
     cookieFile: textOrNull(given['cookieFile']),
     cookie: textOrNull(given['erlangCookie']),
+    caFile: textOrNull(given['cacertfile']),
     dataDir: textOrNull(given['dataDir']) ?? './data',
     isDataDirGiven: given['dataDir'] !== undefined,
     vhost: textOrNull(given['vhost']) ?? '/',

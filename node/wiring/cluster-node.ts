@@ -40,6 +40,8 @@ import type { MemberOptions } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
 
 const CHECK_OUTSIDERS_MS = 1000;
+const PLAIN_LINKS =
+  'links with other nodes may be unencrypted and need no certificate; remove cluster.tls.allow_plain when all nodes have cluster.tls';
 
 export interface ClusterNodeParts {
   readonly options: MemberOptions;
@@ -104,7 +106,8 @@ export class ClusterNode {
     const { log, clock } = options;
     const { clusterNodeTimeoutMs, clusterSlowNodeDelayMs, clusterSickNodeProbationMs } = options.config.values;
     const files = await readLinkFiles(options.config.values);
-    const { cookie, secondaryCookie, tls } = files;
+    const { cookie, secondaryCookie, tls, allowsPlain } = files;
+    if (allowsPlain) warnings.raise('plain-links', PLAIN_LINKS);
     const patience = patienceOf(clusterNodeTimeoutMs);
     let member: ClusterMember | null = null;
     const links: PeerLinks = new PeerLinks({
@@ -113,6 +116,7 @@ export class ClusterNode {
       secondaryCookie,
       listen: settings.listen,
       tls: tls?.pems ?? null,
+      allowsPlain,
       clock,
       timers: { every: (intervalMs, run) => member!.pace.every(intervalMs, run) },
       turn,

@@ -12,6 +12,8 @@ export interface LinkFiles {
   readonly secondaryCookie: string | null;
   /** Null: links are not encrypted. */
   readonly tls: GrpcTls<PeerTls> | null;
+  /** True if links without TLS are allowed although there is `tls`. */
+  readonly allowsPlain: boolean;
 }
 
 /** @throws StartError for a cookie or certificates that can't be used */
@@ -24,10 +26,10 @@ export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
       config.secondaryCookie?.expose() ?? null,
     );
     const files = peerTlsFilesOf(config);
-    if (files === null) return { cookie: text, secondaryCookie, tls: null };
+    if (files === null) return { cookie: text, secondaryCookie, tls: null, allowsPlain: false };
     const { GrpcTls } = await import('../network/tls/grpc-tls.ts');
     const tls = await GrpcTls.load({ prefix: 'cluster.tls', ...files, read: () => readPeerTls(files) });
-    return { cookie: text, secondaryCookie, tls };
+    return { cookie: text, secondaryCookie, tls, allowsPlain: config.clusterTlsAllowsPlain };
   } catch (error) {
     // A fault: a file is missing or invalid.
     throw new StartError(errorText(error), error);

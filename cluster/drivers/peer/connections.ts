@@ -209,6 +209,7 @@ export class PeerConnections {
     const server = await parts.PeerServer.listen({
       ...listen,
       tls,
+      allowsPlain: this.options.allowsPlain === true,
       pendingMax: this.timings.pendingMax,
       pendingMs: this.timings.handshakeMs,
       onCrowd: (max) => log('warn', `${max} connections to the port for nodes prove nothing: the oldest are dropped`),
@@ -258,7 +259,8 @@ export class PeerConnections {
 
   private dial(dialer: PeerDialer): PeerDial {
     const { PeerDial } = this.parts!;
-    return new PeerDial(dialer.address, this.tls, this.timings.handshakeMs, this.context(), {
+    const isPlain = this.options.allowsPlain === true && dialer.failures % 2 === 1;
+    return new PeerDial(dialer.address, isPlain ? null : this.tls, this.timings.handshakeMs, this.context(), {
       isWanted: (card) => {
         dialer.nodeId = card.nodeId;
         return !this.user.isLinked(card.nodeId);

@@ -29,10 +29,11 @@ export class PeerDialer {
   readonly address: PeerAddress;
   /** Id of the node that has answered at this address. Null: none yet. */
   nodeId: string | null = null;
+  /** Failed attempts since the start or the last link. */
+  failures = 0;
   private readonly host: DialerHost;
   private dial: PeerDial | null = null;
   private timer: NodeJS.Timeout | null = null;
-  private failures = 0;
   private isStopped = false;
 
   constructor(address: PeerAddress, host: DialerHost) {

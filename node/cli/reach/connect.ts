@@ -6,8 +6,8 @@ import { textOf } from '../../admin/admin-codec.ts';
 import { type AdminLink, LinkFault } from '../admin-link.ts';
 import type { CliWorld } from '../command.ts';
 import { CommandFailure } from '../exit-code.ts';
-import type { CliOptions } from '../options.ts';
-import { findCookie, findNode, isNamed, type NodePlace } from './find-node.ts';
+import { type CliOptions, UsageMistake } from '../options.ts';
+import { findCookie, findNode, isNamed, type NodePlace, readOrNull } from './find-node.ts';
 
 export interface ConnectedNode {
   readonly link: AdminLink;
@@ -21,7 +21,8 @@ export async function connect(options: CliOptions, world: CliWorld): Promise<Con
   const { address, name, record } = placeOf(options, world);
   const cookie = findCookie(options, world, record);
   const timeoutMs = options.timeoutSeconds * 1000;
-  const link = await world.openLink({ address, cookie, timeoutMs, instanceId: record?.instanceId ?? null });
+  const instanceId = record?.instanceId ?? null;
+  const link = await world.openLink({ address, cookie, timeoutMs, instanceId, ...authorityOf(options, world) });
   try {
     const ping = await link.call('Ping', {});
     const nodeName = textOf(ping, 'nodeName');
@@ -45,6 +46,13 @@ export async function connectUnlessOffline(options: CliOptions, world: CliWorld)
     if (isDown && !needsNode) return null;
     throw error;
   }
+}
+
+function authorityOf({ caFile }: CliOptions, world: CliWorld): { readonly ca?: string } {
+  if (caFile === null) return {};
+  const ca = readOrNull(world, caFile);
+  if (ca === null) throw new UsageMistake(`--cacertfile ${caFile} is empty or cannot be read, expected a PEM file`);
+  return { ca };
 }
 
 function placeOf(options: CliOptions, world: CliWorld): NodePlace {

@@ -180,6 +180,12 @@ export const clusterSettings = {
     default: null,
     doc: 'PEM file with the private key of this certificate, without a passphrase.',
   }),
+  clusterTlsAllowsPlain: scalar({
+    key: 'cluster.tls.allow_plain',
+    type: boolean,
+    default: false,
+    doc: 'Also accepts and opens links without TLS, while you [turn TLS on or off](../operating/tls.md#between-nodes) node by node. The node has a warning while this is set.',
+  }),
   sessionQueueType: scalar({
     key: 'mqtt.durable_queue_type',
     type: oneOf('classic', 'quorum'),

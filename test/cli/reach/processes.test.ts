@@ -1,4 +1,4 @@
-/** warrenctl with real processes: waiting for a start, stale files, the first join, and a rotation of the cookie. */
+/** warrenctl with real processes: waiting for a start, stale files, the first join, and changes of cookie and TLS. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,6 +12,7 @@ import { bytesOf } from '../../../node/admin/admin-codec.ts';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
+import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
 import { freePort } from '../../support/broker/ports.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { eventually } from '../../support/wait-for.ts';
@@ -151,4 +152,36 @@ test('the members agree after each restart of a rolling rotation, and refuse the
     }
   }
   for (const node of started) assert.doesNotMatch(node.output, /different cookies/);
+});
+
+test('TLS between nodes is turned on node by node, and warrenctl then needs the TLS port', async () => {
+  const names = ['e', 'f'];
+  const ports = [await freePort(), await freePort()];
+  const list = names.map((name, i) => [`cluster_formation.classic_config.nodes.${i}`, `${name}@localhost:${ports[i]}`]);
+  const startWith = (name: string, more: Settings) =>
+    start(name, { ...Object.fromEntries(list), 'warren.cookie': 'old', ...more });
+  const { ca, cert, key } = certificates.node;
+  const pem = (name: string): string => join(folder, `${name}.pem`);
+  for (const [name, text] of Object.entries({ ca, cert, key, other: certificates.stranger.ca })) {
+    writeFileSync(pem(name), text);
+  }
+  const identity = (prefix: string) => ({ [`${prefix}.certfile`]: pem('cert'), [`${prefix}.keyfile`]: pem('key') });
+  const tls = { ...identity('cluster.tls'), ...identity('warren.admin_tls'), 'cluster.tls.cacertfile': pem('ca') };
+  const nodes = await Promise.all(names.map((name) => startWith(name, {})));
+  let adminPort = 0;
+  for (const allowsPlain of [true, false]) {
+    for (const [index, name] of names.entries()) {
+      await nodes[index]!.stop();
+      adminPort = await freePort();
+      const admin = { 'warren.admin_tls.port': String(adminPort), 'warren.admin_tls.interface': '127.0.0.1' };
+      nodes[index] = await startWith(name, { ...tls, ...admin, 'cluster.tls.allow_plain': String(allowsPlain) });
+      await eventually('0 ', () => control(`-n ${name} add_vhost ${name}${allowsPlain}`));
+      assert.equal((await control(`-n ${name} status`)).includes('may be unencrypted'), allowsPlain);
+      assert.match(await control(`--address 127.0.0.1:${ports[index]} ping`), allowsPlain ? /^0 / : /^69 /);
+    }
+  }
+  const ping = (authority: string) => control(`--address localhost:${adminPort} --cacertfile ${pem(authority)} ping`);
+  assert.match(await ping('ca'), /^0 /);
+  assert.match(await ping('other'), /^69 .*certificate/s);
+  assert.match(await ping('none'), /^64 .*none.pem is empty or cannot be read/s);
 });

@@ -80,6 +80,31 @@ test('new links in both directions use renewed files, and existing links stay up
   assert.match(outdated.logs[0]!, /^no node at /, 'the removed authority is refused');
 });
 
+const modes = {
+  plain: {},
+  both: { tls: first, allowsPlain: true },
+  tls: { tls: first },
+  foreign: { tls: { ...second, ca: first.ca } },
+};
+for (const [from, to, isLinked] of [
+  ['plain', 'both', true],
+  ['both', 'plain', true],
+  ['both', 'tls', true],
+  ['tls', 'both', true],
+  ['plain', 'tls', false],
+  ['tls', 'plain', false],
+  ['foreign', 'both', false],
+] as const) {
+  test(`links with and without TLS: ${from} dials ${to}, and ${isLinked ? 'links' : 'fails'}`, withinMs, async (t) => {
+    const [dialer, listener] = [new TestNode(modes[from]), new TestNode(modes[to])];
+    await startNodes(t, dialer, listener);
+    dialer.know(listener);
+    if (isLinked) return untilLinked(dialer, listener);
+    await dialer.until(() => dialer.logs.length > 0);
+    assert.match(dialer.logs[0]!, /^no node at /);
+  });
+}
+
 const unusable: readonly (readonly [what: string, change: Partial<PeerTls>, reason: RegExp])[] = [
   ['an empty file', { cert: Buffer.alloc(0) }, /cert.pem can't be used: there is nothing in PEM format/],
   ['the key of another certificate', { key: first.key }, /key.pem does not belong to the certificate in/],

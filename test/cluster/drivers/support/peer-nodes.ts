@@ -25,6 +25,7 @@ export interface TestNodeOptions {
   readonly clusterId?: string | null;
   readonly cookie?: string;
   readonly tls?: PeerTls | null;
+  readonly allowsPlain?: boolean;
   readonly isListening?: boolean;
   readonly judge?: (identity: PeerIdentity) => string | null;
   readonly timings?: Partial<PeerTimings>;
@@ -74,6 +75,7 @@ export class TestNode {
       cookie: options.cookie ?? 'cookie',
       listen: options.isListening === false ? null : { host: '127.0.0.1', port: 0 },
       tls: options.tls ?? null,
+      allowsPlain: options.allowsPlain ?? false,
       clock: new SystemClock(),
       timers: systemRepeater,
       turn: new TurnQueue(setImmediate),
