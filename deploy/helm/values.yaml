@@ -1,5 +1,11 @@
 # With these values, a release called warren equals the manifests in deploy/kubernetes, whose comments give the reasons.
 # See docs/operating/deployment.md.
+
+# The name of the resources. Default: the name of the release. As a subchart, set one of them before the installation.
+# nameOverride is appended to the name of the release, and fullnameOverride replaces it.
+nameOverride: ''
+fullnameOverride: ''
+
 image:
   repository: warren
   # Default: the version of the chart.
@@ -19,6 +25,44 @@ resources:
     memory: 2Gi
 nodeSelector: {}
 tolerations: []
+priorityClassName: ''
+# A podAntiAffinity replaces the default, which prefers different machines.
+affinity: {}
+podLabels: {}
+podAnnotations: {}
+# For OpenShift, which assigns the ids, set all three to null.
+podSecurityContext:
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+# Added to env, envFrom and volumeMounts of the container, and to the volumes of the pod.
+extraEnv: []
+extraEnvFrom: []
+extraVolumeMounts: []
+extraVolumes: []
+
+zones:
+  # Pods are spread evenly over zones. If true, a pod waits instead of starting in a zone that has more pods.
+  required: false
+  # Before Kubernetes 1.35, a pod lacks the zone label of its machine. If true, an init container reads that label,
+  # with a ClusterRole that permits get on nodes.
+  readNode: false
+
+# The Service for clients. It also takes externalTrafficPolicy, loadBalancerClass and loadBalancerSourceRanges.
+service:
+  # Default: ClusterIP.
+  type: ''
+  annotations: {}
+  # The names of its ports, such as [amqps, management-tls]. Default: all.
+  ports: []
+
+# For the web UI and the HTTP API. With tls.secretName, annotate it so that the controller uses HTTPS to the pods.
+ingress:
+  enabled: false
+  host: ''
+  className: ''
+  annotations: {}
+  tlsSecretName: ''
 
 # The volume of each pod. Kubernetes refuses to change these values after the installation.
 storage:
@@ -27,7 +71,8 @@ storage:
   className: ''
 
 # Names of existing Secrets. Default: the name of the release.
-# The first has the key "cookie". The second has "username" and "password" of the first user.
+# The first has the key "cookie", and "secondary-cookie" during a rotation.
+# The second has "username" and "password" of the first administrator.
 cookieSecret: ''
 userSecret: ''
 
@@ -35,12 +80,24 @@ tls:
   # An existing Secret with tls.crt and tls.key, which is mounted at /etc/warren-tls.
   secretName: ''
 
+# TLS between nodes.
+clusterTls:
+  # An existing Secret with ca.crt, tls.crt and tls.key. The certificate is for servers and clients, and names each
+  # pod, such as warren-0.warren-nodes. A wildcard does not match these names.
+  secretName: ''
+  # Also allows links without TLS. Set it for one upgrade when you turn TLS on or off.
+  allowPlain: false
+
 plugins: [rabbitmq_management, rabbitmq_prometheus]
 # Plugins that are a single file: the code by the name of the file, such as sensors.mjs. Also name them in plugins.
 pluginFiles: {}
 
 # More lines for warren.conf.
 config: ''
+# An existing Secret whose key warren.conf has further lines, such as passwords. After a change, restart the pods.
+configSecret: ''
+# The contents of advanced.config.
+advancedConfig: ''
 
 # Nodes import the next three values at each start. An import deletes nothing.
 # The contents of a definitions file. They are stored in a ConfigMap, so put users into definitionsSecret.
@@ -50,6 +107,22 @@ definitionsSecret: ''
 # The default vhost is /. For example:
 #   - { name: ha, pattern: '^ha\.', definition: { ha-mode: all } }
 policies: []
+
+# A CronJob that writes files such as warren_20270131T030000Z.backup.
+backup:
+  enabled: false
+  schedule: 0 3 * * *
+  # An existing PersistentVolumeClaim, with room for one more backup than are kept.
+  claimName: ''
+  keep: 7
+  timeoutSeconds: 21600
+  podAnnotations: {}
+  resources:
+    requests:
+      cpu: 250m
+      memory: 512Mi
+    limits:
+      memory: 512Mi
 
 networkPolicy:
   enabled: true

@@ -6,6 +6,8 @@ metadata:
   labels:
     app.kubernetes.io/name: warren
 data:
+  # Overrides cluster_formation.k8s.service_name. Kustomize can rename a whole value, but no part of a file.
+  service_name: warren-nodes
   warren.conf: |
     # Nodes are called rabbit@warren-0.warren-nodes and so on.
     cluster_formation.peer_discovery_backend = k8s

@@ -12,3 +12,5 @@ resources:
   - role.yaml
   - services.yaml
   - stateful-set.yaml
+configurations:
+  - name-references.yaml

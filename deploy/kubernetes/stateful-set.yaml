@@ -43,12 +43,13 @@ spec:
                 labelSelector:
                   matchLabels:
                     app.kubernetes.io/name: warren
-            - weight: 50
-              podAffinityTerm:
-                topologyKey: topology.kubernetes.io/zone
-                labelSelector:
-                  matchLabels:
-                    app.kubernetes.io/name: warren
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: warren
       containers:
         - name: warren
           image: warren:0.11.0
@@ -60,6 +61,13 @@ spec:
                 secretKeyRef:
                   name: warren
                   key: cookie
+            # Exists only while the cookie is rotated.
+            - name: WARREN_SECONDARY_COOKIE
+              valueFrom:
+                secretKeyRef:
+                  name: warren
+                  key: secondary-cookie
+                  optional: true
             # The user that is created with the cluster. The default is guest, who may log in only from the same pod.
             - name: RABBITMQ_DEFAULT_USER
               valueFrom:
@@ -78,6 +86,12 @@ spec:
               value: 'true'
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
+            - name: WARREN_K8S_SERVICE_NAME
+              valueFrom:
+                configMapKeyRef:
+                  name: warren
+                  key: service_name
+                  optional: true
           # The TLS ports are open only if warren.conf configures them. The ports of MQTT, STOMP, streams and SMTP also
           # need their plugins.
           ports:
@@ -153,7 +167,7 @@ spec:
             preStop:
               exec:
                 command: [warrenctl, --data-dir, /var/lib/warren, -t, '570', pre_stop]
-          # A node uses one CPU core, plus a little for disk I/O.
+          # A node uses one CPU core, plus a little for disk I/O. Publishers are blocked at 0.4 of the memory limit.
           resources:
             requests:
               cpu: 500m

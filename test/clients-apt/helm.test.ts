@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
 import type { ConfigMap } from 'kubernetes-types/core/v1.js';
-import { parseAllDocuments } from 'yaml';
 import { warrenVersion } from '../../node/base/version.ts';
 import { type Resource, readResources, readYaml } from '../deploy/support/manifests.ts';
 import { server } from '../network/tls/support/tls-node.ts';
@@ -14,20 +13,7 @@ import { moduleText } from '../plugin-host/support.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-
-const chart = join(repositoryRoot, 'deploy/helm');
-
-function render(values: object, release = 'mq'): readonly Resource[] {
-  const options = { input: JSON.stringify(values), encoding: 'utf8', stdio: 'pipe' } as const;
-  const text = execFileSync('helm', ['template', release, chart, '--values', '-'], options);
-  return parseAllDocuments(text).map((document) => document.toJS());
-}
-
-function find<T>(resources: readonly Resource[], kind: string, name = 'mq'): T {
-  const found = resources.find((resource) => resource.kind === kind && resource.metadata.name === name);
-  assert.ok(found !== undefined, `no ${kind} ${name}`);
-  return found as T;
-}
+import { chart, find, render } from './support/chart.ts';
 
 test('the default values give the plain manifests', () => {
   const byName = (resources: readonly Resource[]) =>
@@ -64,6 +50,7 @@ test('the values reach the StatefulSet and the ServiceMonitor', () => {
     env!.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []),
     [
       { name: 'c', key: 'cookie' },
+      { name: 'c', key: 'secondary-cookie', optional: true },
       { name: 'u', key: 'username', optional: false },
       { name: 'u', key: 'password', optional: false },
     ],
@@ -86,6 +73,7 @@ test('each change of the configuration restarts the pods', () => {
     {},
     { config: 'heartbeat = 5' },
     { plugins: [] },
+    { advancedConfig: '[].' },
     { pluginFiles: { 'a.js': '' } },
     { definitions: { vhosts: [{ name: 'a' }] } },
   ];
@@ -100,23 +88,34 @@ test('wrong values are refused', () => {
     [{ replicas: 1, foundingReplicas: 3 }, /replicas is 1, expected at least foundingReplicas \(3\)/],
     [{ policies: [{ name: 'ha', definition: {} }] }, /pattern/],
     [{ plugins: [], serviceMonitor: { enabled: true } }, /expected rabbitmq_prometheus/],
+    [{ podLabels: { 'app.kubernetes.io/name': 'other' } }, /which the selectors use/],
+    [{ service: { ports: ['amqp', 'ampqs'] } }, /service.ports has \[ampqs\]/],
+    [{ ingress: { enabled: true } }, /expected ingress.host/],
+    [{ ingress: { enabled: true, host: 'a' }, service: { ports: ['amqp'] } }, /management in service.ports/],
+    [{ backup: { enabled: true } }, /expected backup.claimName/],
+    [{ backup: { keep: 0 } }, /keep/],
+    [{ backup: { enabled: true, claimName: 'b' }, config: 'cluster.tls.certfile = a' }, /expected clusterTls/],
   ] as const) {
     assert.throws(() => render(values), message);
   }
 });
 
-test('a node serves with the TLS, plugins, definitions and policies of the values', async (context) => {
+test('a node serves with the TLS, plugins, settings, users and policies of the values', async (context) => {
   const resources = render({
     tls: { secretName: 'tls' },
     plugins: ['rabbitmq_management', 'rabbitmq_mqtt', 'my-plugin'],
     pluginFiles: { 'my-plugin.js': `// <&>\n${moduleText('my-plugin')}\n` },
     definitions: { vhosts: [{ name: 'shop' }] },
     definitionsSecret: 'users',
+    configSecret: 'settings',
+    advancedConfig: '[{rabbit, [{heartbeat, 17}]}].',
     policies: [{ name: 'ha', pattern: '^ha\\.', definition: { 'ha-mode': 'all' } }],
     config: 'management.ssl.port = 0\nmqtt.listeners.tcp = none\n',
   });
-  const secrets: Record<string, object> = {
+  const secrets: Record<string, Record<string, unknown>> = {
     tls: { 'tls.crt': server.cert, 'tls.key': server.key },
+    mq: { cookie: 'secret', username: 'admin', password: 'summer' },
+    settings: { 'warren.conf': 'channel_max = 23' },
     users: { 'users.json': JSON.stringify({ users: [{ name: 'lena', password: 'secret', tags: [] }] }) },
   };
   const root = temporaryFolder('helm');
@@ -139,19 +138,29 @@ test('a node serves with the TLS, plugins, definitions and policies of the value
     }
   }
   const dataDir = join(root, 'data');
+  const variables = containers[0]!.env!.flatMap(({ name, value, valueFrom }) => {
+    const text = value?.replaceAll('/etc/', `${root}/etc/`) ?? secrets['mq']![valueFrom!.secretKeyRef?.key ?? ''];
+    return text === undefined ? [] : [[name, text]];
+  });
+  const environment = Object.fromEntries(variables);
   const node = await WarrenProcess.start({
     dataDir,
     words: ['--config', join(root, 'etc/warren/warren.conf')],
-    environment: { RABBITMQ_ENABLED_PLUGINS_FILE: join(root, 'etc/warren/enabled_plugins') },
+    environment,
   });
   context.after(() => node.kill());
   const control = (command: string) =>
-    execFileSync(join(repositoryRoot, 'bin/warrenctl'), ['--data-dir', dataDir, '-s', command], { encoding: 'utf8' });
+    execFileSync(join(repositoryRoot, 'bin/warrenctl'), ['--data-dir', dataDir, '-s', command], {
+      encoding: 'utf8',
+      env: { ...process.env, ...environment },
+    });
   const status = control('status');
   for (const protocol of ['amqp/ssl', 'mqtt/ssl', 'https'])
     assert.ok(status.includes(`protocol: ${protocol},`), status);
   assert.match(status, /^ \* my-plugin$/m);
   assert.match(control('list_vhosts'), /^shop$/m);
-  assert.match(control('list_users'), /^lena\t/m);
+  assert.match(control('list_users'), /^admin\t\[administrator\]\nlena\t/m);
+  const settings = control('environment');
+  for (const setting of [/heartbeat\W+17/, /channel_max\W+23/]) assert.match(settings, setting);
   assert.match(control('list_policies'), /^\/\tha\t.*"ha-mode":"all"/m);
 });

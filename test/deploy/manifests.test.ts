@@ -33,9 +33,15 @@ function configOfPod(): ResolvedConfig & { readonly configFile: string } {
   assert.equal(program, 'warren');
   const line = parseWarrenLine(words);
   assert.ok(line.type === 'run' && line.configFile !== null);
-  const file = resourceOf<{ data: Record<string, string> }>('ConfigMap').data[line.configFile.split('/').at(-1)!];
+  const { data } = resourceOf<{ data: Record<string, string> }>('ConfigMap');
+  const file = data[line.configFile.split('/').at(-1)!];
   const { entries, problems } = parseRabbitmqConf(file!, line.configFile);
-  const environment = Object.fromEntries(container.env!.map(({ name, value }) => [name, value ?? 'secret']));
+  const environment = Object.fromEntries(
+    container.env!.map(({ name, value, valueFrom }) => [
+      name,
+      value ?? data[valueFrom!.configMapKeyRef?.key ?? ''] ?? 'given',
+    ]),
+  );
   const known = entriesOfEnvironment(environment);
   assert.equal(environment['RABBITMQ_ENABLED_PLUGINS_FILE'], join(dirname(line.configFile), 'enabled_plugins'));
   assert.equal(known.length + 1, container.env!.length, 'every variable is one that Warren reads');
@@ -43,7 +49,7 @@ function configOfPod(): ResolvedConfig & { readonly configFile: string } {
 }
 
 test('the kustomization contains every file', () => {
-  const others = readdirSync(manifestFolder).filter((name) => name !== 'kustomization.yaml');
+  const others = readdirSync(manifestFolder).filter((name) => !/^(kustomization|name-references)\./.test(name));
   assert.deepEqual([...kustomizedFiles()].sort(), others.sort());
 });
 
@@ -58,6 +64,7 @@ test('every selector matches the pods', () => {
       from.filter((peer) => peer.namespaceSelector === undefined).map((peer) => peer.podSelector!.matchLabels),
     ),
     ...affinity.map(({ podAffinityTerm }) => podAffinityTerm.labelSelector!.matchLabels),
+    ...spec.topologySpreadConstraints!.map(({ labelSelector }) => labelSelector!.matchLabels),
     resourceOf<Service>('Service').spec!.selector,
     resourceOf<Service>('Service', set.spec!.serviceName).spec!.selector,
   ];
@@ -198,7 +205,9 @@ test('a pod may read its own StatefulSet and nothing else', () => {
 
 test('the manifests contain no secret, and the documented command creates the required one', () => {
   assert.ok(!readResources().some(({ kind }) => kind === 'Secret'));
-  const wanted = container.env!.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []);
+  const wanted = container
+    .env!.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? [])
+    .filter(({ key }) => key !== 'secondary-cookie');
   for (const path of ['deploy/kubernetes/kustomization.yaml', 'docs/operating/deployment.md']) {
     const text = readFileSync(join(repositoryRoot, path), 'utf8');
     const [, name, literals] = /create secret generic (\S+) ((?:\\\n|.)*)/.exec(text)!;

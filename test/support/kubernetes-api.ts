@@ -37,6 +37,8 @@ export interface KubernetesApi {
   endpoints: ApiAnswer;
   /** The answer for the volume claims with the label of `WITH_VOLUMES`. */
   claims: ApiAnswer;
+  /** The answer for the node `machine`. */
+  machine: ApiAnswer;
   readonly environment: Readonly<Record<string, string>>;
   /** The files in the directory of a pod's service account. */
   readonly account: Readonly<Record<'token' | 'ca.crt' | 'namespace', string>>;
@@ -95,6 +97,7 @@ export async function startKubernetesApi(
       [path]: api.answer,
       '/api/v1/namespaces/prod/endpoints/mq-nodes': api.endpoints,
       '/api/v1/namespaces/prod/persistentvolumeclaims?labelSelector=app%3Dmq': api.claims,
+      '/api/v1/nodes/machine': api.machine,
     };
     const known = request.method === 'GET' ? answers[request.url ?? ''] : undefined;
     const answer = known ?? api.answer;
@@ -119,6 +122,7 @@ export async function startKubernetesApi(
     answer: statefulSet(3),
     endpoints: FORBIDDEN,
     claims: FORBIDDEN,
+    machine: FORBIDDEN,
     environment,
     account,
     accountDir,

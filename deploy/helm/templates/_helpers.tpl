@@ -1,3 +1,72 @@
+{{- /*
+`helm upgrade --reuse-values` does not add the defaults of newer values, so the templates accept their absence.
+
+Settings that need a certain image or volume belong in the pod template. In the ConfigMap, they would also reach the
+pods that a rollout has not replaced yet.
+*/}}
+
+{{- define "warren.name" -}}
+{{- .Values.fullnameOverride | default (list .Release.Name .Values.nameOverride | compact | join "-") -}}
+{{- end }}
+
+{{- define "warren.image" -}}
+{{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote -}}
+{{- end }}
+
 {{- define "warren.hasDefinitions" -}}
 {{- if or .Values.definitions .Values.policies .Values.definitionsSecret }}true{{ end -}}
+{{- end }}
+
+{{- /* The backup needs a port of its own if the port between nodes has TLS. */}}
+{{- define "warren.hasAdminTls" -}}
+{{- if and (.Values.backup).enabled (.Values.clusterTls).secretName }}true{{ end -}}
+{{- end }}
+
+{{- define "warren.clientPorts" -}}
+- { name: amqp, port: 5672 }
+- { name: amqps, port: 5671 }
+- { name: mqtt, port: 1883 }
+- { name: mqtts, port: 8883 }
+- { name: web-mqtt, port: 15675 }
+- { name: web-mqtt-tls, port: 15676 }
+- { name: stomp, port: 61613 }
+- { name: stomps, port: 61614 }
+- { name: web-stomp, port: 15674 }
+- { name: web-stomp-tls, port: 15673 }
+- { name: stream, port: 5552 }
+- { name: streams, port: 5551 }
+- { name: web-amqp, port: 15678 }
+- { name: web-amqp-tls, port: 15677 }
+- { name: smtp, port: 2525 }
+- { name: http-publish, port: 15680 }
+- { name: https-publish, port: 15681 }
+- { name: management, port: 15672 }
+- { name: management-tls, port: 15671 }
+{{- end }}
+
+{{- /* The fields that the pods of nodes and backups share. */}}
+{{- define "warren.podFields" -}}
+{{- $ids := dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000 }}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- range $key, $value := ternary .Values.podSecurityContext $ids (hasKey .Values "podSecurityContext") }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $context $key $value }}{{ end }}
+{{- end -}}
+enableServiceLinks: false
+securityContext: {{ toJson $context }}
+{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "warren.containerSecurity" -}}
+securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+{{- end }}
+
+{{- /* Prints a map as fields with string values, as labels and annotations need them. */}}
+{{- define "warren.strings" -}}
+{{- range $key, $value := . }}
+{{ quote $key }}: {{ quote $value }}
+{{- end }}
 {{- end }}

@@ -1,17 +1,21 @@
+{{- $name := include "warren.name" . }}
 {{- if and .Release.IsInstall (gt (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.foundingReplicas)) }}
 {{- fail (printf "replicas is %v, expected at least foundingReplicas (%v): remove that value" .Values.replicas .Values.foundingReplicas) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
 data:
+  {{- if not (contains "k8s.service_name" (.Values.config | default "")) }}
+  service_name: {{ $name }}-nodes
+  {{- end }}
   warren.conf: |
-    # Nodes are called rabbit@{{ .Release.Name }}-0.{{ .Release.Name }}-nodes and so on.
+    # Nodes are called rabbit@{{ $name }}-0.{{ $name }}-nodes and so on.
     cluster_formation.peer_discovery_backend = k8s
-    cluster_formation.k8s.service_name = {{ .Release.Name }}-nodes
+    cluster_formation.k8s.service_name = {{ $name }}-nodes
     {{- with .Values.foundingReplicas }}
     cluster_formation.target_cluster_size_hint = {{ int . }}
     {{- end }}
@@ -20,15 +24,15 @@ data:
     # For HTTP publishing: warren.http_publish.port = 15680
     {{- if .Values.tls.secretName }}
     listeners.ssl.default = 5671
-    {{- range $name, $port := dict "mqtt" 8883 "stomp" 61614 "stream" 5551 }}
-    {{- if or (has (print "rabbitmq_" $name) $.Values.plugins) (has (print "rabbitmq_web_" $name) $.Values.plugins) }}
-    {{ $name }}.listeners.ssl.default = {{ $port }}
+    {{- range $plugin, $port := dict "mqtt" 8883 "stomp" 61614 "stream" 5551 }}
+    {{- if or (has (print "rabbitmq_" $plugin) $.Values.plugins) (has (print "rabbitmq_web_" $plugin) $.Values.plugins) }}
+    {{ $plugin }}.listeners.ssl.default = {{ $port }}
     {{- end }}
     {{- end }}
     {{- $prefixes := list "ssl_options" }}
-    {{- range $name := list "management" "web_mqtt" "web_stomp" "web_amqp" }}
-    {{- if has (print "rabbitmq_" $name) $.Values.plugins }}
-    {{- $prefixes = append $prefixes (print $name ".ssl") }}
+    {{- range $plugin := list "management" "web_mqtt" "web_stomp" "web_amqp" }}
+    {{- if has (print "rabbitmq_" $plugin) $.Values.plugins }}
+    {{- $prefixes = append $prefixes (print $plugin ".ssl") }}
     {{- end }}
     {{- end }}
     {{- range $prefixes }}
@@ -51,8 +55,11 @@ data:
   {{- end }}
   enabled_plugins: |
     [{{ join "," $atoms }}].
-  {{- range $name, $code := .Values.pluginFiles }}
-  {{ $name }}: {{ toJson $code }}
+  {{- with .Values.advancedConfig }}
+  advanced.config: {{ toJson . }}
+  {{- end }}
+  {{- range $file, $code := .Values.pluginFiles }}
+  {{ $file }}: {{ toJson $code }}
   {{- end }}
 {{- if include "warren.hasDefinitions" . }}
 {{- $policies := list }}
@@ -63,9 +70,9 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-definitions
+  name: {{ $name }}-definitions
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
 data:
   chart-definitions.json: {{ toJson .Values.definitions | quote }}
   chart-policies.json: {{ toJson (dict "policies" $policies) | quote }}

@@ -1,36 +1,21 @@
+{{- $name := include "warren.name" . }}
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: {{ .Release.Name }}
+      app.kubernetes.io/name: {{ quote $name }}
   policyTypes: [Ingress]
   ingress:
     - ports:
-        - port: amqp
-        - port: amqps
-        - port: mqtt
-        - port: mqtts
-        - port: web-mqtt
-        - port: web-mqtt-tls
-        - port: stomp
-        - port: stomps
-        - port: web-stomp
-        - port: web-stomp-tls
-        - port: stream
-        - port: streams
-        - port: web-amqp
-        - port: web-amqp-tls
-        - port: smtp
-        - port: http-publish
-        - port: https-publish
-        - port: management
-        - port: management-tls
+        {{- range include "warren.clientPorts" . | fromYamlArray }}
+        - port: {{ .name }}
+        {{- end }}
     - from:
         - namespaceSelector: {}
       ports:
@@ -39,7 +24,15 @@ spec:
     - from:
         - podSelector:
             matchLabels:
-              app.kubernetes.io/name: {{ .Release.Name }}
+              app.kubernetes.io/name: {{ quote $name }}
       ports:
         - port: peers
+    {{- if (.Values.backup).enabled }}
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: {{ $name }}-backup
+      ports:
+        - port: {{ if include "warren.hasAdminTls" . }}admin-tls{{ else }}peers{{ end }}
+    {{- end }}
 {{- end }}

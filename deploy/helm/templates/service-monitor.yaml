@@ -1,3 +1,4 @@
+{{- $name := include "warren.name" . }}
 {{- if .Values.serviceMonitor.enabled }}
 {{- if not (has "rabbitmq_prometheus" .Values.plugins) }}
 {{- fail "serviceMonitor is enabled, expected rabbitmq_prometheus in plugins" }}
@@ -5,16 +6,16 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
     {{- range $key, $value := .Values.serviceMonitor.labels }}
     {{ $key }}: {{ quote $value }}
     {{- end }}
 spec:
   selector:
     matchLabels:
-      app.kubernetes.io/name: {{ .Release.Name }}
+      app.kubernetes.io/name: {{ quote $name }}
   endpoints:
     - port: prometheus
       interval: {{ .Values.serviceMonitor.interval }}

@@ -1,82 +1,47 @@
+{{- $name := include "warren.name" . }}
+{{- $service := .Values.service | default dict }}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
+  {{- with $service.annotations }}
+  annotations: {{- include "warren.strings" . | indent 4 }}
+  {{- end }}
 spec:
+  {{- range $key := list "type" "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
+  {{- with get $service $key }}
+  {{ $key }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   selector:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
   ports:
-    - name: amqp
-      port: 5672
-      targetPort: amqp
-    - name: amqps
-      port: 5671
-      targetPort: amqps
-    - name: mqtt
-      port: 1883
-      targetPort: mqtt
-    - name: mqtts
-      port: 8883
-      targetPort: mqtts
-    - name: web-mqtt
-      port: 15675
-      targetPort: web-mqtt
-    - name: web-mqtt-tls
-      port: 15676
-      targetPort: web-mqtt-tls
-    - name: stomp
-      port: 61613
-      targetPort: stomp
-    - name: stomps
-      port: 61614
-      targetPort: stomps
-    - name: web-stomp
-      port: 15674
-      targetPort: web-stomp
-    - name: web-stomp-tls
-      port: 15673
-      targetPort: web-stomp-tls
-    - name: stream
-      port: 5552
-      targetPort: stream
-    - name: streams
-      port: 5551
-      targetPort: streams
-    - name: web-amqp
-      port: 15678
-      targetPort: web-amqp
-    - name: web-amqp-tls
-      port: 15677
-      targetPort: web-amqp-tls
-    - name: smtp
-      port: 2525
-      targetPort: smtp
-    - name: http-publish
-      port: 15680
-      targetPort: http-publish
-    - name: https-publish
-      port: 15681
-      targetPort: https-publish
-    - name: management
-      port: 15672
-      targetPort: management
-    - name: management-tls
-      port: 15671
-      targetPort: management-tls
+    {{- $unknown := $service.ports | default list }}
+    {{- range include "warren.clientPorts" . | fromYamlArray }}
+    {{- $unknown = without $unknown .name }}
+    {{- if or (not $service.ports) (has .name $service.ports) }}
+    - name: {{ .name }}
+      port: {{ .port }}
+      targetPort: {{ .name }}
+    {{- end }}
+    {{- end }}
+    {{- with $unknown }}
+    {{- fail (printf "service.ports has %v, expected names of ports such as amqp or management" .) }}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ $name }}-nodes
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
   ports:
     - name: peers
       port: 25672

@@ -1,41 +1,47 @@
+{{- $name := include "warren.name" . }}
+{{- $clusterTls := .Values.clusterTls | default dict }}
+{{- $zones := .Values.zones | default dict }}
+{{- $configFiles := list }}
+{{- if $zones.readNode }}{{ $configFiles = append $configFiles "/etc/warren-zone/zone.conf" }}{{ end }}
+{{- if .Values.configSecret }}{{ $configFiles = append $configFiles "/etc/warren-secret/warren.conf" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   labels:
-    app.kubernetes.io/name: {{ .Release.Name }}
+    app.kubernetes.io/name: {{ quote $name }}
 spec:
   replicas: {{ int .Values.replicas }}
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   podManagementPolicy: Parallel
   persistentVolumeClaimRetentionPolicy:
     whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:
-      app.kubernetes.io/name: {{ .Release.Name }}
+      app.kubernetes.io/name: {{ quote $name }}
   template:
     metadata:
+      {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
       {{- /* A changed checksum restarts the pods. The defaults need none. */}}
-      {{- if or .Values.config .Values.pluginFiles .Values.tls.secretName (include "warren.hasDefinitions" .) (ne (join "," .Values.plugins) "rabbitmq_management,rabbitmq_prometheus") }}
-      annotations:
-        checksum/configuration: {{ include (print .Template.BasePath "/config-map.yaml") . | sha256sum }}
+      {{- if or .Values.config .Values.advancedConfig .Values.pluginFiles .Values.tls.secretName (include "warren.hasDefinitions" .) (ne (join "," .Values.plugins) "rabbitmq_management,rabbitmq_prometheus") }}
+      {{- $_ := set $annotations "checksum/configuration" (include (print .Template.BasePath "/config-map.yaml") . | sha256sum) }}
+      {{- end }}
+      {{- with $annotations }}
+      annotations: {{- include "warren.strings" . | indent 8 }}
       {{- end }}
       labels:
-        app.kubernetes.io/name: {{ .Release.Name }}
+        app.kubernetes.io/name: {{ quote $name }}
+        {{- include "warren.strings" .Values.podLabels | indent 8 }}
     spec:
-      serviceAccountName: {{ .Release.Name }}
-      enableServiceLinks: false
+      serviceAccountName: {{ quote $name }}
       terminationGracePeriodSeconds: 600
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+      {{- include "warren.podFields" . | nindent 6 }}
       affinity:
+        {{- range $kind, $rules := .Values.affinity }}
+        {{ $kind }}: {{ toJson $rules }}
+        {{- end }}
+        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -43,89 +49,115 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels:
-                    app.kubernetes.io/name: {{ .Release.Name }}
-            - weight: 50
-              podAffinityTerm:
-                topologyKey: topology.kubernetes.io/zone
-                labelSelector:
-                  matchLabels:
-                    app.kubernetes.io/name: {{ .Release.Name }}
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" }}
-      {{- with get $.Values $key }}
-      {{ $key }}: {{ toJson . }}
-      {{- end }}
+                    app.kubernetes.io/name: {{ quote $name }}
+        {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: {{ if $zones.required }}DoNotSchedule{{ else }}ScheduleAnyway{{ end }}
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: {{ quote $name }}
+      {{- if $zones.readNode }}
+      initContainers:
+        - name: zone
+          image: {{ include "warren.image" . }}
+          command: [node, --input-type=module, --eval, {{ .Files.Get "files/zone.mjs" | toJson }}]
+          workingDir: /etc/warren-zone
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: NODE_EXTRA_CA_CERTS
+              value: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
+          resources: {{ toJson .Values.resources }}
+          {{ include "warren.containerSecurity" . }}
+          volumeMounts:
+            - name: zone
+              mountPath: /etc/warren-zone
       {{- end }}
       containers:
         - name: warren
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "warren.image" . }}
           command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
+          {{- if $clusterTls.secretName }}
+          args:
+            - --set=cluster.tls.cacertfile=/etc/warren-cluster-tls/ca.crt
+            - --set=cluster.tls.certfile=/etc/warren-cluster-tls/tls.crt
+            - --set=cluster.tls.keyfile=/etc/warren-cluster-tls/tls.key
+            {{- if $clusterTls.allowPlain }}
+            - --set=cluster.tls.allow_plain=true
+            {{- end }}
+            {{- if include "warren.hasAdminTls" . }}
+            - --set=warren.admin_tls.port=25671
+            - --set=warren.admin_tls.certfile=/etc/warren-cluster-tls/tls.crt
+            - --set=warren.admin_tls.keyfile=/etc/warren-cluster-tls/tls.key
+            {{- end }}
+          {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           env:
             - name: RABBITMQ_ERLANG_COOKIE
               valueFrom:
                 secretKeyRef:
-                  name: {{ .Values.cookieSecret | default .Release.Name | quote }}
+                  name: {{ .Values.cookieSecret | default $name | quote }}
                   key: cookie
+            - name: WARREN_SECONDARY_COOKIE
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .Values.cookieSecret | default $name | quote }}
+                  key: secondary-cookie
+                  optional: true
             - name: RABBITMQ_DEFAULT_USER
               valueFrom:
                 secretKeyRef:
-                  name: {{ .Values.userSecret | default .Release.Name | quote }}
+                  name: {{ .Values.userSecret | default $name | quote }}
                   key: username
                   optional: {{ not .Values.userSecret }}
             - name: RABBITMQ_DEFAULT_PASS
               valueFrom:
                 secretKeyRef:
-                  name: {{ .Values.userSecret | default .Release.Name | quote }}
+                  name: {{ .Values.userSecret | default $name | quote }}
                   key: password
                   optional: {{ not .Values.userSecret }}
             - name: WARREN_REQUIRE_DEFAULT_USER
               value: 'true'
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
+            - name: WARREN_K8S_SERVICE_NAME
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ quote $name }}
+                  key: service_name
+                  optional: true
+            {{- with $configFiles }}
+            - name: RABBITMQ_CONFIG_FILES
+              value: {{ join ":" . }}
+            {{- end }}
+            {{- if .Values.advancedConfig }}
+            - name: RABBITMQ_ADVANCED_CONFIG_FILE
+              value: /etc/warren/advanced.config
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
-            - name: amqp
-              containerPort: 5672
-            - name: amqps
-              containerPort: 5671
-            - name: mqtt
-              containerPort: 1883
-            - name: mqtts
-              containerPort: 8883
-            - name: web-mqtt
-              containerPort: 15675
-            - name: web-mqtt-tls
-              containerPort: 15676
-            - name: stomp
-              containerPort: 61613
-            - name: stomps
-              containerPort: 61614
-            - name: web-stomp
-              containerPort: 15674
-            - name: web-stomp-tls
-              containerPort: 15673
-            - name: stream
-              containerPort: 5552
-            - name: streams
-              containerPort: 5551
-            - name: web-amqp
-              containerPort: 15678
-            - name: web-amqp-tls
-              containerPort: 15677
-            - name: smtp
-              containerPort: 2525
-            - name: http-publish
-              containerPort: 15680
-            - name: https-publish
-              containerPort: 15681
-            - name: management
-              containerPort: 15672
-            - name: management-tls
-              containerPort: 15671
+            {{- range include "warren.clientPorts" . | fromYamlArray }}
+            - name: {{ .name }}
+              containerPort: {{ .port }}
+            {{- end }}
             - name: prometheus
               containerPort: 15692
             - name: prometheus-tls
               containerPort: 15691
             - name: peers
               containerPort: 25672
+            {{- if include "warren.hasAdminTls" . }}
+            - name: admin-tls
+              containerPort: 25671
+            {{- end }}
           startupProbe:
             exec:
               command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
@@ -151,11 +183,7 @@ spec:
               exec:
                 command: [warrenctl, --data-dir, /var/lib/warren, -t, '570', pre_stop]
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          {{ include "warren.containerSecurity" . }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/warren
@@ -169,10 +197,25 @@ spec:
             - name: definitions
               mountPath: /etc/warren-definitions
             {{- end }}
+            {{- if $clusterTls.secretName }}
+            - name: cluster-tls
+              mountPath: /etc/warren-cluster-tls
+            {{- end }}
+            {{- if .Values.configSecret }}
+            - name: secret-configuration
+              mountPath: /etc/warren-secret
+            {{- end }}
+            {{- if $zones.readNode }}
+            - name: zone
+              mountPath: /etc/warren-zone
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: configuration
           configMap:
-            name: {{ .Release.Name }}
+            name: {{ quote $name }}
         {{- with .Values.tls.secretName }}
         - name: tls
           secret:
@@ -183,11 +226,28 @@ spec:
           projected:
             sources:
               - configMap:
-                  name: {{ .Release.Name }}-definitions
+                  name: {{ $name }}-definitions
               {{- with .Values.definitionsSecret }}
               - secret:
                   name: {{ quote . }}
               {{- end }}
+        {{- end }}
+        {{- with $clusterTls.secretName }}
+        - name: cluster-tls
+          secret:
+            secretName: {{ quote . }}
+        {{- end }}
+        {{- with .Values.configSecret }}
+        - name: secret-configuration
+          secret:
+            secretName: {{ quote . }}
+        {{- end }}
+        {{- if $zones.readNode }}
+        - name: zone
+          emptyDir: {}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -26,7 +26,8 @@ export interface StandbyPlace extends PeerListening {
 }
 
 /** What a member presented on its links before its broker stopped. */
-export interface StoppedMember extends Pick<PeerLinksOptions, 'node' | 'cookie' | 'secondaryCookie' | 'tls' | 'allowsPlain'> {
+export interface StoppedMember
+  extends Pick<PeerLinksOptions, 'node' | 'cookie' | 'secondaryCookie' | 'tls' | 'allowsPlain'> {
   readonly listen: PeerListening;
 }
 

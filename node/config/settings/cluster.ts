@@ -74,6 +74,7 @@ export const clusterSettings = {
   }),
   discoveryPodService: scalar({
     key: 'cluster_formation.k8s.service_name',
+    environment: 'WARREN_K8S_SERVICE_NAME',
     type: filledText,
     default: null,
     doc: 'Name of the headless service of the StatefulSet. If `cluster_formation.k8s.hostname_suffix` is not set, the host name of a pod is its name, a dot and this name.',

@@ -1,0 +1,87 @@
+/** Runs the commands of the chart's other containers: the backup, and the reader of the zone. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import type { CronJob } from 'kubernetes-types/batch/v1.js';
+import type { Container } from 'kubernetes-types/core/v1.js';
+import type { NetworkPolicy } from 'kubernetes-types/networking/v1.js';
+import type { ClusterRole } from 'kubernetes-types/rbac/v1.js';
+import { startKubernetesApi } from '../support/kubernetes-api.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { find, podOf, render } from './support/chart.ts';
+
+const backup = { enabled: true, claimName: 'backups', keep: 2 };
+
+function run({ command, env }: Container, cwd: string, variables: Readonly<Record<string, string>>) {
+  const own = Object.fromEntries(env!.map(({ name, value }) => [name, value]));
+  return promisify(execFile)(command![0]!, command!.slice(1), { cwd, env: { ...process.env, ...own, ...variables } });
+}
+
+function backupOf(values: object) {
+  const resources = render({ backup, ...values });
+  const { metadata, spec } = find<CronJob>(resources, 'CronJob', 'mq-backup').spec!.jobTemplate.spec!.template;
+  return { resources, labels: metadata!.labels!, container: spec!.containers[0]! };
+}
+
+test('the backup may reach its port on the nodes, and no selector of the nodes matches it', () => {
+  for (const [values, number] of [
+    [{}, 25672],
+    [{ clusterTls: { secretName: 'nodes' } }, 25671],
+  ] as const) {
+    const { resources, labels, container } = backupOf(values);
+    assert.deepEqual(labels, { 'app.kubernetes.io/name': 'mq-backup' });
+    const { name } = podOf(resources).container.ports!.find(({ containerPort }) => containerPort === number)!;
+    assert.deepEqual(find<NetworkPolicy>(resources, 'NetworkPolicy').spec!.ingress!.at(-1), {
+      from: [{ podSelector: { matchLabels: labels } }],
+      ports: [{ port: name }],
+    });
+    const addresses = container.env!.find((variable) => variable.name === 'ADDRESSES')!.value;
+    assert.equal(addresses, [0, 1, 2].map((pod) => `mq-${pod}.mq-nodes:${number}`).join(' '));
+  }
+});
+
+test('the backup skips a node that is down, and deletes old files only after a success', async () => {
+  const [programs, claim] = [temporaryFolder('programs'), temporaryFolder('claim')];
+  const warrenctl = `#!/bin/sh
+    case "$*" in
+      *$UP*check_running) ;;
+      *check_running) exit 69 ;;
+      *) echo "$2" >"$4"; exit $CODE ;;
+    esac`;
+  writeFileSync(join(programs, 'warrenctl'), warrenctl, { mode: 0o755 });
+  const old = ['mq-2_20010101T000000Z.backup', 'mq_20010101T000000Z.backup', 'mq_20020101T000000Z.backup'];
+  for (const name of [...old, 'mq_20030101T000000Z.backup.partial']) writeFileSync(join(claim, name), '');
+  const { container } = backupOf({});
+  const runWith = (UP: string, CODE: string) =>
+    run(container, claim, { UP, CODE, PATH: `${programs}:${process.env['PATH']}` });
+  await assert.rejects(runWith('none', '0'), /no broker runs at mq-0/);
+  await assert.rejects(runWith('mq-1', '74'), { code: 74 });
+  assert.deepEqual(readdirSync(claim).sort(), old);
+  await runWith('mq-1', '0');
+  const files = readdirSync(claim).sort();
+  assert.deepEqual(files.slice(0, -1), [old[0], old[2]]);
+  assert.match(files[2]!, /^mq_\d{8}T\d{6}Z\.backup$/);
+  assert.equal(readFileSync(join(claim, files[2]!), 'utf8'), 'mq-1.mq-nodes:25672\n');
+});
+
+test('the init container turns the label of the machine into a setting, and needs only get on nodes', async (t) => {
+  const resources = render({ zones: { readNode: true } });
+  const role = resources.find(({ kind }) => kind === 'ClusterRole') as ClusterRole;
+  assert.deepEqual(role.rules, [{ apiGroups: [''], resources: ['nodes'], verbs: ['get'] }]);
+  const api = await startKubernetesApi(t);
+  const folder = temporaryFolder('zone');
+  const variables = { ...api.environment, NODE_NAME: 'machine', NODE_EXTRA_CA_CERTS: join(api.accountDir, 'ca.crt') };
+  const read = () => run(podOf(resources).spec.initContainers![0]!, folder, variables);
+  await assert.rejects(read(), /answered 403, expected the permission to get nodes/);
+  for (const [labels, setting] of [
+    [{ 'topology.kubernetes.io/zone': 'b' }, 'node_tags.az = b\n'],
+    [{}, ''],
+  ] as const) {
+    api.machine = { status: 200, body: JSON.stringify({ metadata: { labels } }) };
+    await read();
+    assert.equal(readFileSync(join(folder, 'zone.conf'), 'utf8'), setting);
+  }
+});
