@@ -312,12 +312,14 @@ async function raiseIncarnation(path: string, diskId: string, isNew: boolean, ve
   const counted = isNew ? 0 : await readIncarnation(file, note, policy);
   const before = counted ?? Math.max(Math.floor(Date.now() / 1000), note?.incarnationMax ?? 0);
   if (counted === null) policy.onLoss(`starts are counted from ${before} on`, null);
-  if (version >= LAST_COMMITS_VERSION && (note === null || (counted ?? 0) > note.incarnationMax)) {
+  const isCurrent = note !== null && (counted ?? 0) <= note.incarnationMax;
+  if (version >= LAST_COMMITS_VERSION && !isCurrent) {
     const what = note === null ? 'is missing or damaged' : `is an older copy, from start ${note.incarnationMax}`;
     reportDamage(policy, `${noteFile} ${what}: the latest commits may be gone too`);
   }
-  const { raft, messages } = note ?? NO_COMMITS;
-  const warnings = note === null ? [] : await changedMinorFiles(path, note);
+  // After a rollback, a release without the note has changed the files, and may have accepted the loss of commits.
+  const { raft, messages } = isCurrent ? note : NO_COMMITS;
+  const warnings = isCurrent ? await changedMinorFiles(path, note) : [];
   const incarnation = before + 1;
   const kept = policy.acceptDamage ? NO_COMMITS : { raft, messages };
   const incarnations = { incarnationMin: before, incarnationMax: incarnation };
