@@ -58,6 +58,8 @@ export interface ClusterMemberOptions {
   readonly namesMin: number;
   /** The initial contents of the cluster if this node founds one, with a new cluster id. */
   readonly founding: Founding;
+  /** True if this node keeps an existing cluster at its feature level. */
+  readonly holdsFeatures?: boolean;
   /** Owned by the caller, which closes it after `stop`. */
   readonly store: RaftStore;
   readonly network: PeerNetwork;
@@ -84,10 +86,10 @@ export class ClusterMember {
   readonly liveness: Liveness;
   readonly membership: MembershipDriver;
   readonly clusterTime: ClusterTime;
+  readonly featureUpgrade: FeatureUpgrade;
   private readonly options: ClusterMemberOptions;
   private readonly discovery: Discovery;
   private readonly missingVoters: MissingVoters;
-  private readonly featureUpgrade: FeatureUpgrade;
   private stopTicks: (() => void) | null = null;
   private done: ((error: Error | null) => void) | null = null;
   private isJoining = false;
@@ -103,12 +105,13 @@ export class ClusterMember {
   /** Reads the store and subscribes to the network. Call it before the first link. */
   constructor(options: ClusterMemberOptions) {
     this.options = options;
-    const { node, network, turn, timers, clock, random, store, events } = options;
+    const { node, network, turn, timers, clock, random, store, events, holdsFeatures = false } = options;
     const pace = new Pace(timers, clock, (nowMs) => this.mayRest(nowMs));
     this.pace = pace;
     this.metadata = new MetadataDriver({
       node,
       founding: null,
+      holdsFeatures,
       store,
       turn,
       timers: pace,
@@ -133,7 +136,7 @@ export class ClusterMember {
     });
     this.clusterTime = new ClusterTime(node.nodeId, options.time, metadata, network, clock);
     this.missingVoters = new MissingVoters(node.nodeId, metadata, network, events);
-    this.featureUpgrade = new FeatureUpgrade(node.nodeId, metadata, network);
+    this.featureUpgrade = new FeatureUpgrade(node.nodeId, holdsFeatures, metadata, network);
     this.discovery = new Discovery(
       node,
       options.peerNames,

@@ -23,6 +23,8 @@ export interface MetadataDriverOptions {
   readonly node: NodeDefinition;
   /** The initial contents of the cluster if the store is new. Null: this node waits to be admitted to a cluster. */
   readonly founding: Founding | null;
+  /** True if a start of this node must not raise the feature level of an existing cluster. */
+  readonly holdsFeatures?: boolean;
   /** Owned by the caller, which closes it after `stop`. */
   readonly store: RaftStore;
   readonly turn: TurnQueue;

@@ -118,7 +118,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     this.votes = new VoteGuard(this.network);
     const portOf = (): number => this.network?.port ?? 0;
     const starts: OwnStarts = { all: this.starts, save: (kept, done) => this.storeRows.saveStarts(kept, done) };
-    this.registration = new Registration(options.node, portOf, this.state, starts, (command, sink) =>
+    this.registration = new Registration(options, portOf, this.state, starts, (command, sink) =>
       this.submit(command, false, sink),
     );
     this.intake = this.network === null ? null : new ProposalIntake(this.network);

@@ -11,7 +11,7 @@
 import type { Command, CommandReply } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import { type DiskStart, startsToKeep } from '../metadata/disk-starts.ts';
-import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL } from '../metadata/features.ts';
+import { canBeHeld, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, featureLevelOf } from '../metadata/features.ts';
 import { CLUSTER_KEY } from '../metadata/keys.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataUnavailable } from '../metadata-client.ts';
@@ -39,6 +39,7 @@ export interface OwnStarts {
 
 export class Registration {
   private readonly node: NodeDefinition;
+  private readonly holdsFeatures: boolean;
   private readonly portOf: () => number;
   private readonly state: MetadataState;
   private readonly starts: OwnStarts;
@@ -60,13 +61,14 @@ export class Registration {
    * of the registration.
    */
   constructor(
-    node: NodeDefinition,
+    { node, holdsFeatures = false }: { readonly node: NodeDefinition; readonly holdsFeatures?: boolean },
     portOf: () => number,
     state: MetadataState,
     starts: OwnStarts,
     submit: (command: Command, sink: ProposalSink) => void,
   ) {
     this.node = node;
+    this.holdsFeatures = holdsFeatures;
     this.portOf = portOf;
     this.state = state;
     this.starts = starts;
@@ -145,12 +147,17 @@ export class Registration {
     const node = port === 0 ? this.node : { ...this.node, port };
     const { all } = this.starts;
     const starts = all.length === 0 ? {} : { starts: all };
+    const command: Command = { type: 'register-node', node, ...starts, featureLevel: this.featureLevel };
+    this.ask(command, () => this.finish(null));
+  }
+
+  /** The level to register with. A cluster without other members takes it. */
+  private get featureLevel(): number {
     // A new cluster starts at the first feature level, because nodes of an earlier release may be waiting to join it.
     // FeatureUpgrade raises the level later.
-    const isFounder = port !== 0 && this.state.size('nodes') === 0;
-    const featureLevel = isFounder ? FIRST_FEATURE_LEVEL : FEATURE_LEVEL;
-    const command: Command = { type: 'register-node', node, ...starts, featureLevel };
-    this.ask(command, () => this.finish(null));
+    if (this.portOf() !== 0 && this.state.size('nodes') === 0) return FIRST_FEATURE_LEVEL;
+    const isHeld = this.holdsFeatures && canBeHeld(this.state);
+    return isHeld ? Math.min(featureLevelOf(this.state), FEATURE_LEVEL) : FEATURE_LEVEL;
   }
 
   private ask(command: Command, then: () => void): void {
@@ -159,6 +166,8 @@ export class Registration {
         this.isAsking = false;
         // A refusal is harmless if an earlier, unanswered attempt has already registered this process.
         if (reply.type === 'ok' || reply.type === 'created' || this.isRegistered) then();
+        // The level that this node wanted to hold was raised while the command was on its way.
+        else if (command.type === 'register-node' && command.featureLevel !== this.featureLevel) this.proceed();
         else this.finish(new StartRefused(describeReply(reply)));
       },
       reject: (error) => this.onRejected(error),

@@ -230,7 +230,7 @@ export type Command =
       readonly claimed: readonly string[];
     }
   | { readonly type: 'set-cluster-name'; readonly name: string }
-  /** Sent by the controller when every member supports `level`. Never lowers the level of the cluster. */
+  /** Sent when every member supports `level`. Never lowers the level of the cluster. */
   | { readonly type: 'raise-feature-level'; readonly level: number }
   /**
    * Parts of a large change that is applied completely or not at all. They are numbered from 0, have at most

@@ -3,9 +3,9 @@
  * and new formats of logs and links.
  *
  * Each feature has a level, and so has the cluster, whose level is in the metadata log. A feature is enabled when the
- * cluster has reached its level, and stays enabled. A cluster of one node takes the level of that node when it
- * registers. With more members, the controller raises the level once all of them support it
- * (cluster/drivers/feature-upgrade.ts). A node that does not support the level cannot join. Pure.
+ * cluster has reached its level, and stays enabled. A cluster of one node takes the level with which that node
+ * registers. With more members, the level rises once all of them support it (cluster/drivers/feature-upgrade.ts).
+ * A node that does not support the level cannot join. Pure.
  *
  * Source: KRaft's metadata.version; RabbitMQ's feature flags.
  */
@@ -84,9 +84,25 @@ export function hasFeature(tables: Tables, name: FeatureName): boolean {
   return featureLevelOf(tables) >= FEATURES[name].level;
 }
 
-export interface FeatureStatus {
+/** Returns the end of every refusal that a disabled feature causes. It follows the subject of the sentence. */
+export function needsFeature(name: FeatureName): string {
+  return `needs the feature flag ${name}: upgrade all nodes, then run 'warrenctl enable_feature_flag all'`;
+}
+
+/**
+ * Returns whether a node can keep the cluster at its level (`feature_flags.auto_enable`). The first level is never
+ * held, because every new cluster passes through it.
+ */
+export function canBeHeld(tables: Tables): boolean {
+  return featureLevelOf(tables) > FIRST_FEATURE_LEVEL;
+}
+
+export function levelOf(name: FeatureName): number {
+  return FEATURES[name].level;
+}
+
+export interface FeatureStatus extends Feature {
   readonly name: string;
-  readonly description: string;
   readonly isEnabled: boolean;
 }
 
@@ -94,6 +110,6 @@ export interface FeatureStatus {
 export function featureStatuses(tables: Tables): readonly FeatureStatus[] {
   const reached = featureLevelOf(tables);
   return Object.entries(FEATURES)
-    .map(([name, { level, description }]) => ({ name, description, isEnabled: reached >= level }))
+    .map(([name, { level, description }]) => ({ name, level, description, isEnabled: reached >= level }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -2,9 +2,18 @@
  * Feature flags, and the features that RabbitMQ 3.13 has deprecated. Warren supports the deprecated features. Their
  * list shows an operator what would not work with later versions of RabbitMQ.
  */
-import { type FeatureName, type FeatureStatus, featureStatuses, hasFeature } from '../../cluster/metadata/features.ts';
-import type { MetadataView } from '../../cluster/metadata-client.ts';
+import {
+  type FeatureName,
+  type FeatureStatus,
+  FIRST_FEATURE_LEVEL,
+  featureStatuses,
+  hasFeature,
+  levelOf,
+  needsFeature,
+} from '../../cluster/metadata/features.ts';
+import type { MetadataClient, MetadataView } from '../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
+import { propose } from './metadata-proposer.ts';
 
 /** A deprecated feature, with RabbitMQ's field names. */
 export type DeprecatedFeature = Readonly<
@@ -46,13 +55,14 @@ const RABBITMQ_FLAGS: readonly (readonly [name: string, description: string, nee
 /** Returns why the cluster cannot have queues of this type yet, or null. */
 export function missingQueueFeature(view: MetadataView, type: string | null): string | null {
   if (type !== 'stream' || hasFeature(view, 'stream_queue')) return null;
-  return "queue type 'stream' needs feature 'stream_queue', which not every node of the cluster supports yet";
+  return `queue type 'stream' ${needsFeature('stream_queue')}`;
 }
 
 /** Lists the features of the cluster and RabbitMQ's flags, sorted by name. */
 export function featureFlags(view: MetadataView): readonly FeatureStatus[] {
   const adopted = RABBITMQ_FLAGS.map(([name, description, needs]) => ({
     name,
+    level: needs === undefined ? FIRST_FEATURE_LEVEL : levelOf(needs),
     description,
     isEnabled: needs === undefined || hasFeature(view, needs),
   }));
@@ -82,12 +92,17 @@ const DEPRECATED: readonly { name: string; desc: string; isUsed: ((view: Metadat
 ];
 
 export class FeatureOperations {
+  private readonly metadata: MetadataClient;
   private readonly view: MetadataView;
   private readonly nodeName: string;
+  /** Describes each node that keeps the cluster from reaching a feature level. */
+  readonly obstacles: (level: number) => readonly string[];
 
-  constructor(view: MetadataView, nodeName: string) {
-    this.view = view;
+  constructor(metadata: MetadataClient, nodeName: string, obstacles: (level: number) => readonly string[]) {
+    this.metadata = metadata;
+    this.view = metadata.view;
     this.nodeName = nodeName;
+    this.obstacles = obstacles;
   }
 
   list(): readonly FeatureStatus[] {
@@ -95,20 +110,21 @@ export class FeatureOperations {
   }
 
   /**
-   * The cluster enables features automatically, so a request to enable one only has to check it.
+   * Raises the cluster to the level of a flag. That also enables the other flags of this level and of lower ones.
    * @param name a feature flag, or `all`
-   * @throws AdminRefusal invalid if the flag is unknown or disabled
+   * @throws AdminRefusal invalid if the flag is unknown, or a member is down or lacks it; unavailable
    */
-  checkEnabled(name: string): void {
+  async enable(name: string): Promise<void> {
     const flags = this.list().filter((flag) => name === 'all' || flag.name === name);
     if (flags.length === 0)
       throw new AdminRefusal('invalid', `This feature flag is not supported by node ${this.nodeName}`);
-    const disabled = flags.filter((flag) => !flag.isEnabled).map((flag) => flag.name);
-    if (disabled.length === 0) return;
-    throw new AdminRefusal(
-      'invalid',
-      `${disabled.join(', ')}: not yet supported by every member. Upgrade and start all members; the cluster then enables its features automatically`,
-    );
+    if (flags.every(({ isEnabled }) => isEnabled)) return;
+    const level = Math.max(...flags.map((flag) => flag.level));
+    const obstacles = this.obstacles(level);
+    if (obstacles.length > 0) {
+      throw new AdminRefusal('invalid', `Not enabled: ${obstacles.join(', ')}. Upgrade and start all members first.`);
+    }
+    await propose(this.metadata, { type: 'raise-feature-level', level });
   }
 
   deprecated(which: 'all' | 'used'): readonly DeprecatedFeature[] {

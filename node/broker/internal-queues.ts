@@ -9,7 +9,7 @@
  * Names in this interface have no prefix: `NAME` is the queue `amq.warren.NAME`.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../cluster/metadata/features.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
 import { queueBytesMaxOf } from '../../proto/entry/envelope.ts';
@@ -50,7 +50,7 @@ export class InternalQueues {
     this.context = context;
   }
 
-  /** False while the cluster has a member of a release without internal queues. */
+  /** False until an upgrade has enabled internal queues. */
   get isSupported(): boolean {
     return hasFeature(this.context.metadata.view, 'internal_queues');
   }
@@ -79,7 +79,7 @@ export class InternalQueues {
     const plain = definitionOf(vhostOf(context, vhost).name, name, queueArguments, nodeId);
     const queue = exchange === undefined ? plain : { ...plain, exchange };
     if (!this.isSupported) {
-      throw new Refusal('unavailable', `queue '${queue.name}' needs the feature internal_queues: upgrade all nodes`);
+      throw new Refusal('unavailable', `queue '${queue.name}' ${needsFeature('internal_queues')}`);
     }
     const placement = context.placement?.ofNew(queue, nodeId) ?? null;
     await propose(context, { type: 'declare-queue', queue, nodeId, placement });

@@ -119,6 +119,7 @@ async function openAgreement(parts: AgreementParts): Promise<Agreement> {
   const metadata = new MetadataDriver({
     node,
     founding,
+    holdsFeatures: !config.values.enablesFeatures,
     store: stores.raft,
     turn,
     timers: referencedTimers,

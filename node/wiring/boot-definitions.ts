@@ -10,7 +10,7 @@ import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL, featureLevelOf } from '../../cluster/metadata/features.ts';
+import { FIRST_FEATURE_LEVEL, featureLevelOf } from '../../cluster/metadata/features.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { errorText } from '../../proto/base/error-text.ts';
@@ -77,8 +77,7 @@ export class BootDefinitions {
   ): Promise<void> {
     const { source, files } = this;
     this.files = [];
-    const isNewCluster = featureLevelOf(metadata.view) === FIRST_FEATURE_LEVEL;
-    if (this.isNewNode && (isNewCluster || files.length > 0)) await untilFeaturesEnabled(metadata);
+    if (this.isNewNode) await untilFeaturesEnabled(metadata);
     if (source !== null && files.length > 0) {
       const { values } = this.options.config;
       const hashPassword = (password: string) => newPasswordHash(password, values.passwordHashing);
@@ -125,10 +124,11 @@ export class BootDefinitions {
 
 /**
  * A new cluster enables its features shortly after it is founded. An import before that would pause shovels, and refuse
- * the exchange types of plugins. The first clients could not declare streams.
+ * the exchange types of plugins. The first clients could not declare streams. A cluster above the first
+ * level is not new: it is being upgraded, and may keep its level for days.
  */
 async function untilFeaturesEnabled({ view }: MetadataClient): Promise<void> {
-  for (let ms = 0; ms < FEATURES_WAIT_MS && featureLevelOf(view) < FEATURE_LEVEL; ms += FEATURES_POLL_MS) {
+  for (let ms = 0; ms < FEATURES_WAIT_MS && featureLevelOf(view) === FIRST_FEATURE_LEVEL; ms += FEATURES_POLL_MS) {
     await delay(FEATURES_POLL_MS);
   }
 }

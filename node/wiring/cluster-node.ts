@@ -109,9 +109,10 @@ export class ClusterNode {
     const { cookie, secondaryCookie, tls, allowsPlain } = files;
     if (allowsPlain) warnings.raise('plain-links', PLAIN_LINKS);
     const patience = patienceOf(clusterNodeTimeoutMs);
+    const { enablesFeatures } = options.config.values;
     let member: ClusterMember | null = null;
     const links: PeerLinks = new PeerLinks({
-      node: { ...node, clusterId: null },
+      node: { ...node, clusterId: null, enablesFeatures },
       cookie,
       secondaryCookie,
       listen: settings.listen,
@@ -150,6 +151,7 @@ export class ClusterNode {
       peerNames: settings.peerNames,
       namesMin: settings.namesMin,
       founding: parts.founding,
+      holdsFeatures: !enablesFeatures,
       store: stores.raft,
       network,
       isAwaitingAnswers: () => links.isAwaitingAnswers,
@@ -261,6 +263,7 @@ export class ClusterNode {
       placement: this.replication.placement,
       sent: this.links.sent,
       forget: (name, done) => membership.forget(name, done),
+      featureObstacles: (level) => this.member.featureUpgrade.obstacles(level),
       handOver: () => this.handOver(),
       isLeaseCurrent: () => this.member.liveness.isLeaseCurrent(this.parts.options.clock.monotonicMs()),
       shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),

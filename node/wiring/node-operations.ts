@@ -87,6 +87,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   };
   const cluster = new ClusterOperations(nodeId, metadata.view, status, peers, config.values.clusterSizeHint ?? 1);
   const objects = new ObjectOperations({ ...parts, finder, rows });
+  const features = new FeatureOperations(metadata, name, (level) => peers?.featureObstacles(level) ?? []);
   const explain = onDemandExplain({
     nodeId,
     nodeName: name,
@@ -98,6 +99,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     replicas,
     peers: questions,
     cluster,
+    features,
     objects,
     tasks: (query) => operations.tasks.list(query),
     clock,
@@ -117,7 +119,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     users: new UserOperations(metadata, rules),
     vhosts: new VhostOperations(metadata, config.values.vhostsMax, vhostDefaults),
     parameters: new ParameterOperations(metadata, exchangeTypes.policyKeys, parts.access),
-    features: new FeatureOperations(metadata.view, name),
+    features,
     records: metadata.view,
     policies: new PolicyOperations(metadata, exchangeTypes.policyKeys),
     preview: async (change) => (await import('../admin/previews/dry-run.ts')).dryRun(change, objects, rules),

@@ -18,4 +18,6 @@ export interface PeerIdentity {
   /** Null: it belongs to no cluster yet. */
   readonly clusterId: string | null;
   readonly kind: 'disc' | 'ram';
+  /** True if the node agrees that features are enabled automatically. Absent on a relayed link. */
+  readonly enablesFeatures?: boolean;
 }

@@ -168,8 +168,11 @@ test('shovels and federation that an earlier release has imported are paused unt
 
   await upgrade(first);
   await eventually(['federation', 'shovel'], paused);
-  for (const parameter of LINKS.parameters) await assert.rejects(set(parameter), /needs the feature 'broker_links'/);
-  await assert.rejects(first.control('migrate', 'start', 'http://a:b@127.0.0.1'), /needs the feature 'broker_links'/);
+  for (const parameter of LINKS.parameters) await assert.rejects(set(parameter), /needs the feature flag broker_links/);
+  await assert.rejects(
+    first.control('migrate', 'start', 'http://a:b@127.0.0.1'),
+    /needs the feature flag broker_links/,
+  );
   for (const link of ['shovel', 'federation'])
     await eventually(true, async () => new RegExp(`task ${link} .*paused`).test(first.output));
   // A downstream RabbitMQ falls back to a fanout exchange after this error.
@@ -210,7 +213,7 @@ test('streams are refused with the reason until every node is upgraded', async (
   await eventually('', () => featuresDisabled(last));
 
   await first.stop().then(() => first.start(null));
-  for (const change of changes) await assert.rejects(change(), /feature.* '?stream_queue/);
+  for (const change of changes) await assert.rejects(change(), /stream_queue: .*enable_feature_flag all/);
 
   await last.stop().then(() => last.start(null));
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
@@ -252,7 +255,7 @@ async function upgradeWithPlugins(context: TestContext, release: 'level3' | 'lev
   const early = await channelTo(first);
   early.on('error', () => {}); // the refusal closes it
   const declared = early.assertExchange('ring', 'x-consistent-hash');
-  await (release === 'level3' ? assert.rejects(declared, /needs feature 'plugin_exchanges'/) : declared);
+  await (release === 'level3' ? assert.rejects(declared, /needs the feature flag plugin_exchanges/) : declared);
   await upgrade(second);
   await assertTasksAreRefused(first);
 
@@ -279,7 +282,10 @@ async function assertTasksAreRefused(node: UpgradedNode): Promise<void> {
   assert.match(await node.control('list_tasks'), /\tidle\tunassigned\t.*plugin_tasks: upgrade all nodes/);
   const { channel } = await amqpClient(node.place.amqp, '/');
   channel.on('error', () => {}); // the refusal closes it
-  await assert.rejects(channel.assertExchange('later', 'x-delayed-message', DELAYED), /needs feature 'plugin_tasks'/);
+  await assert.rejects(
+    channel.assertExchange('later', 'x-delayed-message', DELAYED),
+    /needs the feature flag plugin_tasks/,
+  );
 }
 
 /** HTTP requests are published at once. An Idempotency-Key needs a format that older members cannot read. */

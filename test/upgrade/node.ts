@@ -1,6 +1,6 @@
 /** A cluster node that keeps its name, ports and data while its program is replaced. */
 
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { control } from '../clustered/support/local-cluster.ts';
@@ -11,6 +11,8 @@ import { temporaryFolder } from '../support/temporary-folder.ts';
 
 /** Former releases refuse these keys. */
 const NEW_SETTINGS = { 'warren.http_publish.ip': '127.0.0.1', 'warren.http_publish.port': '0' };
+
+export const HOLD = { 'feature_flags.auto_enable': 'false' };
 
 export interface Place {
   readonly name: string;
@@ -31,6 +33,11 @@ export async function startOldCluster(
   context.after(() => Promise.all(nodes.map((node) => node.stop())));
   await Promise.all(nodes.map((node) => node.start(program)));
   return nodes;
+}
+
+/** Returns the format of a data directory. */
+export function formatOf({ dataDir }: { readonly dataDir: string }): number {
+  return Number(readFileSync(join(dataDir, 'version'), 'utf8'));
 }
 
 /** Returns the feature flags that the node has not enabled. */

@@ -1,29 +1,65 @@
 /**
- * Goal: during a rolling upgrade, clients notice no more than the restarts. Method: three nodes of the first or of the
- * previous release have clients on all of them. One node after the other is restarted with this release.
+ * Goal: during a rolling upgrade or rollback, clients notice no more than the restarts. Method: three nodes of an earlier
+ * release have clients on all of them. One node after the other is restarted with another release.
  */
 
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
+import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { Load, POLICIES } from '../chaos/load.ts';
 import { faultTimesIn } from '../chaos/unplanned-faults.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
-import { isLongRun, sampleOf } from '../support/case-count.ts';
+import { isLongRun } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
-import { featuresDisabled, startOldCluster, type UpgradedNode } from './node.ts';
+import { featuresDisabled, formatOf, HOLD, startOldCluster, type UpgradedNode } from './node.ts';
 import { oldRelease, PREVIOUS_RELEASE, type Release } from './old-release.ts';
 
 const PER_SECOND = 20;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
-for (const release of sampleOf(['first', PREVIOUS_RELEASE] as const)) {
-  test(`a cluster is upgraded from ${release}: every queue serves, nothing is lost, all members agree`, (context) =>
-    upgradeUnderLoad(context, release));
-}
+test('a held upgrade is rolled back, repeated and enabled: every queue serves, and nothing is lost', async (context) => {
+  const old = oldRelease(PREVIOUS_RELEASE);
+  const { nodes, restart, finish } = await underLoad(context, PREVIOUS_RELEASE);
+  const [first, second, last] = nodes;
+  assert.ok(first !== undefined && second !== undefined && last !== undefined);
+  const enable = () => first.control('enable_feature_flag', 'all');
+  const format = formatOf(first);
+
+  // The last node holds the cluster alone. It is not the controller, because it has just been restarted.
+  for (const node of nodes) await restart(node, () => node.start(null, node === last ? HOLD : {}));
+  await first.control('pre_stop');
+  await restart(first, async () => {
+    await assert.rejects(second.control('enable_feature_flag', 'all'), /warren1@localhost is down/);
+    rmSync(first.dataDir, { recursive: true });
+    await first.start(null);
+  });
+  await eventually([format, format, format], async () => nodes.map(formatOf));
+
+  for (const node of nodes) await restart(node, () => node.start(old));
+
+  for (const node of nodes) {
+    await restart(node, () => node.start(null, HOLD));
+    if (node !== last) await assert.rejects(enable(), /warren3@localhost runs Warren 0\./);
+  }
+  await enable();
+  await eventually([FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL], async () => nodes.map(formatOf));
+  await finish();
+  await last.stop();
+  await assert.rejects(last.start(old), /was written by a newer version/);
+});
+
+test('a cluster is upgraded from the first release: every queue serves, and nothing is lost', {
+  skip: !isLongRun && 'the sample does not build the first release',
+}, async (context) => {
+  const { nodes, restart, finish } = await underLoad(context, 'first');
+  for (const node of nodes) await restart(node, () => node.start(null));
+  await finish();
+});
 
 test('objects on a member of the first release are listed without rates, and the member is named', {
   skip: !isLongRun && 'the sample does not build the first release',
@@ -60,7 +96,7 @@ test('objects on a member of the first release are listed without rates, and the
   assert.deepEqual([status, json.reason.includes(node)], [503, true]);
 });
 
-async function upgradeUnderLoad(context: TestContext, release: Release): Promise<void> {
+async function underLoad(context: TestContext, release: Release) {
   const nodes = await startOldCluster(context, 3, oldRelease(release));
   for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
   const hasStream = release !== 'first';
@@ -71,22 +107,27 @@ async function upgradeUnderLoad(context: TestContext, release: Release): Promise
   await load.serving();
   await declareOnAll(nodes, 'before');
 
-  for (const node of nodes) {
+  let restarts = 0;
+  const restart = async (node: UpgradedNode, start: () => Promise<void>): Promise<void> => {
     const { book } = load;
     const end = book.beginFault();
     book.takeLongestPauseMs();
     const startedMs = performance.now();
     await node.stop();
-    await node.start(null);
+    await start();
     const restartMs = performance.now() - startedMs;
     await load.serving();
     end();
     const pauseMs = book.takeLongestPauseMs();
     context.diagnostic(`${node.place.name}: restart ${Math.round(restartMs)} ms, pause ${Math.round(pauseMs)} ms`);
     assert.ok(pauseMs < restartMs + PAUSE_MS, `${book.pausedQueue} stood still for ${pauseMs} ms`);
-    await declareOnAll(nodes, node.place.name);
-  }
+    await declareOnAll(nodes, `restart ${++restarts}`);
+  };
+  return { nodes, restart, finish: () => assertComplete(nodes, load) };
+}
 
+/** Checks that all features are enabled, all members agree, and every confirmed message is delivered. */
+async function assertComplete(nodes: readonly UpgradedNode[], load: Load): Promise<void> {
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
   await declareOnAll(nodes, 'after');
   for (const what of [

@@ -40,6 +40,8 @@ export interface PeerCard {
   readonly port: number;
   /** The starts of its disk, the oldest first and the current one last. Empty in an earlier release. */
   readonly starts: readonly DiskStart[];
+  /** See `PeerIdentity`. */
+  readonly enablesFeatures?: boolean;
 }
 
 export type LinkMessage =
@@ -229,6 +231,7 @@ function cardOf(message: Fields): PeerCard {
     kind: fields['isRam'] === true ? 'ram' : 'disc',
     port: portField(fields, 'port'),
     starts: startsField(fields),
+    ...(fields['enablesFeatures'] === true && { enablesFeatures: true }),
   };
 }
 

@@ -381,5 +381,6 @@ function identityOf(own: PeerCard, card: PeerCard): PeerIdentity {
     protocolVersion: protocolVersionOf(own, card),
     clusterId: card.clusterId,
     kind: card.kind,
+    ...(card.enablesFeatures === true && { enablesFeatures: true }),
   };
 }

@@ -24,6 +24,7 @@ import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
+import type { FeatureOperations } from '../feature-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { ReplicaRows } from '../objects/replica-rows.ts';
 import type { Cell } from '../operations.ts';
@@ -72,6 +73,7 @@ export interface ExplainParts {
   readonly replicas: ReplicaRows | null;
   readonly peers: PeerQuestions | null;
   readonly cluster: Pick<ClusterOperations, 'status'>;
+  readonly features: Pick<FeatureOperations, 'obstacles'>;
   readonly objects: Pick<ObjectOperations, 'survey'>;
   readonly tasks: TaskOperations['list'];
   readonly clock: Clock;

@@ -36,6 +36,7 @@ export type Fix = {
     | 'synchronise'
     | 'add-binding'
     | 'correct-binding'
+    | 'enable-features'
     | 'start-node'
     | 'remove-node';
   /** The text of a button. */

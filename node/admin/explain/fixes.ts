@@ -104,6 +104,19 @@ export function removeNode(name: string, replicaCount: number, remainingDiscCoun
   };
 }
 
+export function enableFeatures(): Fix {
+  return {
+    action: 'enable-features',
+    label: 'Enable all feature flags',
+    consequences: [
+      'The data format of every node rises. No node restarts, and clients stay connected.',
+      'The previous release can then neither join the cluster nor open its data: the upgrade cannot be rolled back.',
+    ],
+    requests: [request('PUT', ['feature-flags', 'all', 'enable'], {})],
+    tag: 'administrator',
+  };
+}
+
 function request(method: FixRequest['method'], segments: readonly string[], body: object | null = null): FixRequest {
   const path = `/api/${segments.map(encodeURIComponent).join('/')}`;
   return { method, path, body: body === null ? '' : JSON.stringify(body) };

@@ -46,6 +46,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'consumer-lag': 'Lagging',
     'consumer-timeout': 'Near timeout',
     'credit-withheld': 'Throttled',
+    'features-disabled': 'Upgrade open',
     full: 'Nearly full',
     held: 'Throttled',
     'no-consumers': 'No consumers',

@@ -5,7 +5,7 @@
  * got the request.
  */
 import { randomUUID } from 'node:crypto';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { noRights, whenDecided } from '../../access/access.ts';
 import { isLoginOf } from '../../access/user-names.ts';
@@ -248,7 +248,7 @@ export class MessageService {
   private readonly askLeader: AskLeader = (nodeId, queueId, question) => {
     if (this.isStopped) throw unavailable('the node is stopping');
     if (nodeId !== this.parts.nodeId && !hasFeature(this.parts.view, 'remote_peek')) {
-      throw unavailable('another node leads the queue, and feature remote_peek is not enabled: upgrade all nodes');
+      throw unavailable(`reading a queue that another node leads ${needsFeature('remote_peek')}`);
     }
     return this.ask(nodeId, { of: 'queue', queueId, question });
   };

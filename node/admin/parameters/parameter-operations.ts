@@ -6,7 +6,7 @@
  */
 
 import type { ParameterDefinition } from '../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
@@ -109,7 +109,7 @@ export class ParameterOperations {
     // The empty name stands for all permissions.
     if (user?.name === '') throw validationFailed('the login has no user name; let an administrator set the parameter');
     if (!hasFeature(view, 'broker_links')) {
-      throw validationFailed("it needs the feature 'broker_links', which not every node of the cluster supports yet");
+      throw validationFailed(`it ${needsFeature('broker_links')}`);
     }
     const backend = hasFeature(view, 'parameter_authors') ? user?.backend : undefined;
     const author = { user: user?.name ?? '', ...(backend !== undefined && { backend }) };

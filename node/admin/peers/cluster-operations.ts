@@ -26,6 +26,8 @@ export interface ClusterPeers {
   readonly sent: Readonly<Record<string, SentCounts>>;
   /** Removes a member. Calls `done` with null, or with the reason for the failure. */
   forget(name: string, done: (why: string | null) => void): void;
+  /** See `FeatureUpgrade.obstacles`. */
+  featureObstacles(level: number): readonly string[];
   /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */
   handOver(): Promise<void>;
   /** Transfers the leaderships of queues where possible. This node continues to lead the other queues. */

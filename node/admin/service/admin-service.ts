@@ -112,6 +112,7 @@ export const adminMethods: Readonly<Record<string, AdminMethod>> = {
   ListVhostLimits: table('vhost-limits'),
   ListUserLimits: table('user-limits', 'user'),
   ListFeatureFlags: table('feature-flags'),
+  EnableFeatureFlag: change(({ features }, { name }: Named) => features.enable(name)),
   ListPolicies: table('policies'),
   ListOperatorPolicies: table('operator-policies'),
 

@@ -5,7 +5,7 @@
 
 import type { CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { missingFeature } from '../exchange/registry.ts';
@@ -36,7 +36,8 @@ export async function declareExchange(
   const hasLinks = hasFeature(context.metadata.view, 'broker_links');
   if (type === null || (type.name === 'x-federation-upstream' && !hasLinks)) {
     const kind = hasLinks && identity.protocol === undefined ? 'precondition-failed' : 'command-invalid';
-    throw new Refusal(kind, `unknown exchange type '${request.type}'`);
+    const why = type === null ? '' : `: it ${needsFeature('broker_links')}`;
+    throw new Refusal(kind, `unknown exchange type '${request.type}'${why}`);
   }
   checkNotDefaultExchange(name);
   checkPermission(identity, 'configure', 'exchange', name);

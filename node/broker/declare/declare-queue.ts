@@ -5,7 +5,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import {
@@ -245,7 +245,7 @@ function checkNew(
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
   if (type === 'stream' && !hasFeature(context.metadata.view, 'stream_queue')) {
-    throw preconditionFailed(`cannot declare stream '${name}': the feature flag stream_queue needs 0.8.0 on all nodes`);
+    throw preconditionFailed(`cannot declare stream '${name}': it ${needsFeature('stream_queue')}`);
   }
 }
 

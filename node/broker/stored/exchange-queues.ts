@@ -2,7 +2,7 @@
  * The internal queues in which exchanges of plugins store messages, and the routing of the messages that their tasks
  * publish. The metadata deletes these queues together with their exchange (docs/decisions/0041-tasks.md).
  */
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { headersOf } from '../../../proto/amqp091/properties.ts';
 import type { MessageTime } from '../../../proto/base/clock.ts';
@@ -75,7 +75,7 @@ export class ExchangeQueues implements Stores {
   /** @throws Refusal */
   async declare({ definition }: Exchange, name: string): Promise<void> {
     if (!hasFeature(this.context.metadata.view, 'plugin_tasks')) {
-      throw new Refusal('unavailable', 'it needs the feature plugin_tasks: upgrade all nodes');
+      throw new Refusal('unavailable', `it ${needsFeature('plugin_tasks')}`);
     }
     await this.internal.declare(definition.vhost, name, ARGUMENTS, definition.name);
   }

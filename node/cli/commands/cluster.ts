@@ -20,11 +20,11 @@ export const clusterCommands: readonly CliCommand[] = [
     name: 'enable_feature_flag',
     group: 'Feature flags',
     usage: '<all | feature_flag>',
-    summary: 'Checks that a feature flag is enabled; flags are enabled as soon as every member supports them',
+    summary: 'Enables a feature flag and those that are not newer. The upgrade then cannot be rolled back',
     args: 1,
     ownOptions: ['experimental'],
     banner: ([name]) => (name === 'all' ? 'Enabling all feature flags ...' : `Enabling feature flag "${name}" ...`),
-    run: checkFeatureFlag,
+    run: enableFeatureFlag,
   }),
   command({
     name: 'cluster_status',
@@ -74,19 +74,19 @@ export const clusterCommands: readonly CliCommand[] = [
   }),
 ];
 
-async function checkFeatureFlag({ link, args, nodeName }: CommandContext): Promise<void> {
+async function enableFeatureFlag({ link, args, nodeName }: CommandContext): Promise<void> {
   const flags = messagesOf(await link.call('ClusterStatus', {}), 'featureFlags');
   const meant = args[0] === 'all' ? flags : flags.filter((flag) => textOf(flag, 'name') === args[0]);
   if (args[0] !== 'all' && meant.length === 0) {
     throw new CommandFailure(ExitCode.usage, `This feature flag is not supported by node ${nodeName}`);
   }
-  const disabled = meant.filter((flag) => !flagOf(flag, 'isEnabled')).map((flag) => textOf(flag, 'name'));
-  if (disabled.length === 0) return;
-  const when = 'Warren enables it as soon as every member of the cluster is up and supports it.';
-  throw new CommandFailure(
-    ExitCode.unavailable,
-    `Not yet enabled: ${disabled.join(', ')}. ${when} See 'warrenctl cluster_status' for the versions.`,
-  );
+  if (meant.every((flag) => flagOf(flag, 'isEnabled'))) return; // this also works with a node of an earlier release
+  try {
+    await link.call('EnableFeatureFlag', { name: args[0] });
+  } catch (error) {
+    if (!(error instanceof NodeRefusal) || error.kind !== 'invalid') throw error;
+    throw new CommandFailure(ExitCode.unavailable, error.message);
+  }
 }
 
 async function forgetClusterNode({ link, args, options }: CommandContext): Promise<void> {

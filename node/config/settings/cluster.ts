@@ -134,6 +134,13 @@ export const clusterSettings = {
     default: true,
     doc: 'Whether the leaders of replicated queues are distributed evenly over the nodes again after nodes were restarted. This begins 10 seconds after all nodes are up and all replicas are in sync. Use the same value on every node.',
   }),
+  enablesFeatures: scalar({
+    key: 'feature_flags.auto_enable',
+    type: boolean,
+    default: true,
+    environment: 'WARREN_AUTO_ENABLE_FEATURES',
+    doc: 'Whether new feature flags are enabled as soon as all nodes are upgraded. If it is false on any node, they wait for `enable_feature_flag`, and the upgrade can be [rolled back](../operating/runbook.md#upgrade) until then. A new cluster enables all flags.',
+  }),
   clusterPort: scalar({
     key: 'cluster.port',
     type: port,

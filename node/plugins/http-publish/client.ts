@@ -4,7 +4,7 @@
  * connection, a new client replaces this one.
  */
 
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { type Message, NO_PARTS, partsOf } from '../../../proto/entry/message.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
 import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.ts';
@@ -91,7 +91,7 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
     if (alarm !== null) throw new HttpRefusal(503, `publishing is blocked by an alarm: ${alarm}`);
     if (keyDigest !== null) {
       if (!hasFeature(context.view, 'idempotency_keys')) {
-        throw new HttpRefusal(503, 'Idempotency-Key needs the feature idempotency_keys: upgrade all nodes');
+        throw new HttpRefusal(503, `Idempotency-Key ${needsFeature('idempotency_keys')}`);
       }
       message.publisherId = keyedIdOf(keyDigest);
       message.sequence = keyedSequenceOf(keyDigest, context.time.nowMs());

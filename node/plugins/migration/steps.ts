@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { OperationCall } from '../../plugin-api/index.ts';
@@ -87,7 +87,7 @@ export class Steps {
     const source = this.sourceAt(url);
     for (const feature of ['broker_links', 'relayed_clients', 'stream_imports'] as const) {
       if (hasFeature(view, feature)) continue;
-      throw new MigrationFault(`A migration needs the feature '${feature}': upgrade all nodes first.`);
+      throw new MigrationFault(`A migration ${needsFeature(feature)}.`);
     }
     const running = accessOf(node);
     const other = running === null ? source.shown : this.sourceAt(running.url).shown;

@@ -20,9 +20,11 @@ const denied = (message: string) => ({ kind: 'access-refused', message });
 test('behaviour 46: an unknown exchange type is an invalid command, and a failed precondition with broker_links', async () => {
   const world = new World();
   world.exchangeTypes.add({ ...randomType, name: 'x-federation-upstream' }, assert.ifError);
-  for (const type of ['nope', 'x-federation-upstream']) {
-    const refusal = { kind: 'command-invalid', message: `unknown exchange type '${type}'` };
-    await assert.rejects(declare(world, 'x', { type }), refusal);
+  for (const [type, message] of [
+    ['nope', /^unknown exchange type 'nope'$/],
+    ['x-federation-upstream', /^unknown exchange type 'x-federation-upstream': .* broker_links: .*enable_feature_flag/],
+  ] as const) {
+    await assert.rejects(declare(world, 'x', { type }), { kind: 'command-invalid', message });
   }
   world.metadata.view.put('cluster', { clusterId: 'c', name: 'c', featureLevel: FEATURE_LEVEL });
   for (const type of ['nope', '', 'Direct'])
@@ -37,7 +39,7 @@ for (const [name, feature] of [
   test(`an exchange of type ${name} is created once every node of the cluster supports ${feature}`, async () => {
     const world = new World();
     world.exchangeTypes.add({ ...randomType, name }, assert.ifError);
-    const message = `exchange type '${name}' needs feature '${feature}', which not every node of the cluster supports yet`;
+    const message = `exchange type '${name}' needs the feature flag ${feature}: upgrade all nodes, then run 'warrenctl enable_feature_flag all'`;
     await assert.rejects(declare(world, 'x', { type: name }), precondition(message));
     assert.deepEqual(world.metadata.proposed, []);
     world.metadata.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });

@@ -12,16 +12,23 @@ import { node } from '../builders.ts';
 
 const FOUNDING = { clusterId: 'c', name: 'c', defaults: [] };
 
-/** @param port 0: the node does not listen for other nodes */
-function register(state: MetadataState, nodeId: string, port: number): void {
+/**
+ * @param port 0: the node does not listen for other nodes
+ * @param beforeApply runs between the submission of a command and its effect
+ */
+function register(state: MetadataState, nodeId: string, port: number, holdsFeatures = false, beforeApply = () => {}) {
+  const incarnation = (state.get('nodes', nodeId)?.incarnation ?? 0) + 1;
   let index = state.size('nodes') * 10;
   const starts = { all: [], save: () => {} };
   const registration = new Registration(
-    node({ nodeId }),
+    { node: node({ nodeId, incarnation }), holdsFeatures },
     () => port,
     state,
     starts,
-    (command, sink) => sink.resolve(apply(state, command, ++index).reply),
+    (command, sink) => {
+      beforeApply();
+      sink.resolve(apply(state, command, ++index).reply);
+    },
   );
   let end: Error | null | undefined;
   registration.begin(FOUNDING, (error) => {
@@ -41,4 +48,29 @@ test('a single node enables all features immediately, but in a new cluster the c
   apply(cluster, { type: 'raise-feature-level', level: FEATURE_LEVEL }, 5);
   register(cluster, 'b', 25_672);
   assert.equal(cluster.size('nodes'), 2);
+});
+
+/** Returns the metadata of the single node `a`, as a release of level 8 has left it. */
+function upgraded(): MetadataState {
+  const state = new MetadataState();
+  apply(state, { type: 'found-cluster', ...FOUNDING }, 1);
+  apply(state, { type: 'register-node', node: node({ nodeId: 'a' }), featureLevel: 8 }, 2);
+  return state;
+}
+
+test('a single node that holds the features keeps its level, unless it is new', () => {
+  for (const [state, holdsFeatures, level] of [
+    [upgraded(), true, 8],
+    [upgraded(), false, FEATURE_LEVEL],
+    [new MetadataState(), true, FEATURE_LEVEL],
+  ] as const) {
+    register(state, 'a', 0, holdsFeatures);
+    assert.equal(featureLevelOf(state), level);
+  }
+});
+
+test('a node that holds the features starts although they are enabled during its registration', () => {
+  const state = upgraded();
+  register(state, 'b', 25_672, true, () => void apply(state, { type: 'raise-feature-level', level: FEATURE_LEVEL }, 3));
+  assert.equal(state.size('nodes'), 2);
 });

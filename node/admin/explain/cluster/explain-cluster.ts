@@ -7,6 +7,7 @@
  * A node of an older release answers null. The findings then say that it was not examined.
  */
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { FEATURE_LEVEL, featureStatuses } from '../../../../cluster/metadata/features.ts';
 import { Slices } from '../../../base/slices.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
@@ -29,6 +30,7 @@ import { availability } from '../queue/explain-queue.ts';
 import { leaderNameOf, missingCopiesOf } from '../queue/queue-facts.ts';
 import { exchangeStateOf } from '../route/exchange-facts.ts';
 import { explainExchange, messageCountOf, storeDown, typeMissing } from '../route/explain-exchange.ts';
+import { explainFeatures } from './explain-features.ts';
 import { explainFaults, explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
 import { type ExchangeReport, reportExchange, runningIds, type Survey, surveyNode } from './local-survey.ts';
@@ -58,7 +60,9 @@ export class ClusterExplainer {
     for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
     const majority = status === null ? null : explainMajority(status.members);
     const faults = explainFaults(status?.members ?? []);
-    const explanation = explanationOf('the cluster', [...faults, majority, ...groups.findings(), incomplete]);
+    const { view, features } = this.parts;
+    const upgrade = status === null ? null : explainFeatures(featureStatuses(view), features.obstacles(FEATURE_LEVEL));
+    const explanation = explanationOf('the cluster', [...faults, majority, ...groups.findings(), incomplete, upgrade]);
     const facts = {
       ...explanation,
       isHealthy: explanation.findings.every(({ severity }) => severity === 'note'),

@@ -3,7 +3,7 @@
  * record since it was read, and throws a `Refusal` if the metadata is unavailable.
  */
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { SessionRequest } from '../interfaces/sessions.ts';
 import { propose, type SessionsContext } from './context.ts';
@@ -54,8 +54,8 @@ export function dueAtMs(record: MqttSessionRecord): number {
 
 export async function putRecord(context: SessionsContext, session: MqttSessionRecord): Promise<boolean> {
   if (!hasFeature(context.metadata.view, 'mqtt_sessions')) {
-    const what = 'persistent sessions, wills and shared subscriptions';
-    throw new Refusal('unavailable', `${what} need the feature flag mqtt_sessions: upgrade all nodes`);
+    const what = 'a persistent session, will or shared subscription';
+    throw new Refusal('unavailable', `${what} ${needsFeature('mqtt_sessions')}`);
   }
   const reply = await propose(context, { type: 'put-mqtt-session', session });
   if (reply.type === 'not-found') throw new Refusal('not-found', `no ${reply.what}`);

@@ -36,6 +36,7 @@ export function healthMetrics({ status, metadata, operations }: NodeReading): Me
     untyped(`rabbitmq_alarms_${name}`, help, Number(isRaised));
   const isOutOfSockets = status.socketLimit >= 0 && status.socketsUsed >= status.socketLimit;
   const unreachable = metadata.view.size('nodes') - operations.cluster.runningNodes().length;
+  const disabled = operations.features.list().filter(({ isEnabled }) => !isEnabled);
   const { user, system } = process.cpuUsage();
   return [
     alarm('memory_used_watermark', '1 during a memory alarm', status.alarms.includes('memory')),
@@ -43,6 +44,7 @@ export function healthMetrics({ status, metadata, operations }: NodeReading): Me
     alarm('file_descriptor_limit', '1 while there is no room for another connection', isOutOfSockets),
     gauge('rabbitmq_unreachable_cluster_peers_count', 'Members that this node cannot reach', unreachable),
     gauge('warren_build_info', 'Version of Warren', [{ labels: { version: status.warrenVersion }, value: 1 }]),
+    gauge('warren_feature_flags_disabled', 'Feature flags that wait after an upgrade', disabled.length),
     gauge('warren_warnings', 'Warnings that warrenctl status shows', status.warnings.length),
     gauge(
       'warren_node_fault',

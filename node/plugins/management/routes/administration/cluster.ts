@@ -44,10 +44,10 @@ export const clusterRoutes: readonly Route[] = [
     method: 'PUT',
     path: '/api/feature-flags/:name/enable',
     tag: 'administrator',
-    summary: 'Succeeds if the feature is enabled. The cluster enables a feature as soon as every member supports it.',
-    handle: ({ params: { name = '' } }, { features }) => {
-      if (!features.list().some((flag) => flag.name === name)) throw badRequest('unsupported');
-      features.checkEnabled(name);
+    summary: 'Enables a feature flag and those that are not newer, or `all`. The upgrade then cannot be rolled back.',
+    handle: async ({ params: { name = '' } }, { features }) => {
+      if (name !== 'all' && !features.list().some((flag) => flag.name === name)) throw badRequest('unsupported');
+      await features.enable(name);
       return NO_CONTENT;
     },
   },

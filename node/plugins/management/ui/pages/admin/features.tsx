@@ -1,10 +1,12 @@
 /** The pages for feature flags and for the features that RabbitMQ has deprecated. */
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { ActionButton } from '../../components/buttons.tsx';
+import { Button } from '../../components/buttons.tsx';
+import { confirmAction } from '../../components/dialog.tsx';
 import { Loaded, Page } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Name } from '../../components/text.tsx';
+import { hasTag } from '../../state/user.ts';
 
 interface Feature {
   readonly name: string;
@@ -22,6 +24,7 @@ const COLUMNS: readonly Column<Feature>[] = [
 
 export function FeatureFlagsPage() {
   const flags = useApi<readonly FeatureFlag[]>('feature-flags');
+  const waiting = flags.data?.filter(({ state }) => state !== 'enabled') ?? [];
   const columns: readonly Column<FeatureFlag>[] = [
     ...COLUMNS,
     { title: 'State', cell: (flag) => <FlagState {...flag} /> },
@@ -29,11 +32,19 @@ export function FeatureFlagsPage() {
   return (
     <Page title="Feature flags" api="feature-flags" command="list_feature_flags">
       <p class="admin-intro">
-        The cluster enables a feature automatically as soon as every member supports it. If a feature is disabled,
-        upgrade and start all members.
+        A feature needs the support of every member. With <code>feature_flags.auto_enable = false</code>, the features
+        of a new release also wait for you: the upgrade can be rolled back until you enable one.
       </p>
+      {waiting.length > 0 && (
+        <div class="bar">
+          <EnableButton name="all" />
+        </div>
+      )}
       <Loaded from={flags}>
-        {(rows) => <Table label="Feature flags" columns={columns} rows={rows} keyOf={({ name }) => name} />}
+        {(rows) => {
+          const sorted = [...waiting, ...rows.filter((row) => !waiting.includes(row))];
+          return <Table label="Feature flags" columns={columns} rows={sorted} keyOf={({ name }) => name} />;
+        }}
       </Loaded>
     </Page>
   );
@@ -68,14 +79,28 @@ function FlagState({ name, state }: FeatureFlag) {
   if (state === 'enabled') return <span>enabled</span>;
   return (
     <>
-      <Badge tone="warn">{state}</Badge>{' '}
-      <ActionButton
-        label={`Enable ${name}`}
-        run={() => api.put(path`feature-flags/${name}/enable`, {})}
-        done="Feature enabled"
-      >
-        Enable
-      </ActionButton>
+      <Badge tone="warn">{state}</Badge> <EnableButton name={name} />
     </>
+  );
+}
+
+/** @param name a feature flag, or `all` */
+function EnableButton({ name }: { readonly name: string }) {
+  if (!hasTag('administrator')) return null;
+  const isAll = name === 'all';
+  const title = isAll ? 'Enable all feature flags' : `Enable ${name}`;
+  const others = isAll ? '' : 'This also enables the other flags of the same and of earlier releases. ';
+  const confirm = (): void =>
+    confirmAction({
+      title: `${title}?`,
+      text: `${others}The data format of every node rises, and the upgrade cannot be rolled back. No node restarts.`,
+      button: title,
+      run: () => api.put(path`feature-flags/${name}/enable`, {}),
+      done: 'Enabled',
+    });
+  return (
+    <Button label={title} onClick={confirm}>
+      {isAll ? title : 'Enable'}…
+    </Button>
   );
 }
