@@ -84,6 +84,9 @@ spec:
             # The pod stops if the Secret has only one of these two keys.
             - name: WARREN_REQUIRE_DEFAULT_USER
               value: 'true'
+            # feature_flags.auto_enable: an upgrade can be rolled back until `warrenctl enable_feature_flag all`.
+            - name: WARREN_AUTO_ENABLE_FEATURES
+              value: 'false'
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
             - name: WARREN_K8S_SERVICE_NAME

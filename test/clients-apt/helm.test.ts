@@ -68,6 +68,11 @@ test('the number of replicas does not change the configuration, and foundingRepl
   assert.match(configOf({ replicas: 3, foundingReplicas: 1 }), /^cluster_formation.target_cluster_size_hint = 1$/m);
 });
 
+test('a variable of the chart does not override the same setting in config', () => {
+  const config = 'feature_flags.auto_enable = true\ncluster_formation.k8s.service_name = other';
+  assert.doesNotMatch(JSON.stringify(render({ config })), /WARREN_AUTO_ENABLE_FEATURES|"service_name":/);
+});
+
 test('each change of the configuration restarts the pods', () => {
   const changes = [
     {},

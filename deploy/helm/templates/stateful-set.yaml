@@ -124,6 +124,10 @@ spec:
                   optional: {{ not .Values.userSecret }}
             - name: WARREN_REQUIRE_DEFAULT_USER
               value: 'true'
+            {{- if not (contains "feature_flags.auto_enable" (.Values.config | default "")) }}
+            - name: WARREN_AUTO_ENABLE_FEATURES
+              value: 'false'
+            {{- end }}
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
             - name: WARREN_K8S_SERVICE_NAME
