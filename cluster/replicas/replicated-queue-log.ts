@@ -56,7 +56,7 @@ export const KEPT_MS = 40;
 interface WaitingBarrier {
   readonly barrier: LogBarrier;
   readonly token: number;
-  /** Position of the last operation before the barrier. -1 until the turn ends. */
+  /** Position of the last operation before the barrier, or -1 if the log is empty. Infinity until the turn ends. */
   position: number;
 }
 
@@ -374,7 +374,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   barrier(barrier: LogBarrier, token: number, isPatient = false): void {
     if (!isPatient) this.leader.hurry();
     this.isBarrierAwaited ||= !isPatient;
-    this.barriers.push({ barrier, token, position: -1 });
+    this.barriers.push({ barrier, token, position: Infinity });
     this.turn.markDirty(this);
   }
 
@@ -414,7 +414,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   private placeBarriers(): void {
     const last = this.leader.nextPosition - 1;
-    for (const waiting of this.barriers) if (waiting.position < 0) waiting.position = last;
+    for (const waiting of this.barriers) if (waiting.position === Infinity) waiting.position = last;
     this.tellBarriers();
   }
 
@@ -454,7 +454,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private tellBarriers(): void {
     if (this.barriers.length === 0) return;
     const { watermark } = this.leader;
-    const isOver = ({ position }: WaitingBarrier): boolean => position >= 0 && position <= watermark;
+    const isOver = ({ position }: WaitingBarrier): boolean => position <= watermark;
     const told = this.barriers.filter(isOver);
     if (told.length === 0) return;
     this.barriers = this.barriers.filter((waiting) => !isOver(waiting));
