@@ -171,6 +171,7 @@ export const longTests = [
   'cli/reach/processes',
   'clustered/administration',
   'clustered/alarms',
+  'clustered/backup',
   'clustered/credit',
   'clustered/management-objects',
   'clustered/members',

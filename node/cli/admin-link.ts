@@ -22,8 +22,8 @@ export interface AdminLink {
   call(method: string, request: Fields): Promise<Fields>;
   /** Returns the messages that the server streams, in order. */
   stream(method: string, request: Fields): AsyncIterable<Fields>;
-  /** Streams `requests` to the server and returns its answer. */
-  send(method: string, requests: Iterable<Fields>): Promise<Fields>;
+  /** Streams `requests` to the server, with back-pressure, and returns its answer. */
+  send(method: string, requests: Iterable<Fields> | AsyncIterable<Fields>): Promise<Fields>;
   close(): void;
 }
 

@@ -3,6 +3,7 @@ import type { CliCommand } from './command.ts';
 import { accessCommands } from './commands/access.ts';
 import { administrationCommands } from './commands/administration.ts';
 import { autocompleteCommand } from './commands/autocomplete.ts';
+import { backupCommands } from './commands/backup.ts';
 import { changeCommands } from './commands/change.ts';
 import { clusterCommands } from './commands/cluster.ts';
 import { definitionCommands } from './commands/definitions.ts';
@@ -33,6 +34,7 @@ export function allCommands(added: readonly CliCommand[]): readonly CliCommand[]
     ...healthCommands,
     ...tlsCommands,
     ...messageCommands,
+    ...backupCommands,
     ...explainCommands,
     ...clusterCommands,
     ...podCommands,

@@ -20,6 +20,11 @@ export interface CliWorld {
   /** @throws Error with a code such as ENOENT. */
   readFile(path: string): string;
   writeFile(path: string, content: string): void;
+  /** Returns true for a regular file, which can be read twice. */
+  isFile(path: string): boolean;
+  /** For these two, `-` is standard input or output. A file appears only when it is complete. */
+  readBytes(path: string): AsyncIterable<Buffer>;
+  writeBytes(path: string, parts: AsyncIterable<Buffer>): Promise<void>;
   /** Returns whether a TCP connection to this port succeeds. The connection is closed immediately. */
   canConnect(host: string, port: number, patienceMs: number): Promise<boolean>;
   /** Returns everything from standard input. */

@@ -3,6 +3,7 @@
  * service with a token.
  */
 import { randomBytes } from 'node:crypto';
+import { Readable } from 'node:stream';
 import { Client, connectivityState, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { deriveKey, isProofOf, makeProof } from '../../cluster/drivers/peer-auth.ts';
@@ -117,9 +118,10 @@ export class GrpcLink implements AdminLink {
     }
   }
 
-  send(method: string, requests: Iterable<Fields>): Promise<Fields> {
+  send(method: string, requests: Iterable<Fields> | AsyncIterable<Fields>): Promise<Fields> {
     const definition = this.definition(method);
     return new Promise((resolve, reject) => {
+      const source = Readable.from(requests, { highWaterMark: 1 });
       const call = this.client.makeClientStreamRequest(
         definition.path,
         definition.requestSerialize,
@@ -127,12 +129,16 @@ export class GrpcLink implements AdminLink {
         this.metadata,
         { deadline: this.deadline },
         (error: ServiceError | null, reply?: Fields) => {
+          source.destroy();
           if (error !== null) reject(this.faultOf(error));
           else resolve(reply ?? {});
         },
       );
-      for (const request of requests) call.write(request);
-      call.end();
+      source.on('error', (error) => {
+        reject(error);
+        call.cancel();
+      });
+      source.pipe(call);
     });
   }
 

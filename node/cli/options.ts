@@ -144,9 +144,11 @@ const DEFAULT_TIMEOUTS = new Map([
   ['await_startup', '300'],
   ['await_online_quorum_plus_one', '120'],
   ['await_online_synchronized_mirror', '120'],
+  ['backup', 'infinity'],
   ['close_all_connections', 'infinity'],
   ['close_all_user_connections', 'infinity'],
   ['consume_event_stream', 'infinity'],
+  ['restore', 'infinity'],
 ]);
 
 /** Returns the flag that the user types, for example `--if-empty` for `ifEmpty`. */

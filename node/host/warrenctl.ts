@@ -14,6 +14,7 @@ import { ExitCode } from '../cli/exit-code.ts';
 import { runCli } from '../cli/run.ts';
 import { hideSecretsInTitle } from '../config/process-title.ts';
 import { cliCommands } from '../wiring/commands.ts';
+import { isFile, readBytes, writeBytes } from './binary-files.ts';
 
 let isOutputClosed = false;
 
@@ -36,6 +37,9 @@ export const world: CliWorld = {
   isOutputClosed: () => isOutputClosed,
   readFile: (path) => fileText(readFileSync(path)),
   writeFile: (path, content) => writeFileSync(path, content),
+  isFile,
+  readBytes,
+  writeBytes,
   canConnect: (host, port, patienceMs) =>
     new Promise((resolve) => {
       const socket = connect({ host, port, timeout: patienceMs });

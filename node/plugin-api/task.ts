@@ -209,6 +209,8 @@ export interface StoredMessage extends Required<OutgoingMessage> {
   readonly bindingOrder: number;
   /** True if the task has created the message with `add`. A publisher cannot set it. */
   readonly isFromTask: boolean;
+  /** True if `warrenctl restore` has added it to this queue. Positions that it mentions are those of another queue. */
+  readonly isRestored: boolean;
   /** Greater for a later message of this queue. */
   readonly position: number;
   readonly extraRoutingKeys: readonly string[];

@@ -64,6 +64,8 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     });
   });
   stops.own(messages);
+  const backups = new OnDemand(async () => new (await import('../admin/backup/backups.ts')).Backups(parts));
+  stops.own(backups);
   const replicas = peers === null ? null : replicaRows(metadata.view, nodeId, peers);
   const { exchangeTypes } = broker.topology;
   const rows = new BrokerTableOperations(
@@ -109,6 +111,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   questions?.serveAbout('findings', (question) => explain.answer(question));
   questions?.serveAbout('statistics', (question) => statistics.answer(question));
   questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));
+  questions?.serveAbout('backup', async (question) => (await backups.get()).answerPeer(question));
   parts.access.onRevoked((user) => messages.loaded?.revoke(user));
   const operations: BrokerOperations = {
     node: { config, name, status },
@@ -124,6 +127,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     policies: new PolicyOperations(metadata, exchangeTypes.policyKeys),
     preview: async (change) => (await import('../admin/previews/dry-run.ts')).dryRun(change, objects, rules),
     messages: messages.get,
+    backups: backups.get,
     queues: new QueueOperations(finder),
     connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions),
     replicas: new ReplicaOperations(metadata, parts.policies, replicas, peers?.replicas ?? null, (queueId, source) =>

@@ -64,6 +64,11 @@ export function queueBytesMaxOf({ bytes, propertiesStart }: Message): number {
   return bytes.readUIntBE(propertiesStart + LIMIT_AT, 6);
 }
 
+/** Changes an envelope that no queue has yet. */
+export function setBindingOrder({ bytes, propertiesStart }: Message, order: number): void {
+  bytes.writeUIntBE(order, propertiesStart + TABLE_HEAD_BYTES + 36, 6);
+}
+
 export function labelOf(envelope: Message): Label {
   const { bytes, propertiesStart } = envelope;
   const at = propertiesStart + TABLE_HEAD_BYTES;

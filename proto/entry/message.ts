@@ -50,6 +50,8 @@ export const TIME_HEADER = 'timestamp_in_ms';
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
 export const KEYED_ID_MIN = IDEMPOTENT_ID_MIN + 2 ** 46;
+/** The ids from here up to `KEYED_ID_MIN` are those of restores. */
+export const RESTORED_ID_MIN = KEYED_ID_MIN - 2 ** 40;
 /**
  * Content is not copied if its buffer is at most this many times as large. Copying large content would need twice the
  * memory.
@@ -149,6 +151,11 @@ export class Message {
    */
   get isIdempotent(): boolean {
     return this.publisherId >= IDEMPOTENT_ID_MIN;
+  }
+
+  /** True for a message from a backup. It was accepted once, so no limit rejects it. */
+  get isRestored(): boolean {
+    return this.publisherId >= RESTORED_ID_MIN && this.publisherId < KEYED_ID_MIN;
   }
 
   get framesStart(): number {

@@ -24,6 +24,14 @@ export interface Placement {
   readonly matchesAnyFilter: boolean;
 }
 
+/** Messages of a copy that have consecutive offsets. */
+export interface Run extends Placement {
+  readonly firstOffset: number;
+  /** Messages or sub-entries, as in a chunk. */
+  readonly entries: readonly Buffer[];
+  readonly filterValues: readonly (string | null)[] | null;
+}
+
 const CHUNK_MAGIC = 0x50;
 /** Room in front of the data, for the kind and the longest beginning of a payload. */
 const HEAD_ROOM = 1 + 256 + 8 + 256 + CHUNK_HEADER_BYTES;

@@ -32,7 +32,7 @@ const rowsPerPage = 200;
 /** A page also ends when its JSON cells have this many characters. One cell can list thousands of links. */
 const jsonPerPage = 1024 * 1024;
 const definitionsBytesMax = 64 * 1024 * 1024;
-const definitionsPartBytes = 256 * 1024;
+const partBytes = 256 * 1024;
 const messageBytesMax = 4 * 1024 * 1024;
 const stopTimeoutMs = 2000;
 
@@ -219,6 +219,19 @@ function handlerOf(name: string, method: AdminMethod, context: Context): Untyped
       return (call: ServerWritableStream<Fields, Fields>) => {
         void stream(call, context.log, () => partsOf(method.handle(context.operations)));
       };
+    case 'download':
+      return (call: ServerWritableStream<Fields, Fields>) => {
+        const run = async (): Promise<Fields> => download(call, await method.handle(context.operations, call.request));
+        audited(context.audit, call, describeCall(name, call.request), run).then(
+          () => call.end(),
+          (error: unknown) => call.emit('error', failureOf(error, context.log)),
+        );
+      };
+    case 'upload':
+      return (call: ServerReadableStream<Fields, Fields>, callback: sendUnaryData<Fields>) => {
+        const run = (): Promise<Fields> => method.handle(context.operations, uploaded(call), () => call.cancelled);
+        answer(callback, context.log, () => audited(context.audit, call, name, run));
+      };
     case 'import':
       return (call: ServerReadableStream<Fields, Fields>, callback: sendUnaryData<Fields>) => {
         const run = async (): Promise<Fields> => method.handle(context.operations, ...(await collect(call)));
@@ -229,7 +242,7 @@ function handlerOf(name: string, method: AdminMethod, context: Context): Untyped
 
 async function audited(
   audit: AuditLog,
-  call: ServerUnaryCall<Fields, Fields> | ServerReadableStream<Fields, Fields>,
+  call: Pick<ServerUnaryCall<Fields, Fields>, 'metadata' | 'getPeer'>,
   action: string,
   run: () => Promise<Fields> | Fields,
 ): Promise<Fields> {
@@ -271,6 +284,28 @@ async function stream(
   }
 }
 
+async function download(call: ServerWritableStream<Fields, Fields>, pieces: AsyncIterable<Buffer>): Promise<Fields> {
+  for await (const piece of pieces) {
+    for (let at = 0; at < piece.length; at += partBytes) {
+      if (call.cancelled) throw interrupted();
+      if (!call.write({ data: piece.subarray(at, at + partBytes) })) await drained(call);
+    }
+  }
+  return {};
+}
+
+async function* uploaded(call: ServerReadableStream<Fields, Fields>): AsyncGenerator<Buffer> {
+  try {
+    for await (const fields of call) yield bytesOf(fields, 'data');
+  } catch (error) {
+    throw call.cancelled ? interrupted() : error;
+  }
+}
+
+function interrupted(): AdminRefusal {
+  return new AdminRefusal('unavailable', 'the command was interrupted');
+}
+
 /** Resolves when the stream accepts more data or has ended. */
 function drained(call: ServerWritableStream<Fields, Fields>): Promise<void> {
   return new Promise((resolve) => {
@@ -303,8 +338,8 @@ async function* pagesOf(table: Table): AsyncGenerator<Fields> {
 function* partsOf(pieces: Iterable<string>): Generator<Fields> {
   for (const piece of pieces) {
     const bytes = Buffer.from(piece);
-    for (let at = 0; at < bytes.length; at += definitionsPartBytes) {
-      yield { json: bytes.subarray(at, at + definitionsPartBytes) };
+    for (let at = 0; at < bytes.length; at += partBytes) {
+      yield { json: bytes.subarray(at, at + partBytes) };
     }
   }
 }

@@ -36,6 +36,12 @@ export type AdminMethod =
     }
   | { readonly kind: 'table'; handle(operations: AdminOperations, request: Fields): Table }
   | { readonly kind: 'export'; handle(operations: AdminOperations): Iterable<string> }
+  /** These two transfer any number of bytes with back-pressure, and are recorded in the audit log. */
+  | { readonly kind: 'download'; handle(operations: AdminOperations, request: Fields): Promise<AsyncIterable<Buffer>> }
+  | {
+      readonly kind: 'upload';
+      handle(operations: AdminOperations, parts: AsyncIterable<Buffer>, isCancelled: () => boolean): Promise<Fields>;
+    }
   | { readonly kind: 'import'; handle(operations: AdminOperations, json: string, firstPart: Fields): Promise<Fields> };
 
 type GrowMessage = Texts<'node' | 'vhostPattern' | 'queuePattern'> & { readonly isEven: boolean };
@@ -149,6 +155,17 @@ export const adminMethods: Readonly<Record<string, AdminMethod>> = {
     queues: await members.grow({ nodeName: node, strategy: isEven ? 'even' : 'all', ...patterns }),
   })),
   Shrink: change(async ({ members }, { node }: Texts<'node'>) => ({ queues: await members.shrink(node) })),
+
+  Backup: {
+    kind: 'download',
+    handle: async ({ backups }, request) => (await backups()).backup(textOf(request, 'vhost') || null),
+  },
+  Restore: {
+    kind: 'upload',
+    handle: async ({ backups, definitions }, parts, isCancelled) => ({
+      notes: await (await backups()).restore(parts, definitions, isCancelled),
+    }),
+  },
 
   ...declaredMethods,
   ...messageMethods,

@@ -1,6 +1,7 @@
 /**
  * Reads the ready messages of a queue without delivering them, and removes chosen
  * ones from the middle of the queue. Operators use it to peek, copy, move and delete.
+ * A backup reads the log through it instead.
  *
  * A request returns one slice of one lane, and the place where the next slice begins.
  * No state is kept between requests, so the caller can continue with another leader.
@@ -14,6 +15,7 @@ import type { ReadyLane } from './ready-lane.ts';
 
 /** A slice ends with the message that reaches this size. */
 export const SLICE_BYTES_MAX = 1024 * 1024;
+const LOG_COUNT_MAX = 2048;
 
 /** A place in the order of delivery: higher lanes come first, then lower positions. */
 export interface Place {
@@ -49,10 +51,24 @@ export interface BrowseRequest {
   done(slice: Slice | null): void;
 }
 
+/** The stored messages of a lane, including unsettled ones. It may be empty although more messages follow. */
+export interface LogSlice {
+  readonly items: readonly QueuedMessage[];
+  readonly next: number;
+}
+
+export interface LogRequest {
+  readonly lane: ReadyLane;
+  /** Committed positions. `until` is exclusive. */
+  readonly range: { readonly from: number; readonly until: number };
+  /** @param slice null if the queue was deleted or has another leader */
+  done(slice: LogSlice | null): void;
+}
+
 export class Browser {
   private readonly contents: Contents;
   private readonly queue: { wake(): void };
-  private readonly requests: BrowseRequest[] = [];
+  private readonly requests: (BrowseRequest | LogRequest)[] = [];
   /** `yielding` lasts for one turn after a read. The lane can then start a read for its consumers. */
   private state: 'idle' | 'reading' | 'yielding' = 'idle';
 
@@ -61,7 +77,7 @@ export class Browser {
     this.queue = queue;
   }
 
-  add(request: BrowseRequest): void {
+  add(request: BrowseRequest | LogRequest): void {
     this.requests.push(request);
     this.queue.wake();
   }
@@ -72,7 +88,10 @@ export class Browser {
     if (this.state === 'yielding') {
       this.state = 'idle';
       if (request !== undefined) this.queue.wake();
-    } else if (this.state === 'idle' && request !== undefined) this.serve(request);
+    } else if (this.state === 'idle' && request !== undefined) {
+      if ('range' in request) this.readLog(request);
+      else this.serve(request);
+    }
   }
 
   /** Answers all requests with null. */
@@ -80,10 +99,20 @@ export class Browser {
     for (const request of this.requests.splice(0)) request.done(null);
   }
 
+  private readLog(request: LogRequest): void {
+    const { lane, range } = request;
+    if (lane.isReading) return;
+    this.state = 'reading';
+    lane.readForBrowser(this.contents.log, range, LOG_COUNT_MAX, SLICE_BYTES_MAX, (items, isEnd) => {
+      this.state = 'yielding';
+      this.answer(request, { items, next: isEnd ? range.until : (items.at(-1)?.position ?? range.from - 1) + 1 });
+    });
+  }
+
   private serve(request: BrowseRequest): void {
     const lane = this.contents.lanes.all().find((one) => one.lane <= request.from.lane && !one.isEmpty);
     if (lane === undefined) {
-      this.answer({ messages: [], next: null });
+      this.answer(request, { messages: [], next: null });
       return;
     }
     const from = lane.lane === request.from.lane ? request.from.position : 0;
@@ -140,7 +169,8 @@ export class Browser {
     const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message)).map(({ item }) => item);
     if (removed.length > 0) lane.remove(removed);
     for (const item of removed) this.contents.finish(item);
-    this.answer({ messages, next: position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane) });
+    const next = position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane);
+    this.answer(request, { messages, next });
   }
 
   private laneAfter({ lane }: ReadyLane): Place | null {
@@ -148,8 +178,8 @@ export class Browser {
     return next === undefined ? null : { lane: next.lane, position: 0 };
   }
 
-  private answer(slice: Slice): void {
-    this.requests.shift()?.done(slice);
+  private answer<Result>(request: { done(result: Result): void }, result: Result): void {
+    if (this.requests.shift() !== undefined) request.done(result);
     this.queue.wake();
   }
 }

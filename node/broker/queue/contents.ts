@@ -36,6 +36,8 @@ export interface ContentsOwner extends Queue {
   onStored(position: number): void;
 }
 
+type RequeueWatcher = (item: QueuedMessage, message: Message) => void;
+
 export class Contents implements QueueLogListener, DyingOwner {
   readonly lanes: ReadyLanes;
   readonly dying: Dying;
@@ -63,7 +65,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** True if messages expired or were dropped in this turn. The next messages on disk are then needed soon. */
   private isDyingOff = false;
   /** Null until the first idempotent publish. */
-  private repeats: Repeats | null = null;
+  private knownRepeats: Repeats | null = null;
+  private requeueWatchers: Set<RequeueWatcher> | null = null;
 
   constructor(
     queue: ContentsOwner,
@@ -103,6 +106,11 @@ export class Contents implements QueueLogListener, DyingOwner {
     return Math.max(0, this.timeMs - item.arrivedAtMs);
   }
 
+  get repeats(): Repeats {
+    this.knownRepeats ??= new Repeats(this.queue, this.log);
+    return this.knownRepeats;
+  }
+
   get nextPosition(): number {
     return this.positions === null ? this.ownNext : this.positions.next;
   }
@@ -133,14 +141,11 @@ export class Contents implements QueueLogListener, DyingOwner {
     const { maxPriority, messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
     if (this.flow.isFull) this.pausePublisher(sink);
-    if (message.isIdempotent) {
-      this.repeats ??= new Repeats(this.queue, this.log);
-      if (this.repeats.has(message)) return this.repeats.confirm(sink, token);
+    if (message.isIdempotent && this.repeats.has(message)) return this.repeats.confirm(sink, token);
+    if (eviction.limits.isSet && overflow !== 'drop-head' && !message.isRestored && eviction.wouldOverflow(bodyBytes)) {
+      return eviction.refuse(message, this.knownRepeats);
     }
-    if (eviction.limits.isSet && overflow !== 'drop-head' && eviction.wouldOverflow(bodyBytes)) {
-      return eviction.refuse(message, this.repeats);
-    }
-    if (message.isIdempotent) this.repeats?.add(message);
+    if (message.isIdempotent) this.repeats.add(message);
 
     // The last lane is reserved for the parts of large bodies in replicated logs.
     const lane =
@@ -251,8 +256,19 @@ export class Contents implements QueueLogListener, DyingOwner {
     else this.lanes.requeue(item);
   }
 
+  /** Calls `watcher` for each message that leaves its position for the tail, until the result is called. */
+  watchRequeues(watcher: RequeueWatcher): () => void {
+    this.requeueWatchers ??= new Set();
+    this.requeueWatchers.add(watcher);
+    return () => {
+      this.requeueWatchers?.delete(watcher);
+      if (this.requeueWatchers?.size === 0) this.requeueWatchers = null;
+    };
+  }
+
   /** Appends a copy and settles the original. Both changes are in the same commit. */
   private requeueAtTail(item: QueuedMessage, message: Message): void {
+    if (this.requeueWatchers !== null) for (const watcher of this.requeueWatchers) watcher(item, message);
     const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
     const position = this.takePosition(bodyBytes);
     const epoch = this.epoch;

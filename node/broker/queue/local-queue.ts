@@ -15,7 +15,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Refusal, resourceText } from '../refusal.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
-import { type BrowseRequest, Browser } from './browser.ts';
+import { type BrowseRequest, Browser, type LogRequest } from './browser.ts';
 import { ConsumerCapacity } from './capacity.ts';
 import { Contents, type ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
@@ -206,7 +206,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isRetired) return PublishOutcome.moved;
     if (this.isDeleted) return PublishOutcome.gone;
-    if (this.admit !== null && !this.admit(message)) return PublishOutcome.rejected;
+    if (this.admit !== null && !message.isRestored && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
     this.counters.publish++;
     return this.contents.publish(message, sink, token);
@@ -426,8 +426,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     else sink.onQueueReply(this, token, { type: 'stored' });
   }
 
-  /** Reads a slice of the ready messages. This does not count as use of the queue for x-expires. */
-  browse(request: BrowseRequest): void {
+  /** Reads a slice of the ready messages, or of the log. This does not count as use of the queue for x-expires. */
+  browse(request: BrowseRequest | LogRequest): void {
     if (this.isDeleted) {
       request.done(null);
       return;

@@ -21,10 +21,14 @@ export class Repeats {
 
   has(message: Message): boolean {
     const { publisherId, sequence } = message;
-    const isKnown = this.accepted.has(publisherId, sequence) || this.log.hasPublish?.(publisherId, sequence) === true;
+    const isKnown = this.knows(publisherId, sequence);
     // A key must not expire while its message is being retried for another queue.
     if (isKnown && message.isRepeated && publisherId >= KEYED_ID_MIN) this.add(message);
     return isKnown;
+  }
+
+  knows(publisherId: number, sequence: number): boolean {
+    return this.accepted.has(publisherId, sequence) || this.log.hasPublish?.(publisherId, sequence) === true;
   }
 
   /** Records a refusal. Returns true if a message with this key was refused before. */

@@ -48,6 +48,10 @@ export class StoredMessage implements api.StoredDelivery, Label {
     return idOf(this);
   }
 
+  get isRestored(): boolean {
+    return this.envelope.isRestored;
+  }
+
   get exchange(): string {
     return this.envelope.address.exchange;
   }

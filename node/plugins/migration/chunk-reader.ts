@@ -6,6 +6,7 @@
  */
 import type { Socket } from 'node:net';
 import { crc32 } from 'node:zlib';
+import type { Run } from '../../../proto/stream/batch.ts';
 import { CHUNK_HEADER_BYTES, ChunkField, chunkEntryEnd } from '../../../proto/stream/chunk.ts';
 import { FrameParser } from '../../../proto/stream/frame-parser.ts';
 import { Code, FrameReader, FrameWriter, Key, RESPONSE } from '../../../proto/stream/frames.ts';
@@ -21,17 +22,6 @@ const OffsetType = { first: 1, offset: 4 } as const;
 /** The places in the header of a chunk that only RabbitMQ uses. */
 const TYPE_AT = 1;
 const FILTER_BYTES_AT = 44;
-
-/** Messages with consecutive offsets. */
-export interface Run {
-  readonly firstOffset: number;
-  /** Messages or sub-entries, as in a chunk. */
-  readonly entries: readonly Buffer[];
-  readonly filterValues: readonly (string | null)[] | null;
-  /** See `Placement`. */
-  readonly timeMs: number | null;
-  readonly matchesAnyFilter: boolean;
-}
 
 export class ChunkReader {
   private readonly socket: Socket;

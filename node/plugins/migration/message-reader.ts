@@ -12,13 +12,13 @@ import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
 import type { BasicDeliver } from '../../../proto/amqp091/methods.generated.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import { Address } from '../../../proto/entry/address.ts';
+import type { Run } from '../../../proto/stream/batch.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { codec } from '../../broker/stream/chunk-messages.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { ForwardedMessage, typedTable } from '../../plugin-host/links/changes.ts';
 import { admitted } from '../../plugin-host/listener/values.ts';
-import type { Run } from './chunk-reader.ts';
 
 /** One read keeps about this size. It drops further messages, and the next one asks for fewer. */
 const READ_BYTES = 4 * 1024 * 1024;

@@ -8,18 +8,18 @@
 import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
 import { contentFramesBytes, methodFrame, writeContent } from '../../../proto/amqp091/frame-writer.ts';
-import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { chunkEntryRecords } from '../../../proto/stream/chunk.ts';
+import type { Run } from '../../../proto/stream/batch.ts';
 import { PublishOutcome } from '../../broker/queue/queue.ts';
 import { chunkMessages, codec } from '../../broker/stream/chunk-messages.ts';
-import { APPEND_ENTRIES_MAX, type Append, isStream, type Stream } from '../../broker/stream/stream.ts';
+import { type Piece, piecesOf, raiseTracking } from '../../broker/stream/copying.ts';
+import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { ForwardedMessage } from '../../plugin-host/links/changes.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
-import { ChunkReader, type Run } from './chunk-reader.ts';
+import { ChunkReader } from './chunk-reader.ts';
 import { readMessages } from './message-reader.ts';
 import { type Access, OWN_PREFIX, type QueueName } from './plan.ts';
 import { pathOf, type Source, UnknownRoute } from './source.ts';
@@ -113,14 +113,8 @@ export function trackingOf(source: Source, { vhost, name }: QueueName) {
 async function copyTracking({ source, task, name }: StreamMove, stream: Stream): Promise<void> {
   const old = await trackingOf(source, { vhost: task.vhost, name });
   if (old === null) return;
-  const own = await stream.tracking();
-  for (const [key, offset] of Object.entries(old.offsets)) {
-    if (offset > (own.offsets.get(key) ?? -1)) stream.storeOffset(key, BigInt(offset));
-  }
-  for (const [key, id] of Object.entries(old.writers)) {
-    if (id > (own.writers.get(key) ?? -1) && !CHANNEL_NAME.test(key)) stream.storeSequence(key, BigInt(id));
-  }
-  await stream.tracking(); // it answers after their commit
+  const writers = Object.entries(old.writers).filter(([key]) => !CHANNEL_NAME.test(key));
+  await raiseTracking(stream, Object.entries(old.offsets), writers);
 }
 
 async function toWarren(move: StreamMove, stream: Stream, after: number): Promise<void> {
@@ -148,26 +142,13 @@ async function toWarren(move: StreamMove, stream: Stream, after: number): Promis
 }
 
 /** Yields the old stream's messages after an offset. @param after -1, or at most the offset of the last message */
-async function* piecesAfter(move: StreamMove, after: number): AsyncGenerator<Append & { count: number; last: number }> {
+async function* piecesAfter(move: StreamMove, after: number): AsyncGenerator<Piece> {
   let isFound = after < 0;
-  for await (const { firstOffset, entries, filterValues, ...placement } of runsFrom(move, after)) {
+  for await (const run of runsFrom(move, after)) {
     isFound = true;
-    for (let at = 0, last = firstOffset - 1; at < entries.length; ) {
-      const [out, places]: [ByteWriter, number[]] = [new ByteWriter(), []];
-      let count = 0;
-      for (; at < entries.length && places.length < 3 * APPEND_ENTRIES_MAX; at++) {
-        const entry = entries[at]!;
-        last += chunkEntryRecords(entry, 0);
-        if (last <= after) continue;
-        count += chunkEntryRecords(entry, 0);
-        after = last;
-        places.push(out.at, out.at + 8, out.at + 8 + entry.length);
-        out.u64(last);
-        out.raw(entry);
-      }
-      const values = filterValues?.slice(at - places.length / 3, at) ?? null;
-      if (count > 0)
-        yield { name: OWN_PREFIX, bytes: out.finish(), places, filterValues: values, placement, count, last };
+    for (const piece of piecesOf(OWN_PREFIX, run, after)) {
+      after = piece.last;
+      yield piece;
     }
   }
   if (isFound) return;

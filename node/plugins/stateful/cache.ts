@@ -107,6 +107,26 @@ export class Cache {
     return 'new';
   }
 
+  /** Adds the keys of a record from the journal in a backup. They replace only older ones. */
+  restore(record: StoredDelivery): void {
+    const note = noteOf<Partial<GroupNote>>(record);
+    const keys = note?.keys ?? [];
+    if (note === null) {
+      const isOutdated = this.keysOf(record).some(
+        ([key]) => (this.slots.get(key)?.group.message?.storedAtMs ?? 0) > record.storedAtMs,
+      );
+      if (!isOutdated) this.put(record);
+    } else if (!this.kind.keepsMessages) {
+      const group = new Group(this.newest.rank + 1, null);
+      this.insert(
+        group,
+        keys.filter(([key]) => !this.slots.has(key)),
+      );
+      this.changed.add(group);
+      this.evict();
+    }
+  }
+
   delete(key: string): void {
     const slot = this.slots.get(key);
     if (slot === undefined) return;

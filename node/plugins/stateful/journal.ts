@@ -37,6 +37,7 @@ const MARKER_PAUSE_MS = 2;
 export class Journal {
   private readonly task: ExchangeTask;
   private readonly queue: ExchangeQueue;
+  private readonly onRestored: (record: StoredDelivery) => void;
   /** Added records whose delivery is expected, in their order. */
   private readonly expected: { readonly content: StoredMessage | Buffer; resolve(record: StoredDelivery): void }[] = [];
   private readonly validPositions = new Set<number>();
@@ -45,7 +46,9 @@ export class Journal {
   private run = 0;
   private through = -1;
 
-  constructor(task: ExchangeTask) {
+  /** @param onRestored takes over a record from a backup, which is not part of the journal */
+  constructor(task: ExchangeTask, onRestored: (record: StoredDelivery) => void) {
+    this.onRestored = onRestored;
     this.task = task;
     this.queue = task.queue('kept');
   }
@@ -53,7 +56,9 @@ export class Journal {
   /** Returns what earlier runs have committed. */
   async open(): Promise<{ records: readonly StoredDelivery[]; progress: Progress }> {
     await pause(this.task, MARKER_PAUSE_MS);
-    this.queue.consume({ prefetch: 0, bytesMax: Infinity }, (record) => this.onRecord(record));
+    this.queue.consume({ prefetch: 0, bytesMax: Infinity }, (record) =>
+      record.isRestored ? this.onRestored(record) : this.onRecord(record),
+    );
     const marker = await this.add(encode({ type: 'marker', atMs: this.task.nowMs() }));
     this.run = marker.position;
     this.drop(marker);

@@ -30,11 +30,14 @@ export class StatefulTask {
   private readonly cache: Cache;
   private readonly sender: Sender;
   private readonly waiting: StoredDelivery[] = [];
+  /** Those of `waiting` that a restore has added to the journal. They are kept, but not routed. */
+  private readonly restored = new WeakSet<StoredDelivery>();
   /** The unfinished commands of this run, by their text. */
   private readonly commands = new Map<string, () => void>();
   private commandCount = 0;
   private progress = NO_PROGRESS;
-  private isWorking = false;
+  /** Also true until the start is complete. */
+  private isWorking = true;
   private isReplayRequested = false;
   /** The bindings that have had their replay, by routing key. A fanout has them all under the empty key. */
   private readonly routes = new Map<string, TaskBinding[]>();
@@ -44,7 +47,10 @@ export class StatefulTask {
   constructor(task: ExchangeTask, kind: Kind, limits: { readonly bytesMax: number; readonly backlogBytesMax: number }) {
     this.task = task;
     this.kind = kind;
-    this.journal = new Journal(task);
+    this.journal = new Journal(task, (record) => {
+      this.restored.add(record);
+      return this.enqueue(record);
+    });
     this.cache = new Cache(task, kind, this.journal, limits.bytesMax);
     this.sender = new Sender(task, kind, limits.backlogBytesMax);
   }
@@ -63,10 +69,13 @@ export class StatefulTask {
     task.onBindings(() => this.requestReplay());
     task.after(0, () => this.requestReplay());
     task.after(0, () => this.expire());
-    task.queue('in').consume(BATCH_LIMITS, (delivery) => {
-      this.waiting.push(delivery);
-      return this.isWorking ? undefined : this.work();
-    });
+    task.queue('in').consume(BATCH_LIMITS, (delivery) => this.enqueue(delivery));
+    task.after(0, () => this.work());
+  }
+
+  private enqueue(delivery: StoredDelivery): Promise<void> | undefined {
+    this.waiting.push(delivery);
+    return this.isWorking ? undefined : this.work();
   }
 
   private async work(): Promise<void> {
@@ -110,6 +119,10 @@ export class StatefulTask {
   }
 
   private apply(message: StoredDelivery): Sending | null {
+    if (this.restored.has(message)) {
+      this.cache.restore(message);
+      return null;
+    }
     const { position, storedAtMs, bindingOrder } = this.progress;
     // The time matters if the queue has lost the end of its log in an unclean promotion, and uses positions again.
     if (message.position <= position && message.storedAtMs <= storedAtMs) return null;

@@ -102,7 +102,11 @@ test('every method of admin.proto has a handler in the core or in a plugin', asy
   assert.deepEqual([...handlers.keys()].sort(), declared.sort());
   for (const [name, { requestStream, responseStream }] of loadAdminMethods()) {
     const { kind } = handlers.get(name)!;
-    assert.deepEqual([requestStream, responseStream], [kind === 'import', kind === 'table' || kind === 'export'], name);
+    assert.deepEqual(
+      [requestStream, responseStream],
+      [/import|upload/.test(kind), /table|export|download/.test(kind)],
+      name,
+    );
   }
 });
 

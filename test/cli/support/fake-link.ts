@@ -25,7 +25,8 @@ export function createFakeLink(operations: AdminOperations): AdminLink {
         const entry = adminMethods[method];
         if (entry?.kind !== 'import') throw new Error(`${method} takes no stream`);
         // The CLI sends the JSON document in parts, one per message.
-        const messages = [...requests];
+        const messages: Fields[] = [];
+        for await (const request of requests) messages.push(request);
         const parts = messages.map((part) => Buffer.from(part['json'] as Uint8Array));
         return entry.handle(operations, Buffer.concat(parts).toString(), messages[0] ?? {});
       }),

@@ -2,11 +2,13 @@
  * Runs one warrenctl command line with injected files and connections. Returns its output, written files and
  * exit code.
  */
+
 import type { AdminOperations } from '../../../node/admin/operations.ts';
 import type { NodeRecord } from '../../../node/admin/reach/node-records.ts';
 import type { LinkFault } from '../../../node/cli/admin-link.ts';
 import type { CliWorld } from '../../../node/cli/command.ts';
 import { runCli } from '../../../node/cli/run.ts';
+import { isFile, readBytes, writeBytes } from '../../../node/host/binary-files.ts';
 import { cliCommands } from '../../../node/wiring/commands.ts';
 import { createFakeLink } from './fake-link.ts';
 import { createFakeOperations } from './fake-operations.ts';
@@ -55,6 +57,9 @@ export async function run(line: readonly string[], options: RunOptions = {}): Pr
       return content;
     },
     writeFile: (_path, content) => void (written = content),
+    isFile,
+    readBytes,
+    writeBytes,
     canConnect: async (host, port) => `${host}:${port}` !== options.closedPort,
     readStdin: async () => options.stdin ?? '',
     openLink: async (link) => {

@@ -5,6 +5,7 @@ import { sqlFilters, storedMessages } from '../../plugins/amqp10/fuzz/streams.ts
 import type { Target } from '../core/target.ts';
 import { adminRequests } from './admin.ts';
 import { argumentTables } from './arguments.ts';
+import { backupFiles, backupPayloads } from './backup.ts';
 import { certificates, revocationLists } from './certificates.ts';
 import { classic, commandLines, conf, settings } from './config.ts';
 import { definitions } from './definitions.ts';
@@ -67,6 +68,8 @@ export const targets: readonly Target[] = [
   commands,
   snapshots,
   definitions,
+  backupFiles,
+  backupPayloads,
   certificates,
   revocationLists,
   proxyHeaders,

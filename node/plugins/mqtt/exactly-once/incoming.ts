@@ -8,7 +8,7 @@
  * are forwarded at once and have no identity.
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
-import { IDEMPOTENT_ID_MIN, KEYED_ID_MIN, type Message } from '../../../../proto/entry/message.ts';
+import { IDEMPOTENT_ID_MIN, type Message, RESTORED_ID_MIN } from '../../../../proto/entry/message.ts';
 import { ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { ExactlyOnceClient } from '../interfaces/exactly-once.ts';
 import type { Journal, JournalRow } from './journal.ts';
@@ -20,7 +20,7 @@ import type { Journal, JournalRow } from './journal.ts';
 export const ACTIVE_SLOTS_MAX = 64;
 /** Number of publisher ids in one journal. Each packet id may keep a slot from an earlier connection. */
 const SLOTS_PER_JOURNAL = 65_536;
-const SLOT_IDS = KEYED_ID_MIN - IDEMPOTENT_ID_MIN;
+const SLOT_IDS = RESTORED_ID_MIN - IDEMPOTENT_ID_MIN;
 /** Limits of unanswered packets, and of messages that wait for the journal. Above them, the socket is not read. */
 export const UNANSWERED_MAX = 4096;
 export const WAITING_BYTES_MAX = 4 * 1024 * 1024;

@@ -1,0 +1,68 @@
+/** The payloads of a backup that are JSON, and the choice of what they describe. They are part of the file format. */
+import { randomInt } from 'node:crypto';
+import type { MqttSessionRecord, ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { INTERNAL_QUEUE_PREFIX } from '../../../cluster/metadata/internal-queue.ts';
+import { journalName } from '../../../cluster/metadata/mqtt/apply-session.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { KEYED_ID_MIN, RESTORED_ID_MIN } from '../../../proto/entry/message.ts';
+import { warrenVersion } from '../../base/version.ts';
+import { writeDefinitions } from '../definitions/writer.ts';
+import { OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
+
+/** Number of publisher ids of one backup. Each new beginning in a queue takes one, see `restore.ts`. */
+export const ATTEMPTS_MAX = 1024;
+
+export type Row = Readonly<Record<string, unknown>>;
+
+/** Also the payload of a frame `queue`, which adds a queue that was declared during the backup. */
+export type SavedQueue = Pick<QueueDefinition, 'vhost' | 'name' | 'type' | 'isAutoDelete' | 'arguments' | 'exchange'>;
+
+export interface Header {
+  /** Random: the first of its publisher ids. */
+  readonly id: number;
+  readonly version: string;
+  readonly createdAt: string;
+  /** The lists of definitions.json, without `parameters` below. */
+  readonly definitions: Readonly<Record<string, readonly Row[]>>;
+  /** The parameters of plugins with their authors, which definitions.json lacks. */
+  readonly parameters: readonly ParameterDefinition[];
+  readonly sessions: readonly Pick<MqttSessionRecord, 'vhost' | 'clientId' | 'expirySeconds' | 'sharedQueues'>[];
+  readonly queues: readonly SavedQueue[];
+}
+
+/** The payload of a frame `tracking`. The values are decimal. */
+export type SavedTracking = Readonly<Record<'offsets' | 'writers', readonly (readonly [string, string])[]>>;
+
+/** Returns false for queues that end with their node, and for QoS 2 journals, which refer to positions in other queues. */
+export function isSaved({ isDurable, isExclusive, name }: QueueDefinition): boolean {
+  return isDurable && !isExclusive && !name.startsWith(INTERNAL_QUEUE_PREFIX + journalName(''));
+}
+
+export function savedQueue({ vhost, name, type, isAutoDelete, arguments: table, exchange }: SavedQueue): SavedQueue {
+  return { vhost, name, type, isAutoDelete, arguments: table, ...(exchange !== undefined && { exchange }) };
+}
+
+/** @param only a vhost, or null for the whole cluster */
+export function headerOf(view: MetadataView, only: string | null, queues: readonly SavedQueue[]): Header {
+  const isWanted = (vhost: unknown): boolean => only === null || vhost === only;
+  const exported: Row = JSON.parse([...writeDefinitions(view)].join(''));
+  const definitions: Record<string, readonly Row[]> = {};
+  for (const [section, rows] of Object.entries(exported)) {
+    if (Array.isArray(rows))
+      definitions[section] = rows.filter((row) => isWanted(row[section === 'vhosts' ? 'name' : 'vhost']));
+  }
+  const ofCore = definitions['parameters']!.filter(
+    ({ component }) => component === OPERATOR_POLICY || component === VHOST_LIMITS,
+  );
+  return {
+    id: RESTORED_ID_MIN + randomInt((KEYED_ID_MIN - RESTORED_ID_MIN) / ATTEMPTS_MAX) * ATTEMPTS_MAX,
+    version: warrenVersion,
+    createdAt: new Date().toISOString(),
+    definitions: { ...definitions, parameters: ofCore },
+    parameters: [...view.rows('parameters')].filter(({ vhost }) => vhost !== '' && isWanted(vhost)),
+    sessions: [...view.rows('mqttSessions')]
+      .filter(({ vhost, expirySeconds }) => expirySeconds !== 0 && isWanted(vhost))
+      .map(({ vhost, clientId, expirySeconds, sharedQueues }) => ({ vhost, clientId, expirySeconds, sharedQueues })),
+    queues: queues.map(savedQueue),
+  };
+}

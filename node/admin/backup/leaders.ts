@@ -1,0 +1,140 @@
+/**
+ * Sends the questions of a backup or a restore to the current leader of a queue, and answers those of other nodes.
+ *
+ * Between nodes, they are reports with `about: 'backup'`. A payload travels in base64, and a large one in several pieces.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { queueNames } from '../../base/words.ts';
+import type { Queue } from '../../broker/queue/queue.ts';
+import { ANSWER_MS, RETRY_MS } from '../messages/waiting.ts';
+import type { NodeParts } from '../node-parts.ts';
+import { REPORT_TIMEOUT_MS, type Report } from '../peers/peer-questions.ts';
+import { type Answers, answerAsLeader, type Cursors, type Question } from './leader-answers.ts';
+
+const FIRST_VERSION = '0.11.0';
+const PIECE_BYTES = 3 * 1024 * 1024;
+/** Maximum number of payloads whose further pieces this node keeps. Another one must be asked for again. */
+const KEPT_MAX = 4;
+
+/** The first form asks for a further piece of a payload. */
+type PeerQuestion =
+  | { readonly token: number; readonly start: number }
+  | { readonly queueId: number; readonly question: Question };
+type Piece = { readonly token: number; readonly bytes: number; readonly base64: string };
+
+/** The place of a reader in a queue. */
+export interface Reading {
+  readonly queue: Queue;
+  cursors: Cursors;
+}
+
+export class Leaders {
+  readonly parts: NodeParts;
+  private readonly kept = new Map<number, { readonly payload: Buffer; readonly timer: NodeJS.Timeout }>();
+  private lastToken = 0;
+  private isStopped = false;
+
+  constructor(parts: NodeParts) {
+    this.parts = parts;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  /** Resolves when this node knows every confirmed change. @throws AdminRefusal */
+  async checkCluster(): Promise<void> {
+    const { metadata } = this.parts;
+    const untilMs = performance.now() + ANSWER_MS;
+    for (let behind = metadata.catchUp(); behind !== null; behind = metadata.catchUp()) {
+      await Promise.all([behind, pause(RETRY_MS)]);
+      if (performance.now() > untilMs) throw unavailable('this node has no contact with a majority of the cluster');
+    }
+    for (const { name, version } of metadata.view.rows('nodes')) {
+      if (version.localeCompare(FIRST_VERSION, 'en', { numeric: true }) >= 0) continue;
+      throw unavailable(`node ${name} has version ${version}: backup and restore need ${FIRST_VERSION} on all nodes`);
+    }
+  }
+
+  /** Call it while waiting for a queue. @throws AdminRefusal if further waiting is useless */
+  checkPatience(queue: Queue, sinceMs: number): void {
+    if (this.isStopped) throw unavailable('the node is stopping');
+    if (queue.status().state !== 'down' && performance.now() < sinceMs + ANSWER_MS) return;
+    throw unavailable(`${queueNames([queue.definition])} is down or does not answer: see warrenctl explain`);
+  }
+
+  isDeleted({ id }: Queue): boolean {
+    return !this.parts.broker.topology.queuesById.has(id);
+  }
+
+  /** Yields the persistent messages up to the present end of the queue, or until it is deleted. @throws AdminRefusal */
+  async *slices(reading: Reading): AsyncGenerator<Answers['slice']> {
+    let next = this.ask(reading.queue, { type: 'slice', cursors: reading.cursors, until: null });
+    for (let slice = await next; slice !== null; slice = await next) {
+      const { cursors, until, hasMore } = slice;
+      reading.cursors = cursors;
+      next = hasMore ? this.ask(reading.queue, { type: 'slice', cursors, until }) : Promise.resolve(null);
+      next.catch(() => {}); // the refusal is thrown when the caller asks for that slice
+      yield slice;
+    }
+  }
+
+  /** Resolves with null if the queue was deleted. @throws AdminRefusal */
+  async ask<Asked extends Question>(given: Queue, question: Asked): Promise<Answers[Asked['type']] | null> {
+    const { broker, nodeId } = this.parts;
+    for (const sinceMs = performance.now(); ; await pause(RETRY_MS)) {
+      const queue = broker.topology.queuesById.get(given.id)?.queue;
+      if (queue === undefined) return null;
+      const { leader } = queue.definition;
+      const isHere = leader === nodeId;
+      const answer = await (isHere
+        ? answerAsLeader(broker.topology, queue.id, question)
+        : this.askPeer(leader, queue.id, question));
+      if (answer !== null) return answer as Answers[Asked['type']]; // made by `answerAsLeader`
+      if (!this.isDeleted(queue)) this.checkPatience(queue, sinceMs);
+    }
+  }
+
+  private async askPeer(nodeId: string, queueId: number, question: Question): Promise<object | null> {
+    const ask = async (asked: PeerQuestion) =>
+      ((await this.parts.questions?.ask(nodeId, { about: 'backup', ...asked })) ?? null) as Piece | null;
+    const answer = await ask({ queueId, question });
+    if (answer === null || question.type !== 'slice') return answer;
+    const { token, bytes, base64, ...fields } = answer;
+    const payload = Buffer.allocUnsafe(bytes);
+    for (let start = payload.write(base64, 'base64'); start < bytes; ) {
+      const piece = await ask({ token, start });
+      if (piece === null) return null;
+      start += payload.write(piece.base64, start, 'base64');
+    }
+    return { ...fields, payload };
+  }
+
+  async answerPeer(report: Report): Promise<string | null> {
+    const asked = report as PeerQuestion; // made by `askPeer`
+    if ('token' in asked) {
+      const payload = this.kept.get(asked.token)?.payload;
+      return payload === undefined ? null : this.pieceOf({}, payload, asked.token, asked.start);
+    }
+    const answer = await answerAsLeader(this.parts.broker.topology, asked.queueId, asked.question);
+    if (answer === null || !('payload' in answer)) return JSON.stringify(answer);
+    const { payload, ...fields } = answer;
+    return this.pieceOf(fields, payload, ++this.lastToken, 0);
+  }
+
+  private pieceOf(fields: object, payload: Buffer, token: number, start: number): string {
+    clearTimeout(this.kept.get(token)?.timer);
+    this.kept.delete(token);
+    if (start + PIECE_BYTES < payload.length && this.kept.size < KEPT_MAX) {
+      this.kept.set(token, { payload, timer: setTimeout(() => this.kept.delete(token), REPORT_TIMEOUT_MS).unref() });
+    }
+    // JSON.stringify would examine each character of the base64.
+    const head = JSON.stringify({ ...fields, token, bytes: payload.length }).slice(0, -1);
+    return `${head},"base64":"${payload.toString('base64', start, start + PIECE_BYTES)}"}`;
+  }
+}
+
+export function unavailable(reason: string): AdminRefusal {
+  return new AdminRefusal('unavailable', reason);
+}

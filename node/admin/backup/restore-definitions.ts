@@ -1,0 +1,94 @@
+/** Restores the metadata of a backup. Every step can be repeated, and returns its notes for the operator. */
+import type { Command } from '../../../cluster/metadata/commands.ts';
+import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { isObject } from '../../../proto/base/json.ts';
+import { names } from '../../base/words.ts';
+import type { DefinitionOperations } from '../definitions/definition-operations.ts';
+import { reasonOf } from '../definitions/plan.ts';
+import type { NodeParts } from '../node-parts.ts';
+import type { Header, Row, SavedQueue } from './header.ts';
+
+/** Number of commands that are proposed together. */
+const PROPOSALS_MAX = 256;
+
+/**
+ * Imports the definitions, all or none. Existing users keep their passwords, tags and permissions, so that the operator
+ * of this cluster is not locked out. @throws AdminRefusal
+ */
+export async function importDefinitions(
+  { metadata: { view } }: NodeParts,
+  operations: DefinitionOperations,
+  header: Header,
+): Promise<string[]> {
+  const { users = [], permissions = [], topic_permissions: topics = [], policies = [] } = header.definitions;
+  const notes: string[] = [];
+  const userOf = (name: unknown) => view.get('users', String(name));
+  const others = users.filter(({ name, password_hash: hash }) => (userOf(name)?.passwordHash ?? hash) !== hash);
+  if (others.length > 0)
+    notes.push(`existing users keep their passwords and tags: ${names(others.map(({ name }) => String(name)))}`);
+  const saved = new Set(users.map(({ name }) => name));
+  const hasUser = ({ user }: Row): boolean => saved.has(user) || userOf(user) !== null;
+  const missing = new Set(permissions.filter((row) => !hasUser(row)).map(({ user }) => String(user)));
+  if (missing.size > 0) notes.push(`permissions were left out for users that do not exist: ${names([...missing])}`);
+  const nodes = new Set<unknown>(Array.from(view.rows('nodes'), ({ name }) => name));
+  const forTheseNodes = (policy: Row): Row => {
+    const { definition, name, vhost } = policy;
+    const named = isObject(definition) ? definition['ha-params'] : null;
+    if (!isObject(definition) || !Array.isArray(named) || named.every((node) => nodes.has(node))) return policy;
+    notes.push(`policy '${name}' in vhost '${vhost}' names other nodes, and asks for any ${named.length} instead`);
+    return { ...policy, definition: { ...definition, 'ha-mode': 'exactly', 'ha-params': named.length } };
+  };
+  const definitions = {
+    ...header.definitions,
+    users: users.filter(({ name }) => userOf(name) === null),
+    permissions: permissions
+      .filter(hasUser)
+      .filter(({ user, vhost }) => view.get('permissions', rowKey(`${user}`, `${vhost}`)) === null),
+    topic_permissions: topics.filter(hasUser),
+    policies: policies.map(forTheseNodes),
+  };
+  const skipped = (await operations.import(JSON.stringify(definitions))) ?? [];
+  return [...notes, ...skipped.map((line) => `left out: ${line}`)];
+}
+
+/** Declares a queue that the definitions lack, or that has expired since their import. @throws AdminRefusal, Refusal */
+export async function declareQueue(
+  { broker }: NodeParts,
+  operations: DefinitionOperations,
+  queue: SavedQueue,
+): Promise<void> {
+  const { vhost, name, type, isAutoDelete, exchange } = queue;
+  if (isInternalQueue(queue)) {
+    const table = queue.arguments.filter(([key]) => key !== 'x-queue-type');
+    await broker.internalQueues.declare(vhost, name.slice(INTERNAL_QUEUE_PREFIX.length), table, exchange);
+  } else {
+    const row = { vhost, name, type, auto_delete: isAutoDelete, arguments: plainTable(queue.arguments) };
+    await operations.import(JSON.stringify({ queues: [row] }));
+  }
+}
+
+/** Adds what must wait for the messages: MQTT sessions, shovels and federation. @throws MetadataUnavailable */
+export async function activate({ metadata, nodeId, incarnation, time }: NodeParts, header: Header): Promise<string[]> {
+  const offline = {
+    version: 0,
+    owner: { nodeId, incarnation, connectionId: null },
+    disconnectedAtMs: time.nowMs(),
+    will: null,
+  };
+  const commands: Command[] = [
+    ...header.sessions
+      .filter(({ vhost, clientId }) => metadata.view.get('mqttSessions', rowKey(vhost, clientId)) === null)
+      .map((session) => ({ type: 'put-mqtt-session', session: { ...session, ...offline } }) as const),
+    ...header.parameters.map((parameter) => ({ type: 'put-parameter', parameter }) as const),
+  ];
+  const notes = new Set<string>();
+  while (commands.length > 0) {
+    const replies = await Promise.all(commands.splice(0, PROPOSALS_MAX).map((command) => metadata.propose(command)));
+    for (const reply of replies) {
+      if (reply.type === 'refused' || reply.type === 'not-found') notes.add(`left out: ${reasonOf(reply)}`);
+    }
+  }
+  return [...notes];
+}

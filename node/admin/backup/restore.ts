@@ -1,0 +1,218 @@
+/**
+ * Loads a backup: checks the queues, imports the definitions, writes the messages, and then starts shovels and federation.
+ *
+ * The restore is an idempotent publisher whose id follows from the backup, and whose sequence is the number of a message in
+ * its queue. So a repetition adds only what a queue lacks, and the id tells the messages of the backup from others. An empty
+ * queue gets an id that it does not know yet, because it may have been purged. A stream drops repetitions by their offsets.
+ */
+import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
+import { decodeChunks, decodeMessages } from '../../../proto/backup/contents.ts';
+import { BadBackup, type Frame, FrameKind, FrameReader } from '../../../proto/backup/frames.ts';
+import { AddressCache } from '../../../proto/entry/address-cache.ts';
+import { labelOf, setBindingOrder } from '../../../proto/entry/envelope.ts';
+import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { queueNames } from '../../base/words.ts';
+import { LengthLimits } from '../../broker/queue/length-limits.ts';
+import type { LiveQueue } from '../../broker/queue/live-queue.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { piecesOf, raiseTracking } from '../../broker/stream/copying.ts';
+import { isStream, type Stream } from '../../broker/stream/stream.ts';
+import type { DefinitionOperations } from '../definitions/definition-operations.ts';
+import { ATTEMPTS_MAX, type Header, type SavedQueue, type SavedTracking } from './header.ts';
+import { type Leaders, unavailable } from './leaders.ts';
+import { Loader, WINDOW_BYTES } from './loader.ts';
+import { activate, declareQueue, importDefinitions } from './restore-definitions.ts';
+
+interface Target {
+  readonly saved: SavedQueue;
+  publisherId: number;
+  /** The messages of the file so far. */
+  count: number;
+  bodyBytes: number;
+}
+
+export class Restore {
+  private readonly leaders: Leaders;
+  private readonly definitions: DefinitionOperations;
+  private readonly isCancelled: () => boolean;
+  private readonly addresses = new AddressCache();
+  private readonly targets: Target[] = [];
+  private readonly notes = new Set<string>();
+  /** The reader ensures that it comes first. */
+  private header!: Header;
+  /** True if a queue has had messages of this backup before. */
+  private isRepeated = false;
+  private loader: Loader | null = null;
+
+  constructor(leaders: Leaders, definitions: DefinitionOperations, isCancelled: () => boolean) {
+    this.leaders = leaders;
+    this.definitions = definitions;
+    this.isCancelled = isCancelled;
+  }
+
+  /** Resolves with notes for the operator when all messages are confirmed. @throws AdminRefusal */
+  async run(parts: AsyncIterable<Buffer>): Promise<readonly string[]> {
+    const reader = new FrameReader();
+    try {
+      for await (const part of parts) for (const frame of reader.push(part)) await this.onFrame(frame);
+      reader.end();
+      await this.loader?.drain(0);
+      this.noteOverflows();
+      return [...this.notes, ...(await activate(this.leaders.parts, this.header))];
+    } catch (error) {
+      if (error instanceof BadBackup) throw new AdminRefusal('invalid', `the backup ${error.message}`);
+      throw error instanceof Refusal || error instanceof MetadataUnavailable ? unavailable(error.message) : error;
+    } finally {
+      this.loader?.close();
+    }
+  }
+
+  private async onFrame({ kind, queue: index, payload }: Frame): Promise<void> {
+    if (kind === FrameKind.header) return this.begin(JSON.parse(payload.toString()));
+    if (kind === FrameKind.queue) return this.addTargets([JSON.parse(payload.toString())]);
+    if (kind === FrameKind.trailer) return;
+    const target = this.targets[index];
+    if (target === undefined) throw new BadBackup(`has messages for the unknown queue ${index}`);
+    const { queue, loader } = await this.open(target.saved);
+    if (!isStream(queue)) {
+      await loader.drain(WINDOW_BYTES);
+      queue.touch(); // for x-expires
+      this.publish(target, loader, decodeMessages(payload, this.addresses));
+    } else if (kind === FrameKind.chunks) {
+      await loader.drain(WINDOW_BYTES);
+      for (const run of decodeChunks(payload))
+        for (const piece of piecesOf(this.writerName, run)) loader.append(queue, piece);
+    } else {
+      await loader.drain(0);
+      await this.track(queue, JSON.parse(payload.toString()));
+    }
+  }
+
+  private async begin(header: Header): Promise<void> {
+    const { parts } = this.leaders;
+    this.header = header;
+    await this.leaders.checkCluster();
+    if (!hasFeature(parts.metadata.view, 'stream_imports')) {
+      throw unavailable('a restore needs the feature flag stream_imports: run warrenctl enable_feature_flag all');
+    }
+    await this.addTargets(header.queues);
+    for (const note of await importDefinitions(parts, this.definitions, header)) this.notes.add(note);
+  }
+
+  /** @throws AdminRefusal not-empty */
+  private async addTargets(queues: readonly SavedQueue[]): Promise<void> {
+    const { id: backupId } = this.header;
+    const occupied: SavedQueue[] = [];
+    const filled: LiveQueue[] = [];
+    for (const saved of queues) {
+      const target = { saved, publisherId: backupId, count: 0, bodyBytes: 0 };
+      this.targets.push(target);
+      const queue = this.find(saved);
+      if (queue === null) continue;
+      if (isStream(queue)) {
+        if (await this.streamHasOthers(queue)) occupied.push(saved);
+        continue;
+      }
+      const state = await this.leaders.ask(queue, { type: 'state', backupId });
+      if (state === null) continue;
+      if (state.attempts === ATTEMPTS_MAX)
+        throw unavailable(`${queueNames([saved])} was restored too often: delete it`);
+      this.isRepeated ||= state.attempts > 0;
+      target.publisherId += state.count === 0 ? state.attempts : Math.max(0, state.attempts - 1);
+      if (state.transientCount > 0) occupied.push(saved);
+      else if (state.count > 0) filled.push(queue);
+    }
+    for (const queue of filled) if (await this.hasOthers(queue)) occupied.push(queue.definition);
+    if (occupied.length === 0) return;
+    const remedy = 'Purge or delete these queues, or restore into another cluster';
+    throw new AdminRefusal(
+      'not-empty',
+      `messages that are not from this backup are in ${queueNames(occupied, 20)}. ${remedy}`,
+    );
+  }
+
+  private async hasOthers(queue: LiveQueue): Promise<boolean> {
+    const { id } = this.header;
+    const isOfExchange = queue.definition.exchange !== undefined;
+    const isOther = (message: Message): boolean => {
+      const { publisherId, deaths } = message;
+      if (publisherId >= id && publisherId < id + ATTEMPTS_MAX) return false;
+      if (isOfExchange) return !this.isRepeated && !labelOf(message).isFromTask;
+      // Restored messages may have been dead-lettered since, or released by an exchange.
+      return !this.isRepeated || (deaths === 0 && publisherId < KEYED_ID_MIN);
+    };
+    for await (const { payload } of this.leaders.slices({ queue, cursors: {} })) {
+      if (decodeMessages(payload, this.addresses).some(isOther)) return true;
+    }
+    return false;
+  }
+
+  private async streamHasOthers(stream: Stream): Promise<boolean> {
+    const { nextOffset } = await stream.streamStatus();
+    return nextOffset > Number((await stream.querySequence(this.writerName)) ?? -1) + 1;
+  }
+
+  private get writerName(): string {
+    return `warren.restore.${this.header.id.toString(36)}`;
+  }
+
+  private find(saved: SavedQueue): LiveQueue | null {
+    const vhost = this.leaders.parts.broker.topology.vhosts.get(saved.vhost);
+    return (isInternalQueue(saved) ? vhost?.internalQueues : vhost?.queues)?.get(saved.name)?.queue ?? null;
+  }
+
+  private async open(saved: SavedQueue): Promise<{ queue: LiveQueue; loader: Loader }> {
+    if (this.loader?.queue.id !== this.find(saved)?.id) {
+      await this.loader?.drain(0);
+      this.loader?.close();
+      this.loader = null;
+    }
+    if (this.find(saved) === null) await declareQueue(this.leaders.parts, this.definitions, saved);
+    const queue = this.find(saved);
+    if (queue === null) throw unavailable(`${queueNames([saved])} was deleted during the restore`);
+    this.loader ??= new Loader(this.leaders, queue, this.isCancelled);
+    return { queue, loader: this.loader };
+  }
+
+  private publish(target: Target, loader: Loader, messages: readonly Message[]): void {
+    const { vhost, exchange } = target.saved;
+    const owner =
+      exchange === undefined
+        ? undefined
+        : this.leaders.parts.broker.topology.vhosts.get(vhost)?.exchanges.get(exchange);
+    for (const message of messages) {
+      if (owner !== undefined) setBindingOrder(message, owner.bindingOrder);
+      message.publisherId = target.publisherId;
+      message.sequence = ++target.count;
+      message.isRepeated = true; // a consumer may have got it before or after the backup
+      target.bodyBytes += message.bodyBytes;
+      loader.publish(message);
+    }
+  }
+
+  private async track(stream: Stream, { offsets, writers }: SavedTracking): Promise<void> {
+    // The offsets of a stream that was saved without messages begin at 0 again.
+    const isEmpty = (await stream.streamStatus()).nextOffset === 0;
+    if (isEmpty && offsets.length > 0) {
+      this.notes.add(`${queueNames([stream.definition])} is empty, so its stored offsets were left out`);
+    }
+    if (await this.streamHasOthers(stream)) {
+      this.notes.add(`${queueNames([stream.definition])} has got other messages meanwhile, so its offsets may differ`);
+    }
+    await raiseTracking(stream, isEmpty ? [] : offsets, writers);
+  }
+
+  private noteOverflows(): void {
+    const limits = new LengthLimits();
+    for (const { saved, count, bodyBytes } of this.targets) {
+      const settings = this.find(saved)?.settings;
+      if (settings?.overflow !== 'drop-head') continue;
+      limits.take(settings);
+      if (!limits.isOver(count, bodyBytes)) continue;
+      this.notes.add(`the length limit of ${queueNames([saved])} has removed the oldest of its ${count} messages`);
+    }
+  }
+}

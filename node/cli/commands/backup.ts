@@ -1,0 +1,106 @@
+/** The commands that save and load a backup. Both verify its checksums, and report their progress on standard error. */
+import { BadBackup, FrameReader } from '../../../proto/backup/frames.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
+import { bytesOf, type Fields, textsOf } from '../../admin/admin-codec.ts';
+import { count } from '../../base/words.ts';
+import { LinkFault, NodeRefusal } from '../admin-link.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { UsageMistake } from '../options.ts';
+
+const command = commandWith({ group: 'Messages' });
+const PROGRESS_MS = 2000;
+
+export const backupCommands: readonly CliCommand[] = [
+  command({
+    name: 'backup',
+    usage: '<file_path | "-"> [--vhost <vhost>]',
+    summary: 'Saves the definitions and messages of a running cluster, or of one vhost',
+    args: 1,
+    check: ([path], _options, world) => {
+      if (path === '-' && world.isTerminal) throw new UsageMistake('a backup is binary: redirect the output');
+    },
+    run: (context) => {
+      const { link, world, args, options } = context;
+      const parts = dataOf(link.stream('Backup', options.isVhostGiven ? { vhost: options.vhost } : {}));
+      return step(context, 'Saved', ExitCode.output, parts, (checked) => world.writeBytes(args[0]!, checked));
+    },
+  }),
+  command({
+    name: 'restore',
+    usage: '<file_path | "-">',
+    summary: 'Loads a backup. It can be repeated after an interruption',
+    args: 1,
+    check: (_args, { isVhostGiven }) => {
+      if (isVhostGiven) throw new UsageMistake('--vhost: a restore loads all vhosts of the backup, under their names');
+    },
+    run: restore,
+  }),
+];
+
+async function restore(context: CommandContext): Promise<void> {
+  const { link, world, args } = context;
+  const path = args[0]!;
+  if (path !== '-' && world.isFile(path)) {
+    await step(context, 'Verified', ExitCode.data, world.readBytes(path), async (checked) => {
+      for await (const _part of checked);
+    });
+    await link.call('Ping', {}); // renews the token if that has taken long
+  }
+  await step(context, 'Restored', ExitCode.data, world.readBytes(path), async (checked) => {
+    const reply = await link.send('Restore', requestsOf(checked));
+    for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
+  });
+}
+
+/**
+ * Passes the parts of a backup to `use`, while it verifies them and reports the progress.
+ * @param code the exit code after a fault of the file
+ */
+async function step(
+  { world, args: [path], options }: CommandContext,
+  verb: string,
+  code: ExitCode,
+  parts: AsyncIterable<Buffer>,
+  use: (checked: AsyncIterable<Buffer>) => Promise<void>,
+): Promise<void> {
+  const reader = new FrameReader();
+  const startMs = performance.now();
+  const report = (end: string): void => {
+    const size = `${(reader.offset / 1e6).toFixed(1)} MB`;
+    if (!options.isQuiet) world.writeErr(`${verb} ${count(reader.messageCount, 'message')}, ${size}${end}\n`);
+  };
+  let reported = 0;
+  const timer = setInterval(() => {
+    report(reader.offset > reported ? ' so far' : ' so far. Waiting: warrenctl explain shows alarms and slow queues');
+    reported = reader.offset;
+  }, PROGRESS_MS);
+  try {
+    await use(verified(parts, reader));
+    report(`, in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  } catch (error) {
+    if (error instanceof NodeRefusal || error instanceof LinkFault) throw error;
+    const name = path === '-' ? 'the backup' : path;
+    if (error instanceof BadBackup) throw new CommandFailure(code, `Error:\n${name} ${error.message}`, true);
+    const isOfSystem = error instanceof Error && 'code' in error;
+    throw isOfSystem ? new CommandFailure(code, `Error:\n${name}: ${errorText(error)}`, true) : error;
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+async function* verified(parts: AsyncIterable<Buffer>, reader: FrameReader): AsyncGenerator<Buffer> {
+  for await (const part of parts) {
+    for (const _frame of reader.push(part));
+    yield part;
+  }
+  reader.end();
+}
+
+async function* dataOf(replies: AsyncIterable<Fields>): AsyncGenerator<Buffer> {
+  for await (const reply of replies) yield bytesOf(reply, 'data');
+}
+
+async function* requestsOf(parts: AsyncIterable<Buffer>): AsyncGenerator<Fields> {
+  for await (const data of parts) yield { data };
+}

@@ -1,0 +1,41 @@
+/** Reads and writes files of any size for warrenctl, with back-pressure. The path `-` is standard input or output. */
+import { randomBytes } from 'node:crypto';
+import { createReadStream, createWriteStream, existsSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { open, rename } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+
+const PART_BYTES = 512 * 1024;
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+
+export function isFile(path: string): boolean {
+  return existsSync(path) && statSync(path).isFile();
+}
+
+export async function* readBytes(path: string): AsyncGenerator<Buffer> {
+  yield* path === '-' ? process.stdin : createReadStream(path, { highWaterMark: PART_BYTES });
+}
+
+/** A regular file gets its name only when it is complete and synced. Only its owner may read it. */
+export async function writeBytes(given: string, parts: AsyncIterable<Buffer>): Promise<void> {
+  if (given === '-') return pipeline(parts, process.stdout, { end: false });
+  if (existsSync(given) && !isFile(given)) return pipeline(parts, createWriteStream(given));
+  const path = existsSync(given) ? realpathSync(given) : given;
+  const partial = `${path}.${randomBytes(4).toString('hex')}.partial`;
+  const onSignal = (signal: NodeJS.Signals): void => {
+    rmSync(partial, { force: true });
+    process.kill(process.pid, signal);
+  };
+  const file = await open(partial, 'wx', 0o600);
+  for (const signal of SIGNALS) process.once(signal, onSignal);
+  try {
+    await pipeline(parts, file.createWriteStream({ highWaterMark: 4 * PART_BYTES, flush: true }));
+    await rename(partial, path);
+    if (process.platform === 'win32') return; // it cannot sync a directory
+    const directory = await open(dirname(path));
+    await directory.sync().finally(() => directory.close());
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, onSignal);
+    rmSync(partial, { force: true });
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * The binary payloads of the frames of a backup. The others are JSON (node/admin/backup/header.ts).
+ *
+ *   messages   [recordBytes u32] record (entry-codec.ts), then the bodies that its entries do not contain
+ *   chunks     for each chunk: [hasFilter u8] chunk (stream/chunk.ts)
+ *
+ * Decoded objects point into the payload. Decoding throws only EntryError and EndOfBytes. Pure.
+ */
+import { ByteReader } from '../base/byte-reader.ts';
+import type { AddressCache } from '../entry/address-cache.ts';
+import {
+  entryBytes,
+  hasParts,
+  RECORD_HEADER_BYTES,
+  RecordReader,
+  writeEntry,
+  writeRecordHeader,
+} from '../entry/entry-codec.ts';
+import { type Message, NO_PARTS, partsOf } from '../entry/message.ts';
+import type { QueuedMessage } from '../entry/queued-message.ts';
+import type { Run } from '../stream/batch.ts';
+import { CHUNK_HEADER_BYTES, type Chunk, ChunkField, chunkEntryEnd } from '../stream/chunk.ts';
+
+/** @param items with their content */
+export function encodeMessages(items: readonly QueuedMessage[]): Buffer {
+  const recordBytes = items.reduce((sum, item) => sum + entryBytes(item, item.message!), RECORD_HEADER_BYTES);
+  const bodies = items.filter((item) => hasParts(item.bodyBytes)).flatMap((item) => item.message!.bodyParts());
+  const payload = Buffer.allocUnsafe(bodies.reduce((sum, part) => sum + part.length, 4 + recordBytes));
+  writeRecordHeader(payload.subarray(payload.writeUInt32BE(recordBytes)), items.length);
+  let at = 4 + RECORD_HEADER_BYTES;
+  for (const item of items) at = writeEntry(payload, at, item, item.message!, 0);
+  for (const part of bodies) at += part.copy(payload, at);
+  return payload;
+}
+
+export function decodeMessages(payload: Buffer, addresses: AddressCache): Message[] {
+  const reader = new ByteReader(payload, 0, payload.length);
+  const take = (bytes: number): Buffer => payload.subarray(reader.take(bytes), reader.at);
+  const record = new RecordReader(take(reader.u32()));
+  const messages: Message[] = [];
+  while (record.next()) {
+    messages.push(record.decode(addresses, record.isInParts ? partsOf(take(record.bodyBytes)) : NO_PARTS).message!);
+  }
+  return messages;
+}
+
+export function encodeChunks(chunks: readonly Chunk[]): Buffer {
+  return Buffer.concat(chunks.flatMap(({ filter, bytes }) => [Buffer.of(Math.sign(filter.length)), bytes]));
+}
+
+export function decodeChunks(payload: Buffer): Run[] {
+  const reader = new ByteReader(payload, 0, payload.length);
+  const runs: Run[] = [];
+  while (reader.remaining > 0) {
+    const matchesAnyFilter = reader.u8() !== 0;
+    const header = reader.take(CHUNK_HEADER_BYTES);
+    const entries: Buffer[] = [];
+    for (let left = payload.readUInt16BE(header + ChunkField.entries); left > 0; left--) {
+      const bytes = chunkEntryEnd(payload, reader.at) - reader.at || Infinity; // not a number beyond the end
+      entries.push(payload.subarray(reader.take(bytes), reader.at));
+    }
+    const u48 = (field: number): number => payload.readUIntBE(header + field + 2, 6);
+    const [firstOffset, timeMs] = [u48(ChunkField.firstOffset), u48(ChunkField.timeMs)];
+    runs.push({ firstOffset, timeMs, entries, filterValues: null, matchesAnyFilter });
+  }
+  return runs;
+}
