@@ -1,5 +1,5 @@
 /** What operators see of the tasks of plugins. `node/plugin-host/tasks` implements it. */
-import type { TaskName, TaskReport } from '../plugin-api/index.ts';
+import type { TaskName, TaskReport, TaskSource } from '../plugin-api/index.ts';
 
 export const TASK_STATES = ['unassigned', 'waiting', 'starting', 'running', 'blocked', 'failed'] as const;
 export type TaskState = TaskReport['state'];
@@ -17,6 +17,7 @@ export interface TaskStatus extends TaskReport {
   readonly isDropping: boolean;
   /** True while its destination takes no messages. */
   readonly isBlocked?: boolean;
+  readonly source?: TaskSource | undefined;
 }
 
 /** Returns the state for operators. For plugins, and in the API of links as in RabbitMQ, a blocked task is `running`. */

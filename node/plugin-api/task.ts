@@ -26,6 +26,8 @@ export interface TaskPlan extends TaskName {
   run(task: Task): Promise<void> | void;
   /** Shown with the task, also while it does not run. It must not contain secrets. */
   readonly detail?: TaskDetail;
+  /** The queue that the task consumes. While the task does not run, the findings of that queue name it. */
+  readonly source?: TaskSource | undefined;
   /** A fixed pause after a failed run. With Infinity, only `host.restartTask` starts the next run. */
   readonly retryMs?: number | undefined;
   /** For a planner: everything that `run` depends on. The task keeps its earlier plan while this is equal. */
@@ -36,6 +38,13 @@ export interface TaskPlan extends TaskName {
    * @param next the new `config`, or null if the task was dropped
    */
   cleanUp?(task: Task, next: unknown): Promise<void>;
+}
+
+export interface TaskSource {
+  readonly vhost: string;
+  readonly queue: string;
+  /** The broker of the queue, as `BrokerUri.shown`. Default: this cluster. */
+  readonly uri?: string;
 }
 
 export type TaskPlanner = (definitions: Definitions) => readonly TaskPlan[];

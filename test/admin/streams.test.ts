@@ -84,7 +84,7 @@ test('lists, findings and metrics show the offsets of a stream and the lag of it
   const keys = 'type,leader,members,online,messages,first_offset,committed_offset,segments,condition';
   assert.deepEqual(await api.ok('GET', `/api/queues/%2F/lagged?columns=${keys}`), {
     ...{ type: 'stream', leader: node.name, members: [node.name], online: [node.name] },
-    ...{ messages: 50, first_offset: 0, committed_offset: 49, segments: 1 },
+    ...{ messages: 50, first_offset: 0, committed_offset: 49, segments: 1, condition: 'no retention' },
   });
   assert.deepEqual(await outline(api, 'queue/%2F/lagged'), [
     'no-retention',
@@ -92,7 +92,10 @@ test('lists, findings and metrics show the offsets of a stream and the lag of it
     'stream-contents',
     'no-policy',
   ]);
-  assert.deepEqual(await outline(api), []);
+  assert.ok((await outline(api)).includes('no-retention lagged'));
+  const { queue_totals: totals } = await api.ok('GET', '/api/overview');
+  assert.ok(totals.messages_in_streams >= 50);
+  assert.equal(totals.messages_ready, totals.messages_in_streams);
 
   const reader = await model.createChannel();
   const received: ConsumeMessage[] = [];

@@ -71,7 +71,12 @@ test('a failed shovel comes first with its error, and Restart runs it again', as
   await ui.open('#/shovels');
   await page.getByText(/Last error at .*no queue 'waiting'/).waitFor();
   await row(/^fine .* running/).waitFor();
-  assert.match(await page.getByRole('row').nth(1).innerText(), /^waiting.*terminated/s);
+  assert.match(await page.getByRole('row').nth(1).innerText(), /^waiting.*failed/s);
+  await ui.open('#/tasks');
+  await row(/^waiting .*shovel failed/).waitFor();
+  await ui.open('#/');
+  await page.getByRole('heading', { name: /The shovel .*waiting.* has failed: .*no queue/ }).waitFor();
+  await ui.open('#/shovels');
   await channel.assertQueue('waiting');
   await press('Restart waiting');
   await page.getByText('2 of 2 shovels running').waitFor();
@@ -82,15 +87,15 @@ test('a blocked shovel shows the age of its oldest message, and a paused one can
   const other = await ui.newPage({ user: 'guest', password: 'guest' });
   t.after(() => other.close());
   // Only the data of an earlier release has a paused shovel.
-  const common = { vhost: '/', node: 'a', forwarded: 0, blocked_status: 'blocked', last_error: null };
+  const common = { vhost: '/', node: 'a', forwarded: 0, last_error: null };
   const json = [
-    { ...common, name: 'slow', state: 'running', pending: 7, oldest_unconfirmed_ms: 840_000 },
-    { ...common, name: 'old', state: 'terminated', pending: 0, last_error: 'paused: set the parameter again' },
+    { ...common, name: 'slow', task_state: 'blocked', pending: 7, oldest_unconfirmed_ms: 840_000 },
+    { ...common, name: 'old', task_state: 'failed', pending: 0, last_error: 'paused: set the parameter again' },
   ];
   await other.route('**/api/shovels', (route) => route.fulfill({ json }));
   await ui.open('#/shovels', other);
   await row(/^slow .*blocked 0 7 oldest: 14 min/, other).waitFor();
-  await row(/^old .*paused/, other).waitFor();
+  await row(/^old .*failed/, other).waitFor();
   await other.getByText('set the parameter again').waitFor();
   await press('Resume old', other);
   await other.getByText('src-queue: old').waitFor();

@@ -32,6 +32,12 @@ test('the form declares a stream, and its page shows offsets, retention and the 
     .waitFor();
   await see("The slowest consumer, 'slow', is 50 messages behind.");
   assert.equal(await page.getByRole('button', { name: 'Purge…' }).count(), 0);
+
+  await channel.assertQueue('work');
+  await publish(channel, 'work', bodies(7));
+  await eventually(67, async () => (await api.ok('GET', '/api/overview')).queue_totals.messages_ready);
+  await ui.open('#/');
+  await page.locator('figure', { hasText: /Queued messages.*Ready\s*7(?!\d)/ }).waitFor();
 });
 
 test('an administrator removes and adds a replica', async () => {

@@ -1,6 +1,8 @@
 /**
  * Explains the memory and disk alarms of nodes. Pure.
  */
+import { capital } from '../../base/words.ts';
+import type { StateName } from '../states.ts';
 import { type Finding, warning } from './finding.ts';
 
 export interface NodeAlarmState {
@@ -17,10 +19,12 @@ export function explainAlarms(nodes: readonly NodeAlarmState[]): Finding | null 
     isMemory ? 'Let consumers empty the queues, or raise vm_memory_high_watermark.' : '',
     isDisk ? 'Free disk space, or lower disk_free_limit.' : '',
   ];
-  return warning(
+  const state: StateName = isMemory ? 'memory alarm' : 'disk alarm';
+  const finding = warning(
     'alarm',
     `Publishers on ${alarmed.map(({ nodeName }) => `'${nodeName}'`).join(', ')} are blocked by a resource alarm.`,
     alarmed.map(({ nodeName, alarms }) => `${nodeName}: ${alarms.join(', ')}`),
     advice.filter((text) => text !== '').join(' '),
   );
+  return { ...finding, label: capital(state) };
 }

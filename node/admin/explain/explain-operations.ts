@@ -37,7 +37,7 @@ import { ClusterExplainer } from './cluster/explain-cluster.ts';
 import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
 import { explainConnection } from './connection/explain-connection.ts';
 import type { NodeAlarmState } from './explain-alarms.ts';
-import { explainTask } from './explain-task.ts';
+import { blamesConsumer, blameTask, explainTask } from './explain-task.ts';
 import {
   type ClusterExplanation,
   type ExplainOperations,
@@ -109,7 +109,7 @@ export class NodeExplainOperations implements ExplainOperations {
   }
 
   async queue(vhostName: string, name: string, user: string | null): Promise<Explanation> {
-    const { view, policies } = this.parts;
+    const { view, policies, clock } = this.parts;
     const vhost = this.vhost(vhostName);
     const definition = view.get('queues', rowKey(vhostName, name));
     if (definition?.exchange !== undefined) {
@@ -142,7 +142,9 @@ export class NodeExplainOperations implements ExplainOperations {
       alarms,
       permission,
     });
-    return nameApplications(explanation, this.parts.objects);
+    const tasks = explanation.findings.some(blamesConsumer) ? await this.parts.tasks({ skipsGauges: true }) : [];
+    const findings = explanation.findings.map((found) => blameTask(found, definition, tasks, clock.wallMs()));
+    return nameApplications({ ...explanation, findings }, this.parts.objects);
   }
 
   async connection(name: string): Promise<Explanation> {

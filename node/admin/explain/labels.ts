@@ -1,75 +1,79 @@
 /** The short labels of findings, for badges and lists. */
+import { capital } from '../../base/words.ts';
+import type { StateName } from '../states.ts';
 import type { Severity } from './finding-types.ts';
+
+type States = Readonly<Record<string, StateName>>;
+
+/** A problem or a warning about a state has the name of that state, as the lists show it. */
+const STATES: States = {
+  blocked: 'blocked',
+  'consumer-lag': 'lagging',
+  'full-disk': 'disk alarm',
+  'global-prefetch': 'stuck',
+  held: 'throttled',
+  'invalid-definition': 'invalid',
+  'leader-down': 'down',
+  'memory-alarm': 'memory alarm',
+  minority: 'minority',
+  'no-consumers': 'no consumers',
+  'no-leader': 'down',
+  'no-retention': 'no retention',
+  'node-down': 'down',
+  'node-drained': 'drained',
+  'node-silent': 'no answer',
+  'publishers-paused': 'throttled',
+  'replicas-filling': 'not in sync',
+  'replicas-missing': 'replica down',
+  'requeue-loop': 'requeue loop',
+  'session-down': 'down',
+  'store-down': 'down',
+  'task-blocked': 'blocked',
+  'task-failed': 'failed',
+  'task-unassigned': 'unassigned',
+  'task-waiting': 'waiting',
+  'window-closed': 'stuck',
+};
+const STATES_BY_SEVERITY: Readonly<Record<Severity, States>> = {
+  problem: { ...STATES, 'consumer-paused': 'stuck', full: 'full', 'no-credit': 'stuck', prefetch: 'stuck' },
+  warning: { ...STATES, full: 'nearly full' },
+  note: {},
+};
 
 const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
   problem: {
-    alarm: 'Alarm',
-    blocked: 'Blocked',
     clock: 'Wrong clock',
-    'consumer-paused': 'Not reading',
     'dead-letter-exchange-missing': 'Losing messages',
     'dead-letters-unroutable': 'Losing messages',
-    full: 'Full',
-    'full-disk': 'Disk full',
-    'global-prefetch': 'Stuck',
-    'invalid-definition': 'Invalid',
     'invalid-policy': 'Invalid',
-    'leader-down': 'Unavailable',
     'lost-disk': 'Lost disk',
     'messages-lost': 'Possible loss',
-    'memory-alarm': 'Alarm',
-    minority: 'Minority',
-    'no-consumers': 'No consumers',
-    'no-credit': 'No credit',
-    'no-leader': 'Unavailable',
     'no-majority': 'No majority',
-    'node-down': 'Down',
     'other-cluster': 'Other cluster',
-    prefetch: 'Stuck',
-    'session-down': 'Unavailable',
     'slow-disk': 'Slow disk',
     'slow-network': 'Slow network',
     'slow-process': 'Overloaded',
     'stalled-disk': 'Disk stalled',
-    'store-down': 'Unavailable',
-    'task-blocked': 'Task blocked',
     'task-dropping': 'Losing messages',
-    'task-failed': 'Task failed',
-    'task-unassigned': 'Not running',
     'type-missing': 'No plugin',
     unroutable: 'Unroutable',
-    'window-closed': 'Stuck',
     'wrong-binding': 'Wrong binding',
   },
   warning: {
-    alarm: 'Alarm',
-    'consumer-lag': 'Lagging',
     'consumer-timeout': 'Near timeout',
     'credit-withheld': 'Throttled',
     'features-disabled': 'Upgrade open',
-    full: 'Nearly full',
-    held: 'Throttled',
-    'no-consumers': 'No consumers',
     'no-credit': 'No credit',
-    'no-retention': 'No retention',
-    'node-down': 'Down',
-    'node-silent': 'No answer',
     'not-examined': 'Incomplete',
     prefetch: 'Slow',
-    'publishers-paused': 'Throttled',
-    'replicas-filling': 'Not in sync',
-    'replicas-missing': 'Replica down',
     'slow-acknowledgement': 'Slow',
     'task-error': 'Task error',
-    'task-waiting': 'Not running',
     unroutable: 'Unroutable',
     'wrong-binding': 'Wrong binding',
   },
   note: { 'dead-letters-waiting': 'Dead letters', 'session-offline': 'Offline' },
 };
 
-const DEFAULTS: Readonly<Record<Severity, string>> = { problem: 'Problem', warning: 'Warning', note: 'Note' };
-
 export function labelOf(severity: Severity, code: string): string {
-  return LABELS[severity][code] ?? DEFAULTS[severity];
+  return capital(STATES_BY_SEVERITY[severity][code] ?? LABELS[severity][code] ?? severity);
 }

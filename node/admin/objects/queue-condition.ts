@@ -4,8 +4,9 @@
  */
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { queueProblem } from '../../broker/definition-problems.ts';
-import { effectiveSettings } from '../../broker/queue/arguments.ts';
+import { effectiveSettings, type StreamSettings, streamSettings } from '../../broker/queue/arguments.ts';
 import type { ConsumerStatus, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
+import type { State } from '../states.ts';
 import type { QueueRow } from '../tables/columns.ts';
 import { isMinority, unservedState } from './replica-rows.ts';
 
@@ -17,11 +18,12 @@ export const NEARLY_FULL = 0.9;
 export const FAR_BEHIND = 100_000;
 
 /** Returns the word for the most serious problem, or null if the queue has no problem. */
-export function conditionOf(row: QueueRow): string | null {
+export function conditionOf(row: QueueRow): State | null {
   const { definition, status, replicas, queue } = row;
   if (queueProblem(definition) !== null) return 'invalid';
   if (status === null || status.state === 'down') return unservedState(definition, replicas);
   if (replicas !== null && isMinority(replicas)) return 'minority';
+  if (status.requeueLoop !== undefined) return 'requeue loop';
   if (definition.type === 'stream') {
     if (queue?.consumers().some(({ isActive, stream }) => isActive && (stream?.lag ?? 0) >= FAR_BEHIND))
       return 'lagging';
@@ -34,7 +36,14 @@ export function conditionOf(row: QueueRow): string | null {
   }
   if (status.state === 'flow') return 'flow';
   if (replicas?.rows.some(({ isRunning }) => !isRunning)) return 'replica down';
-  return replicas?.rows.some(({ isInSync }) => !isInSync) ? 'unsynchronised' : null;
+  if (replicas?.rows.some(({ isInSync }) => !isInSync)) return 'unsynchronised';
+  return definition.type === 'stream' && keepsAll(streamSettings(definition, row.policies.definition))
+    ? 'no retention'
+    : null;
+}
+
+export function keepsAll({ maxAgeMs, maxBytes }: StreamSettings): boolean {
+  return maxAgeMs === null && maxBytes === null;
 }
 
 /** Returns how full the queue is: the largest fraction of a length limit that the ready messages use. */

@@ -88,7 +88,7 @@ export function isMinority({ rows, minInSync, isShort }: QueueReplicas): boolean
 }
 
 /** Returns the state of a queue whose leader does not serve. A new leader may be waiting for a complete follower. */
-export function unservedState({ replication }: QueueDefinition, replicas: QueueReplicas | null): string {
+export function unservedState({ replication }: QueueDefinition, replicas: QueueReplicas | null): 'minority' | 'down' {
   return replication?.neededCount !== undefined && replicas !== null && isMinority(replicas) ? 'minority' : 'down';
 }
 

@@ -91,6 +91,7 @@ export const layouts = {
     ['delivering', 'messageRates', delivering],
     ['disk', 'messageRates', disk],
     ['own', 'lengths', lengths],
+    ['own', 'lengths', ['messages_in_streams']], // as in RabbitMQ, `messages_ready` includes them
     ['own', 'dataRates', data],
     ['hidden', 'lengths', ['connections', 'channels', 'consumers']],
   ),

@@ -176,7 +176,7 @@ export class Sampler implements EndedCounters {
       this.queues.compare(queue.counters, this.queueRow, this.queueChange);
       const row = rowOf(rows, queue.definition.vhost);
       addDiskChange(row, this.queueChange);
-      addQueueLevels(row, this.queueRow, queue.consumerCount);
+      addQueueLevels(row, this.queueRow, queue);
     }
     for (const connection of connections.all()) this.addPresent(rowOf(rows, connection.identity.vhost), connection);
     return rows;
@@ -210,7 +210,7 @@ export class Sampler implements EndedCounters {
     readQueue(queue, queueRow);
     const totals = this.totalsOf(queue.definition.vhost);
     if (this.queues.take(queue.counters, queueRow, queueChange)) addDiskChange(totals.row, queueChange);
-    addQueueLevels(totals.next, queueRow, queue.consumerCount);
+    addQueueLevels(totals.next, queueRow, queue);
   }
 
   /** Returns how many objects it has sampled. */

@@ -2,6 +2,7 @@
  * Defines the columns in a sample of a vhost or of the node. Each is the sum of a column of its queues, connections or
  * channels.
  */
+import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import { columnOf, layouts } from './layouts.ts';
 import type { Row } from './live-objects.ts';
 
@@ -14,6 +15,7 @@ export const vhostColumns = {
   diskCounters: columnOf('vhosts', 'disk_reads'),
   ready,
   unacknowledged: ready + 1,
+  inStreams: columnOf('vhosts', 'messages_in_streams'),
   connections: columnOf('vhosts', 'connections'),
   channels: columnOf('vhosts', 'channels'),
   consumers: columnOf('vhosts', 'consumers'),
@@ -23,6 +25,7 @@ export const vhostColumns = {
 export const levelColumns = [
   vhostColumns.ready,
   vhostColumns.unacknowledged,
+  vhostColumns.inStreams,
   vhostColumns.connections,
   vhostColumns.channels,
   vhostColumns.consumers,
@@ -45,8 +48,9 @@ export function addDiskChange(row: Row, queueChange: Row): void {
   row[vhostColumns.diskCounters + 1]! += queueChange[queueDisk + 1]!;
 }
 
-export function addQueueLevels(row: Row, queueRow: Row, consumers: number): void {
+export function addQueueLevels(row: Row, queueRow: Row, queue: LiveQueue): void {
   row[vhostColumns.ready]! += queueRow[queueReady]!;
   row[vhostColumns.unacknowledged]! += queueRow[queueReady + 1]!;
-  row[vhostColumns.consumers]! += consumers;
+  if (queue.definition.type === 'stream') row[vhostColumns.inStreams]! += queueRow[queueReady]!;
+  row[vhostColumns.consumers]! += queue.consumerCount;
 }

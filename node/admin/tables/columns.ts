@@ -175,6 +175,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     problem: ({ definition }) => queueProblem(definition),
     condition: conditionOf,
     oldest_ready_ms: (row) => row.status?.oldestReadyMs ?? null,
+    requeue_loop: (row) => row.status?.requeueLoop ?? null,
     effective_settings: (row) => sourcedSettings(row.definition, row.policies),
     replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
     sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,

@@ -21,7 +21,15 @@ import { contentOf, Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
 import type { EffectivePolicy } from './live-queue.ts';
-import { type Modification, PublishOutcome, type PublishSink, type Queue } from './queue.ts';
+import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
+import {
+  type Modification,
+  PublishOutcome,
+  type PublishSink,
+  type Queue,
+  type RequeueLoop,
+  type SubscribeRequest,
+} from './queue.ts';
 import { ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
 import type { ReturnRule } from './returns.ts';
@@ -67,6 +75,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Null until the first idempotent publish. */
   private knownRepeats: Repeats | null = null;
   private requeueWatchers: Set<RequeueWatcher> | null = null;
+  /** Null unless a message was requeued often, and no such message has left the queue since. */
+  private loopDetector: LoopDetector | null = null;
 
   constructor(
     queue: ContentsOwner,
@@ -221,6 +231,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Removes a message permanently. The message must have left its lane already. */
   finish(item: QueuedMessage): void {
+    if (item.deliveryCount >= WATCHED_COUNT) this.loopDetector = null;
     if (item.isPersistent) {
       this.persistentCount--;
       this.persistentBytes -= item.bodyBytes;
@@ -245,9 +256,12 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   /** Requeues a message, or dead-letters it at the delivery limit. */
-  giveBack(item: QueuedMessage, isToTail: boolean, change?: Modification): void {
+  giveBack(item: QueuedMessage, by: SubscribeRequest | null, isToTail: boolean, change?: Modification): void {
     item.isRedelivered = true;
-    item.deliveryCount++;
+    if (++item.deliveryCount >= WATCHED_COUNT) {
+      this.loopDetector ??= new LoopDetector(item.deliveryCount);
+      this.loopDetector.onRequeue(item.deliveryCount, by, this.timeMs);
+    }
     if (change?.isFailed === true) item.failedCount++;
     const annotations = change?.annotations ?? null;
     if (this.returns.isOverLimit(item.deliveryCount, this.settings)) this.die(item, 'delivery_limit', annotations);
@@ -264,6 +278,12 @@ export class Contents implements QueueLogListener, DyingOwner {
       this.requeueWatchers?.delete(watcher);
       if (this.requeueWatchers?.size === 0) this.requeueWatchers = null;
     };
+  }
+
+  /** Returns the loop of requeues in this queue. Null if there is none, or if a delivery limit will end it. */
+  requeueLoop(nowMs: number): RequeueLoop | null {
+    if (this.loopDetector === null || this.returns.isOverLimit(Number.POSITIVE_INFINITY, this.settings)) return null;
+    return this.loopDetector.loop(nowMs);
   }
 
   /** Appends a copy and settles the original. Both changes are in the same commit. */
@@ -304,6 +324,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Removes all ready messages and returns their number. */
   purge(): number {
+    this.loopDetector = null;
     const inMemory: QueuedMessage[] = [];
     const onDisk = this.lanes.purge(this.log, inMemory);
     this.persistentCount -= onDisk.persistentCount;

@@ -303,8 +303,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected', change?.annotations);
     } else {
+      const isToTail = outcome === SettleOutcome.requeue && this.returns.requeuesToTail;
       if (outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
-      else this.contents.giveBack(item, outcome === SettleOutcome.requeue && this.returns.requeuesToTail, change);
+      else this.contents.giveBack(item, consumer?.request ?? null, isToTail, change);
       this.contents.eviction.limitReturned();
     }
   }
@@ -316,7 +317,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const held = this.unsettled.holder(holder);
     if (held !== null) {
       held.consumer = null;
-      this.returning.add(this.unsettled.end(held));
+      this.returning.add(this.unsettled.end(held), consumer?.request ?? null);
       this.returnSome(RETURNS_PER_TURN_MAX);
     }
     if (consumer !== null) this.afterConsumer();
@@ -324,9 +325,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues up to `countMax` messages of released holders at their original positions. */
   private returnSome(countMax: number): void {
-    const isAll = this.returning.step(countMax, (item) => {
+    const isAll = this.returning.step(countMax, (item, by) => {
       this.unsettled.exit(item);
-      this.contents.giveBack(item, false);
+      this.contents.giveBack(item, by, false);
     });
     if (isAll) this.contents.eviction.limitReturned();
     this.wake();
@@ -334,7 +335,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues all messages of a holder. This takes several turns if there are many. */
   giveBackAll(held: Holder): void {
-    this.returning.add(this.unsettled.takeAll(held));
+    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null);
     this.returnSome(RETURNS_PER_TURN_MAX);
     if (held.consumer !== null) this.scheduler.update(held.consumer);
   }

@@ -24,6 +24,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const { totals } = contents.lanes;
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
   const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
+  const requeueLoop = contents.requeueLoop(messageTimeMs);
   return {
     ready: totals.count,
     unsettled: unsettled.count + contents.dying.count,
@@ -41,6 +42,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
     oldestReadyMs: oldestReadyMs(contents, messageTimeMs),
     state: queue.isDeleted ? 'down' : state,
     idleSinceMs: isIdle ? queue.lastActiveMs : null,
+    ...(requeueLoop && { requeueLoop }),
   };
 }
 

@@ -217,7 +217,17 @@ export interface QueueStatus {
   readonly idleSinceMs: number | null;
   /** Only for a stream, on the node of its leader. */
   readonly stream?: StreamStatus;
+  /** Only while a message is requeued again and again, and no delivery limit ends that. */
+  readonly requeueLoop?: RequeueLoop;
 }
+
+export type RequeueLoop = {
+  /** The highest number of requeues of one message. */
+  readonly count: number;
+  /** The age of the last requeue, and its consumer if that is known. */
+  readonly agoMs: number;
+  readonly consumer: { readonly tag: string; readonly connection: string } | null;
+};
 
 export interface ConsumerStatus {
   readonly holder: HolderId;

@@ -5,30 +5,33 @@
  * To preserve their order, the queue delivers nothing until all are requeued. Waiting messages count as unsettled.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { SubscribeRequest } from './queue.ts';
 
 /** Maximum number of requeues in one turn: about a millisecond of work. */
 export const RETURNS_PER_TURN_MAX = 3_000;
 
 export class Returning {
-  private parts: Iterator<QueuedMessage>[] = [];
+  private parts: { readonly items: Iterator<QueuedMessage>; readonly by: SubscribeRequest | null }[] = [];
 
   get isBusy(): boolean {
     return this.parts.length > 0;
   }
 
-  add(items: Iterator<QueuedMessage>): void {
-    this.parts.push(items);
+  /** @param by the subscription of the holder, if it has one */
+  add(items: Iterator<QueuedMessage>, by: SubscribeRequest | null): void {
+    this.parts.push({ items, by });
   }
 
   /** Requeues up to `countMax` messages. Returns true if none is left. */
-  step(countMax: number, giveBack: (item: QueuedMessage) => void): boolean {
+  step(countMax: number, giveBack: (item: QueuedMessage, by: SubscribeRequest | null) => void): boolean {
     for (let left = countMax; left > 0 && this.parts.length > 0; ) {
-      const next = this.parts[0]!.next();
+      const { items, by } = this.parts[0]!;
+      const next = items.next();
       if (next.done === true) {
         this.parts.shift();
         continue;
       }
-      giveBack(next.value);
+      giveBack(next.value, by);
       left--;
     }
     return this.parts.length === 0;

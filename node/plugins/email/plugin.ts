@@ -17,6 +17,7 @@ export const email = {
         kind: 'email',
         vhost: outbox.vhost,
         name: outbox.name,
+        source: { vhost: outbox.vhost, queue: outbox.name },
         run: async (task) => new (await import('./sender.ts')).Sender(task, outbox, host.settings).start(),
       });
     }

@@ -8,7 +8,7 @@
  */
 import type * as api from '../../plugin-api/index.ts';
 import { hasVisited, hopsIn, mayTravel, RECEIVED_FROM, upstreamType } from './hops.ts';
-import { declarationOf, forwardingOf, type Link, openDownstream, openUpstream } from './upstreams.ts';
+import { declarationOf, forwardingOf, type Link, openDownstream, openUpstream, upstreamQueueOf } from './upstreams.ts';
 
 const BOUND_FROM = 'x-bound-from';
 const PURPOSE = { 'x-internal-purpose': 'federation' };
@@ -85,9 +85,8 @@ export async function removeExchangeLink(task: api.Task, link: Link): Promise<vo
   await from.call('queue.delete', { queue });
 }
 
-function queueOf({ remoteName, clusterName, object: { vhost, name } }: Link, from: api.Broker): string {
-  const place = from.vhost !== vhost ? `:${vhost}:${name}` : remoteName !== name ? `:${name}` : '';
-  const queue = `federation: ${remoteName} -> ${clusterName}${place}`;
+function queueOf(link: Link, from: api.Broker): string {
+  const queue = upstreamQueueOf(link, from.vhost);
   const bytes = Buffer.byteLength(queue);
   if (bytes <= QUEUE_BYTES_MAX) return queue;
   throw new Error(

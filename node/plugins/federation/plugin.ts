@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { Definitions, Host, Json, Plugin, TaskPlan, TaskReport } from '../../plugin-api/index.ts';
 import { upstreamType } from './hops.ts';
-import { type BrokenLink, components, type Link, linksOf, policyKeys } from './upstreams.ts';
+import { type BrokenLink, components, type Link, linksOf, policyKeys, upstreamQueueOf } from './upstreams.ts';
 
 const KIND = 'federation';
 const COLUMNS = ['queue', 'upstream_queue', 'consumer_tag', 'exchange', 'upstream_exchange', 'type'];
@@ -37,12 +37,15 @@ function planOf(definitions: Definitions, link: Link | BrokenLink): TaskPlan {
   const config = { ...link, object: { ...object, arguments: null } };
   if ('problem' in link) return { ...common, config, run: (task) => task.setOutage(link.problem) };
   const { uri, 'reconnect-delay': seconds, 'resource-cleanup-mode': cleanUpMode } = link.upstream;
-  const { shown } = definitions.uri([uri].flat()[0]!);
+  const { shown, vhost: named } = definitions.uri([uri].flat()[0]!);
+  const source = { uri: shown, vhost: named ?? vhost, queue: upstreamQueueOf(link, named ?? vhost) };
   const place = `queue for '${link.clusterName}' at ${shown}`;
   return {
     ...common,
     config: { ...config, place },
     detail: { ...detail, uri: shown },
+    // A federated queue is not its own source: the queue with its name is on another broker.
+    source: source.vhost === vhost && source.queue === object.name ? undefined : source,
     // Clients send 0 for an absent value. Unlike for shovels, it does not mean "never".
     retryMs: seconds ? Math.ceil(seconds * 1000) : undefined,
     run: async (task) =>

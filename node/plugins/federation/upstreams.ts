@@ -142,6 +142,14 @@ function optionsOf({ vhost }: api.Task, { upstreamName, object, user, backend }:
   };
 }
 
+/** Returns the name of the queue that a link consumes. */
+export function upstreamQueueOf({ remoteName, clusterName, object }: Link, upstreamVhost: string): string {
+  const { kind, vhost, name } = object;
+  if (kind === 'queue') return remoteName;
+  const place = upstreamVhost !== vhost ? `:${vhost}:${name}` : remoteName !== name ? `:${name}` : '';
+  return `federation: ${remoteName} -> ${clusterName}${place}`;
+}
+
 /** Returns what both kinds of links pass to `forward`. */
 export function forwardingOf({ upstream }: Link) {
   return {

@@ -8,10 +8,11 @@ import type {
   TaskPlan,
   TaskPlanner,
   TaskReport,
+  TaskSource,
 } from '../../plugin-api/index.ts';
 import { classic } from './classic.ts';
-import { component, shovelOf, type Value } from './definition.ts';
-import { namesOf, type ShovelConfig, ShovelTask } from './task.ts';
+import { component, type Shovel, type Side, shovelOf, type Value } from './definition.ts';
+import { DEFAULT_VHOST, namesOf, ownQueueOf, type ShovelConfig, ShovelTask } from './task.ts';
 
 const KIND = 'shovel';
 /** The virtual host under which static shovels are listed. */
@@ -68,11 +69,14 @@ function plannerOf(host: ShovelHost, statics: readonly Parameter[]): TaskPlanner
 function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter): TaskPlan {
   const { vhost, name, user, backend } = parameter;
   const type = vhost === STATIC ? 'static' : 'dynamic';
-  const problem = parameter.isPaused ? PAUSED : definitions.problemOf(parameter);
-  if (problem !== null) {
+  const failing = (problem: string): TaskPlan => {
     return { kind: KIND, vhost, name, config: problem, detail: { type }, run: (task) => task.setOutage(problem) };
-  }
+  };
+  const problem = definitions.problemOf(parameter);
+  if (problem !== null) return failing(parameter.isPaused ? PAUSED : problem);
   const own = shovelOf(parameter.value as Value, host.settings.predeclared);
+  const source = sourceOf(definitions, parameter, own);
+  if (parameter.isPaused) return { ...failing(PAUSED), source };
   const sourceUris = own.source.uris.map((uri) => definitions.uri(uri).shown);
   const config: ShovelConfig = { ...own, type, user, backend, clusterName: definitions.clusterName, sourceUris };
   const task = new ShovelTask(config, async () => {
@@ -89,12 +93,26 @@ function planOf(host: ShovelHost, definitions: Definitions, parameter: Parameter
     vhost,
     name,
     config,
+    source,
     detail: Object.assign({ type }, ...sides),
     retryMs: seconds === undefined ? undefined : Math.ceil(seconds * 1000) || Number.POSITIVE_INFINITY,
     run: (run) => task.run(run),
     cleanUp: async (run, next) =>
       typeof next === 'string' ? undefined : task.cleanUp(run, next as ShovelConfig | null),
   };
+}
+
+function sourceOf(definitions: Definitions, parameter: Parameter, shovel: Shovel): TaskSource | undefined {
+  const endOf = ({ uris, queue }: Side) => {
+    const { shown, vhost } = definitions.uri(uris[0]!);
+    return { uri: shown, vhost: vhost ?? DEFAULT_VHOST, queue };
+  };
+  const from = endOf(shovel.source);
+  const to = endOf(shovel.destination);
+  const queue = from.queue ?? ownQueueOf(parameter, definitions.clusterName);
+  // If the queue with this name in this cluster is the destination, the source is on another broker.
+  const isDestination = /^amqps?:\/\/(\/|$)/.test(to.uri) && to.vhost === from.vhost && to.queue === queue;
+  return isDestination ? undefined : { ...from, queue };
 }
 
 function addOperations(host: ShovelHost): void {

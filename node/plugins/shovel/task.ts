@@ -3,6 +3,8 @@ import type * as api from '../../plugin-api/index.ts';
 import type { Shovel, Side } from './definition.ts';
 
 const NAME_BYTES_MAX = 255;
+/** The virtual host of a URI that names none. */
+export const DEFAULT_VHOST = '/';
 
 export interface ShovelConfig extends Shovel {
   readonly type: 'dynamic' | 'static';
@@ -57,7 +59,7 @@ export class ShovelTask {
   /** Removes the queue behind `src-exchange`, or its outdated binding. A changed shovel keeps the waiting messages. */
   async cleanUp(task: api.Task, next: ShovelConfig | null): Promise<void> {
     const { exchange, key: routingKey = '' } = this.config.source;
-    const queue = this.ownQueue(task);
+    const queue = ownQueueOf(task, this.config.clusterName);
     if (exchange === undefined || Buffer.byteLength(queue) > NAME_BYTES_MAX) return;
     const isKept =
       next?.clusterName === this.config.clusterName &&
@@ -71,11 +73,7 @@ export class ShovelTask {
 
   private open(task: api.Task, { uris }: Side): Promise<api.Broker> {
     const { user, backend } = this.config;
-    return task.openBroker({ uris, defaultVhost: '/', name: `Shovel ${task.name}`, user, backend });
-  }
-
-  private ownQueue({ name, vhost }: api.Task): string {
-    return `shovel: ${name} -> ${this.config.clusterName}:${vhost}`;
+    return task.openBroker({ uris, defaultVhost: DEFAULT_VHOST, name: `Shovel ${task.name}`, user, backend });
   }
 
   /** Binds a durable queue to `src-exchange`, so that messages wait while the shovel is down. */
@@ -85,7 +83,7 @@ export class ShovelTask {
       task.warn(`messages are lost while the shovel is down, because it cannot declare a durable queue: ${reason}`);
       return from.call('queue.declare', { exclusive: true });
     };
-    const queue = this.ownQueue(task);
+    const queue = ownQueueOf(task, this.config.clusterName);
     const reply =
       Buffer.byteLength(queue) > NAME_BYTES_MAX
         ? await temporary('the name is too long')
@@ -121,6 +119,11 @@ export class ShovelTask {
       return { ...changes, headers };
     };
   }
+}
+
+/** Returns the name of the queue behind `src-exchange`. */
+export function ownQueueOf({ name, vhost }: Pick<api.TaskName, 'name' | 'vhost'>, clusterName: string): string {
+  return `shovel: ${name} -> ${clusterName}:${vhost}`;
 }
 
 /** Returns the queue that gets all messages, if there is one. It then exists. */

@@ -1,11 +1,11 @@
 /** The findings of a whole cluster: their order and limits, who sees them, their fixes, and nodes that are down. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientOf, control, LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { clientOf, control, LocalCluster, PATIENT_CLUSTER } from '../../clustered/support/local-cluster.ts';
 import { addUser, fill, numbers, startWithChannel } from '../../plugins/management/messages/support.ts';
 import { ApiClient } from '../../plugins/management/support/api.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { applyFix, findingsOf, fixesOf, outline } from './support.ts';
+import { applyFix, findingsOf, fixesOf, outline, requeue } from './support.ts';
 
 test('the worst three findings of a kind are shown, and only to users of their virtual host', async (context) => {
   const { api, channel } = await startWithChannel(context);
@@ -58,6 +58,21 @@ test('a limit is raised in the policy that sets it, and not above another limit'
     await fill(channel, name, numbers(10));
     assert.equal((await channel.checkQueue(name)).messageCount, raised ?? 4, name);
   }
+});
+
+test('every node names a loop of requeues whose consumer is not on the node of the leader', async (context) => {
+  const [a, b, c] = await new LocalCluster(context).start(...PATIENT_CLUSTER);
+  assert.ok(a && b && c);
+  const [near, far] = [await clientOf(context, a), await clientOf(context, b)];
+  const api = new ApiClient(c.ports.management);
+  for (const type of ['classic', 'quorum']) {
+    await near.channel.assertQueue(type, { arguments: { 'x-queue-type': type } });
+    await fill(near.channel, type, ['poison']);
+    await requeue(far.channel, type, 20);
+    const [first] = await findingsOf(api, `queue/%2F/${type}`);
+    assert.match(first?.sentence ?? '', /requeued without end: 20 times .* consumer 'worker' of connection 127/);
+  }
+  await eventually(['requeue-loop classic', 'requeue-loop quorum'], () => outline(api));
 });
 
 test('a node is removed only when it is down and other nodes have all its messages', async (context) => {

@@ -343,7 +343,7 @@ const situations: readonly (readonly [
     { numbers: numbers({ state: 'flow' }) },
     'warning',
     'publishers-paused',
-    'Publishers of the queue are paused: messages arrive faster than they are stored.',
+    'Publishers of the queue are throttled: messages arrive faster than they are stored.',
   ],
   [
     'a node has an alarm',

@@ -17,7 +17,7 @@ import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';
 import type { TaskStatus } from '../../task-operations.ts';
 import type { ExplainParts } from '../explain-operations.ts';
-import { explainTask, isOfExchange } from '../explain-task.ts';
+import { blameTask, explainTask, isOfExchange } from '../explain-task.ts';
 import {
   type ClusterExplanation,
   type Explanation,
@@ -60,9 +60,12 @@ export class ClusterExplainer {
     for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
     const majority = status === null ? null : explainMajority(status.members);
     const faults = explainFaults(status?.members ?? []);
+    const ofObjects = groups
+      .findings()
+      .map((found) => (found.object ? blameTask(found, found.object, tasks, this.parts.clock.wallMs()) : found));
     const { view, features } = this.parts;
     const upgrade = status === null ? null : explainFeatures(featureStatuses(view), features.obstacles(FEATURE_LEVEL));
-    const explanation = explanationOf('the cluster', [...faults, majority, ...groups.findings(), incomplete, upgrade]);
+    const explanation = explanationOf('the cluster', [...faults, majority, ...ofObjects, incomplete, upgrade]);
     const facts = {
       ...explanation,
       isHealthy: explanation.findings.every(({ severity }) => severity === 'note'),

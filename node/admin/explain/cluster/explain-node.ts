@@ -31,7 +31,7 @@ export function explainRunning({ name, report, isDrained }: MemberStatus): Findi
   const alarm = explainAlarms([{ nodeName: name, alarms: report.alarms }]);
   const drained = 'The node is drained: it does not become the leader of any queue.';
   return [
-    ...(alarm === null ? [] : [problem(alarm.code, alarm.sentence, alarm.evidence, alarm.advice)]),
+    ...(alarm === null ? [] : [{ ...alarm, severity: 'problem' } as const]),
     ...(isDrained ? [warning('node-drained', drained, [], 'Restart it when the maintenance is complete.')] : []),
     ...report.warnings
       .filter((text) => !report.faults.some((fault) => fault.text === text))

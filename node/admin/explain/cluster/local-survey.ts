@@ -22,13 +22,7 @@ import { type FindingGroup, FindingGroups } from './finding-groups.ts';
 /** Maximum number of exchanges that a node reports. It chooses those with the most unroutable messages. */
 const EXCHANGES_MAX = 50;
 /** Warnings that describe a configuration, or repeat that a node is down. Only `explain queue` shows them. */
-const OMITTED: ReadonlySet<string> = new Set([
-  'replicas-missing',
-  'dead-letter-cycle',
-  'expires',
-  'message-ttl',
-  'no-retention',
-]);
+const OMITTED: ReadonlySet<string> = new Set(['replicas-missing', 'dead-letter-cycle', 'expires', 'message-ttl']);
 /** Codes of queues whose messages wait on purpose. */
 const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed', 'session-offline']);
 
@@ -93,12 +87,14 @@ export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<s
 }
 
 /**
- * Returns true if the queue needs no examination: it is empty, has lost no dead letters, and exactly its running
- * replicas are in sync. This test is cheap, and most queues pass it.
+ * Returns true if the queue needs no examination: it is empty and no stream, has lost no dead letters, and exactly its
+ * running replicas are in sync. This test is cheap, and most queues pass it.
  */
 function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
-  if (queue.readyCount + queue.unsettledCount + queue.counters.deadLettersLost > 0) return false;
-  const { replication } = queue.definition;
+  const { type, replication } = queue.definition;
+  if (type === 'stream' || queue.readyCount + queue.unsettledCount + queue.counters.deadLettersLost > 0) return false;
+  // A quorum queue does not count a requeued message until its new position is committed.
+  if (queue.counters.redeliver > 0 && queue.status().requeueLoop !== undefined) return false;
   return (
     replication?.replicas.every(({ nodeId }) => running.has(nodeId) === replication.inSync.includes(nodeId)) ?? true
   );

@@ -26,6 +26,7 @@ export function explainConsumers(queue: QueueState): (Finding | null)[] {
 }
 
 const rules: readonly Rule[] = [
+  requeueLoop,
   noConsumers,
   blocked,
   noCredit,
@@ -36,6 +37,22 @@ const rules: readonly Rule[] = [
   singleActive,
   delivering,
 ];
+
+function requeueLoop({ type, numbers }: QueueState): Finding | null {
+  if (numbers?.requeueLoop === undefined) return null;
+  const { count: times, agoMs, consumer } = numbers.requeueLoop;
+  const by = consumer === null ? '' : `, last by consumer '${consumer.tag}' of connection ${consumer.connection}`;
+  const limit =
+    type === 'quorum'
+      ? 'Or set a policy with delivery-limit.'
+      : 'Or use a quorum queue with the policy key delivery-limit, which classic queues ignore.';
+  return problem(
+    'requeue-loop',
+    `A message is requeued without end: ${times} times so far${by}.`,
+    [`last requeued ${duration(agoMs)} ago`],
+    `The application rejects the message with requeue, or closes its channel without acknowledging it. Make it reject such a message without requeue. ${limit} In both cases, only a dead-letter exchange keeps the message.`,
+  );
+}
 
 function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
   if (consumers.length > 0) return null;

@@ -102,7 +102,7 @@ function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueS
 
 function paused({ numbers }: QueueState): Finding | null {
   if (numbers?.state !== 'flow') return null;
-  const text = 'Publishers of the queue are paused: messages arrive faster than they are stored.';
+  const text = 'Publishers of the queue are throttled: messages arrive faster than they are stored.';
   return warning('publishers-paused', text, [], 'Check the disk of the leader. Publishers continue by themselves.');
 }
 

@@ -5,7 +5,7 @@
 
 import { count, duration } from '../../../base/words.ts';
 import type { StreamSettings } from '../../../broker/queue/arguments.ts';
-import { FAR_BEHIND } from '../../objects/queue-condition.ts';
+import { FAR_BEHIND, keepsAll } from '../../objects/queue-condition.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
@@ -31,11 +31,12 @@ function contents({ numbers }: QueueState): Finding | null {
   return note('stream-contents', `The stream keeps ${count(ready, 'message')}${range}.`, evidence);
 }
 
-function retained({ origins }: QueueState, { maxAgeMs, maxBytes }: StreamSettings): Finding {
-  if (maxAgeMs === null && maxBytes === null) {
+function retained({ origins }: QueueState, retention: StreamSettings): Finding {
+  if (keepsAll(retention)) {
     const text = 'The stream has no retention: it grows until the disk alarm blocks all publishers.';
     return warning('no-retention', text, [], 'Set a policy with max-age or max-length-bytes.');
   }
+  const { maxAgeMs, maxBytes } = retention;
   const limits = [
     ...(maxAgeMs === null ? [] : [`they are older than ${duration(maxAgeMs)}`]),
     ...(maxBytes === null ? [] : [`the stream exceeds ${maxBytes} bytes`]),

@@ -5,9 +5,11 @@ import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/meta
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
+import { isObject } from '../../../../proto/base/json.ts';
 import { queueProblem } from '../../../broker/definition-problems.ts';
 import { queueArguments, streamSettings } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import type { RequeueLoop } from '../../../broker/queue/queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
 import { isMinority } from '../../objects/replica-rows.ts';
@@ -33,6 +35,7 @@ export const numberColumns = [
   'total_dead_letters_lost',
   'first_offset',
   'disk_bytes',
+  'requeue_loop',
 ] as const;
 
 export const consumerStateColumns = [
@@ -122,7 +125,7 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 function numbersOf(cells: readonly Cell[]): QueueNumbers {
   const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
   const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
-  const [firstOffset, diskBytes] = cells.slice(numberColumns.indexOf('first_offset'));
+  const [firstOffset, diskBytes, loop] = cells.slice(numberColumns.indexOf('first_offset'));
   const totals = {
     published: numberOf(published),
     acknowledged: acknowledged ?? 0,
@@ -137,6 +140,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
     readyBytes: numberOf(readyBytes),
     ...(typeof oldestReadyMs === 'number' && { oldestReadyMs }),
     ...(typeof firstOffset === 'number' && { stream: { firstOffset, diskBytes: numberOf(diskBytes) } }),
+    ...(isObject(loop) && { requeueLoop: loop as RequeueLoop }), // the leader has read it from `QueueStatus`
     state: String(state),
     totals: typeof published === 'number' ? totals : null,
   };

@@ -4,6 +4,7 @@
  */
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
+import type { RequeueLoop } from '../../../broker/queue/queue.ts';
 import type { Finding } from '../finding-types.ts';
 
 export interface ConsumerState {
@@ -36,6 +37,7 @@ export interface QueueNumbers {
   /** Age of the oldest ready message; absent if it is unknown. */
   readonly oldestReadyMs?: number;
   readonly stream?: { readonly firstOffset: number; readonly diskBytes: number };
+  readonly requeueLoop?: RequeueLoop;
   /** running, flow, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;
   /** Totals since the current leader took over. Null if the leader runs an older release. */

@@ -154,9 +154,11 @@ function filtered(findings: readonly Finding[], { user }: ApiRequest, operations
 }
 
 async function viewerOf(request: ApiRequest, operations: BrokerOperations): Promise<Viewer> {
-  const { user } = request;
+  const { user, params } = request;
+  // Static shovels are listed in the virtual host ''.
+  const ofStatics = user.has('administrator') && params['vhost'] === undefined ? [''] : [];
   return {
-    vhosts: await listedVhosts(request, operations),
+    vhosts: [...(await listedVhosts(request, operations)), ...ofStatics],
     seesNodes: user.has('monitoring'),
     mayRead: ({ vhost, name, type }, routingKey) =>
       whenDecided(

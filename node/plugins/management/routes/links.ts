@@ -1,7 +1,7 @@
 /** Routes for the status of shovels and federation links. They are views of the list of tasks. */
 import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import type { TaskStatus } from '../../../admin/task-operations.ts';
+import { shownState, type TaskStatus } from '../../../admin/task-operations.ts';
 import { type ApiRequest, json, NO_CONTENT, notFound, type Route } from '../../../http/route.ts';
 import { existing, unpagedList } from './administration/answers.ts';
 
@@ -79,6 +79,7 @@ function commonJson(task: TaskStatus): JsonObject {
     node: node ?? '',
     ...(vhost !== '' && { vhost }),
     timestamp: new Date(changedAtMs).toISOString().slice(0, 19).replace('T', ' '),
+    task_state: shownState(task),
     blocked_status: gauges['blocked'] === 1 ? 'blocked' : 'running',
     pending: gauges['unconfirmed'] ?? 0,
     oldest_unconfirmed_ms: gauges['oldest_unconfirmed_ms'] ?? 0,

@@ -39,6 +39,12 @@ export function levelLine(source: Counted, key: string, style: LineStyle): Line 
   return { ...style, current: Reflect.get(source ?? {}, key) ?? null, points: new Map(points) };
 }
 
+/** Subtracts a part from a level. Unknown values of the part count as 0. */
+export function without(whole: Line, part: Line): Line {
+  const points = [...whole.points].map(([time, value]) => [time, value - (part.points.get(time) ?? 0)] as const);
+  return { ...whole, current: whole.current && whole.current - (part.current ?? 0), points: new Map(points) };
+}
+
 /** Returns the line of a counter's change per second. It has no value where the counter restarted. */
 export function rateLine(source: Counted, key: string, style: LineStyle): Line {
   const points = samplesOf(source, key).flatMap(({ timestamp, sample }, i, samples) => {

@@ -1,6 +1,6 @@
 /** The charts that several pages show. Traffic into the broker and traffic out of it each have one colour everywhere. */
 import { formatByteRate, formatCount, formatRate } from '../format.ts';
-import { type ChartSpec, type Counted, levelLine, rateLine } from './series.ts';
+import { type ChartSpec, type Counted, levelLine, rateLine, without } from './series.ts';
 
 /** @param stats `message_stats` of the cluster, a virtual host, a queue or a channel */
 export function messageRates(stats: Counted): ChartSpec {
@@ -22,10 +22,14 @@ export function messageRates(stats: Counted): ChartSpec {
   return { title: 'Message rates', format: formatRate, lines };
 }
 
-/** @param totals a queue, a virtual host, or `queue_totals` of the overview */
+/**
+ * Leaves out the messages of streams, which wait for no consumer.
+ * @param totals a queue, a virtual host, or `queue_totals` of the overview
+ */
 export function backlog(totals: Counted): ChartSpec {
+  const ready = { label: 'Ready', color: 'ready' } as const;
   const lines = [
-    levelLine(totals, 'messages_ready', { label: 'Ready', color: 'ready' }),
+    without(levelLine(totals, 'messages_ready', ready), levelLine(totals, 'messages_in_streams', ready)),
     levelLine(totals, 'messages_unacknowledged', { label: 'Unacknowledged', color: 'unacked', stroke: 'dashed' }),
   ];
   return { title: 'Queued messages', format: formatCount, lines };

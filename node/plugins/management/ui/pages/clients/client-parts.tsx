@@ -5,6 +5,7 @@ import type { Resource } from '../../api/use-api.ts';
 import { Empty, Loaded } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Badge, type Fact, Name } from '../../components/text.tsx';
+import { StateBadge } from '../../findings/state-badge.tsx';
 import { formatTime } from '../../format.ts';
 import { selectedVhost } from '../../state/preferences.ts';
 import { NodeLink } from '../nodes/nodes-table.tsx';
@@ -26,20 +27,13 @@ export function listPath(kind: 'connections' | 'channels'): string {
 }
 
 export function ClientState({ state }: { readonly state: string | undefined }) {
-  if (state === 'blocked') return <Badge tone="bad">blocked</Badge>;
   if (state === 'blocking')
     return (
       <Badge tone="warn" title="An alarm will block it when it publishes">
         blocking
       </Badge>
     );
-  if (state === 'flow')
-    return (
-      <Badge tone="warn" title="Flow control">
-        throttled
-      </Badge>
-    );
-  return <span class="dim">{state}</span>;
+  return <StateBadge state={state ?? ''} />;
 }
 
 /** Returns `since 14:32:10: low on memory`, or '' if the connection is not throttled. */

@@ -11,7 +11,7 @@ import { Explain } from '../../findings/explain.tsx';
 import { formatBytes, formatCount, formatTime, shellWord } from '../../format.ts';
 import { Sessions } from './amqp10/sessions.tsx';
 import { ChannelList } from './channels-page.tsx';
-import { ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
+import { ClientState, ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
 import { CloseConnection } from './close-connection.tsx';
 import { ConsumersTable } from './consumers-table.tsx';
 import { shortName } from './links.tsx';
@@ -83,7 +83,7 @@ function detailFacts(connection: Connection): readonly Fact[] {
     ['Address', connection.name],
     ['Container ID', connection.container_id && <Name text={connection.container_id} />],
     ...ownerFacts(connection),
-    ['State', connection.state],
+    ['State', connection.state && <ClientState state={connection.state} />],
     ['Throttled', throttleText(connection)],
     ['Connected at', formatTime(connection.connected_at)],
     ['Authentication', connection.auth_mechanism],

@@ -16,10 +16,7 @@ export interface Link extends Partial<Record<Detail | `${Side}_${'uri' | 'queue'
   /** A static shovel has none. */
   readonly vhost?: string;
   readonly node: string;
-  /** Shovels have `state`, and federation links have `status`. */
-  readonly state?: string;
-  readonly status?: string;
-  readonly blocked_status: string;
+  readonly task_state: string;
   readonly forwarded: number;
   readonly pending: number;
   readonly failures?: number;

@@ -8,14 +8,13 @@ import { Form } from '../../components/form.tsx';
 import { Empty, Loaded, Page } from '../../components/page.tsx';
 import { PagedTable } from '../../components/paged-table.tsx';
 import type { Column } from '../../components/table.tsx';
-import { Badge, Count, Name, Pairs, type Tone } from '../../components/text.tsx';
+import { Badge, Count, Name, Pairs } from '../../components/text.tsx';
+import { StateBadge } from '../../findings/state-badge.tsx';
 import { formatCount, formatDuration, formatTime, plural } from '../../format.ts';
 import { inVhost, selectedVhost, vhostNames } from '../../state/preferences.ts';
 import { hasTag } from '../../state/user.ts';
 import { actionsColumn } from '../admin/parts.tsx';
 import { type Link, type LinkKind, parameterOf } from './kinds.tsx';
-
-const TONES: Readonly<Record<string, Tone>> = { terminated: 'bad', error: 'bad', paused: 'warn', blocked: 'warn' };
 
 const VHOST: Column<Link> = {
   title: 'Virtual host',
@@ -23,14 +22,7 @@ const VHOST: Column<Link> = {
   cell: ({ vhost }) => (vhost ? <Name text={vhost} /> : <Badge>static</Badge>),
 };
 const FIGURES: readonly Column<Link>[] = [
-  {
-    title: 'State',
-    cell: (link) => (
-      <Badge tone={TONES[stateOf(link)] ?? null} title={link.node}>
-        {stateOf(link)}
-      </Badge>
-    ),
-  },
+  { title: 'State', cell: ({ task_state, node }) => <StateBadge state={task_state} title={node} /> },
   { title: 'Forwarded', isNumber: true, priority: 2, cell: ({ forwarded }) => <Count value={forwarded} /> },
   { title: 'Unconfirmed', isNumber: true, priority: 2, cell: unconfirmedOf },
   { title: 'Failures', isNumber: true, priority: 3, cell: ({ failures = 0 }) => <Count value={failures} /> },
@@ -73,7 +65,7 @@ export function LinksTable({
 }) {
   const nameOf = (link: Link) => link.name ?? `${link.queue ?? link.exchange} from ${link.upstream}`;
   const action = (link: Link) =>
-    stateOf(link) === 'paused' ? (
+    link.task_state === 'failed' && link.last_error?.startsWith('paused:') ? (
       <DialogButton kind="quiet" text="Resume" label={`Resume ${nameOf(link)}`} title={`Resume this ${kind.noun}?`}>
         <ResumeForm target={path`parameters/${kind.component}/${link.vhost ?? ''}/${parameterOf(link)}`} />
       </DialogButton>
@@ -142,14 +134,8 @@ function ResumeForm({ target }: { readonly target: string }) {
   );
 }
 
-function stateOf({ state, status, blocked_status, last_error }: Link): string {
-  const given = state ?? status ?? '';
-  if (given === 'running') return blocked_status;
-  return last_error?.startsWith('paused:') ? 'paused' : given;
-}
-
-function isRunning(link: Link): boolean {
-  return stateOf(link) === 'running';
+function isRunning({ task_state }: Link): boolean {
+  return task_state === 'running';
 }
 
 function summaryOf({ linkNoun }: LinkKind, links: readonly Link[]): string {

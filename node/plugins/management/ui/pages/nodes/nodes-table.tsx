@@ -1,11 +1,13 @@
 /** The members of the cluster with their state and resources. Needs the tag `monitoring`. */
 
+import type { StateName } from '../../../../../admin/states.ts';
 import { href } from '../../address.ts';
 import { useApi } from '../../api/use-api.ts';
 import { Loaded } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
-import { Badge, Count, Meter, Name } from '../../components/text.tsx';
-import { formatBytes, formatDuration, plural } from '../../format.ts';
+import { Count, Meter, Name } from '../../components/text.tsx';
+import { StateBadge } from '../../findings/state-badge.tsx';
+import { formatBytes, formatDuration } from '../../format.ts';
 import { hasTag } from '../../state/user.ts';
 import type { ClusterNode, Replication } from './types.ts';
 import './nodes.css';
@@ -67,15 +69,18 @@ export function NodeLink({ name }: { readonly name: string }) {
   return <Name text={name} href={hasTag('monitoring') ? href`nodes/${name}` : null} />;
 }
 
-/** Shows the most serious state. */
-export function NodeState({ node, replication }: Member) {
-  if (!node.running) return <Badge tone="bad">down</Badge>;
-  if (node.uptime === undefined) return <Badge tone="warn">no statistics</Badge>;
-  if (node.mem_alarm) return <Badge tone="bad">memory alarm</Badge>;
-  if (node.disk_free_alarm) return <Badge tone="bad">disk alarm</Badge>;
-  if (node.being_drained) return <Badge tone="warn">in maintenance</Badge>;
-  if (replication?.out_of_sync) return <Badge tone="warn">{plural(replication.out_of_sync, 'replica')} behind</Badge>;
-  return <span class="dim">running</span>;
+export function NodeState(member: Member) {
+  return <StateBadge state={stateOf(member)} />;
+}
+
+/** Returns the most serious state. */
+function stateOf({ node, replication }: Member): StateName {
+  if (!node.running) return 'down';
+  if (node.uptime === undefined) return 'no answer';
+  if (node.mem_alarm) return 'memory alarm';
+  if (node.disk_free_alarm) return 'disk alarm';
+  if (node.being_drained) return 'drained';
+  return replication?.out_of_sync ? 'not in sync' : 'running';
 }
 
 export function MemoryMeter({ node: { mem_used, mem_limit = 0, mem_alarm } }: Pick<Member, 'node'>) {

@@ -1,22 +1,17 @@
 /** Words and links that describe a queue, in the list and on its page. */
 import { href } from '../../address.ts';
-import { Badge, Name } from '../../components/text.tsx';
+import { Name } from '../../components/text.tsx';
+import { StateBadge } from '../../findings/state-badge.tsx';
 import { hasTag } from '../../state/user.ts';
 import type { Queue, RateName } from './types.ts';
 
-/** `no consumers` is not listed, because it is normal for a queue that collects dead letters. */
-const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck'];
-
 /** Returns the state of a queue. A leader of an older release reports no condition. */
-export function stateOf({ condition, state }: Queue): { word: string; tone: 'bad' | 'warn' | undefined } {
-  const word = condition ?? state;
-  if (word === 'running') return { word, tone: undefined };
-  return { word, tone: SERIOUS.includes(word) ? 'bad' : 'warn' };
+export function stateOf({ condition, state }: Queue): string {
+  return condition ?? state;
 }
 
 export function QueueState({ queue }: { readonly queue: Queue }) {
-  const { word, tone } = stateOf(queue);
-  return tone === undefined ? <span class="dim">{word}</span> : <Badge tone={tone}>{word}</Badge>;
+  return <StateBadge state={stateOf(queue)} />;
 }
 
 export function flagsOf({ durable, auto_delete, exclusive }: Queue): string[] {

@@ -5,6 +5,7 @@
  * consumers meet in one box whose edge has their rate.
  */
 
+import { shown } from '../../../../../admin/states.ts';
 import { href } from '../../address.ts';
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
@@ -38,7 +39,7 @@ const QUEUE = 'queue';
 export function MessageFlow({ queue }: { readonly queue: QueueDetails }) {
   const bindings = useApi<Binding[]>(path`queues/${queue.vhost}/${queue.name}/bindings?columns=source,routing_key`);
   const parts = [sources(queue, bindings.data ?? []), consumers(queue), useDeadLetters(queue)];
-  const { word, tone } = stateOf(queue);
+  const { name: word, tone } = shown(stateOf(queue));
   const note =
     queue.messages_ready === undefined
       ? word
@@ -48,7 +49,7 @@ export function MessageFlow({ queue }: { readonly queue: QueueDetails }) {
     column: 0,
     title: queue.name,
     note,
-    tone,
+    tone: tone ?? undefined,
     inflow: rateText(queue, 'publish'),
     isCurrent: true,
   };

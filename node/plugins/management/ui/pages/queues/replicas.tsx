@@ -1,5 +1,6 @@
 /** The replicas of a queue on their nodes, with the actions for mirrors and for the members of other types. */
 import { useSignal } from '@preact/signals';
+import { shown } from '../../../../../admin/states.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { ActionButton } from '../../components/buttons.tsx';
@@ -70,7 +71,7 @@ function describe({ leader, running, in_sync, progress }: Replica, queue: QueueD
   if (leader) return { note: replicasOf(queue).length === 1 ? 'the only copy' : 'leader' };
   if (in_sync) return { note: 'in sync' };
   return {
-    note: progress && !queue.sync_stopped ? `synchronising, ${formatShare(progress)}` : 'not in sync',
+    note: shown('unsynchronised').name + (progress && !queue.sync_stopped ? `, ${formatShare(progress)}` : ''),
     tone: 'warn',
   };
 }

@@ -3,25 +3,17 @@ import { path } from '../../api/client.ts';
 import { List } from '../../components/list.tsx';
 import { Empty, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
-import { Badge, Name, Pairs } from '../../components/text.tsx';
+import { Name, Pairs } from '../../components/text.tsx';
+import { StateBadge } from '../../findings/state-badge.tsx';
 import { formatCount, formatTime } from '../../format.ts';
 import { inVhost, selectedVhost, vhostNames, vhostOption } from '../../state/preferences.ts';
 import { NameLink } from '../exchanges/names.tsx';
-
-const TONES = {
-  unassigned: 'bad',
-  waiting: 'warn',
-  starting: null,
-  running: null,
-  blocked: 'warn',
-  failed: 'bad',
-} as const;
 
 interface Task {
   readonly vhost: string;
   readonly name: string;
   readonly kind: string;
-  readonly state: keyof typeof TONES;
+  readonly state: string;
   readonly node: string | null;
   readonly counters?: Readonly<Record<string, number>>;
   readonly gauges?: Readonly<Record<string, number>>;
@@ -39,7 +31,7 @@ const COLUMNS: readonly Column<Task>[] = [
   { title: 'Name', sort: 'name', fields: ['vhost', 'name', 'kind'], cell: nameOf },
   VHOST,
   { title: 'Kind', sort: 'kind', priority: 2, cell: ({ kind }) => kind },
-  { title: 'State', sort: 'state', cell: ({ state }) => <Badge tone={TONES[state]}>{state}</Badge> },
+  { title: 'State', sort: 'state', cell: ({ state }) => <StateBadge state={state} /> },
   { title: 'Node', sort: 'node', priority: 3, cell: ({ node }) => node && <Name text={node} /> },
   { title: 'Counters', fields: ['counters', 'gauges'], priority: 2, cell: figuresOf },
   {
