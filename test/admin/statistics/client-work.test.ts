@@ -53,7 +53,8 @@ test('queues, exchanges, channels, connections, vhosts and the cluster count wha
 
   const totals = await statistics.totals(null, null);
   assert.deepEqual(totals.objectTotals, { connections: 1, channels: 1, exchanges: 7, queues: 1, consumers: 0 });
-  assert.deepEqual(valuesOf(totals.queueTotals), { messages: 7, messages_ready: 6, messages_unacknowledged: 1 });
+  const lengths = { messages: 7, messages_ready: 6, messages_unacknowledged: 1, messages_in_streams: 0 };
+  assert.deepEqual(valuesOf(totals.queueTotals), lengths);
   assert.equal(totals.churnRates['queue_created']?.value, 1);
 
   await connection.close();
