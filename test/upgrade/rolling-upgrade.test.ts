@@ -27,14 +27,16 @@ test('a held upgrade is rolled back, repeated and enabled: every queue serves, a
   const { nodes, restart, finish } = await underLoad(context, PREVIOUS_RELEASE);
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
-  const enable = () => first.control('enable_feature_flag', 'all');
+  // The answer depends on the links of the node, which may come up after it serves.
+  const enable = (node: UpgradedNode, expected: RegExp) =>
+    eventually(true, async () => expected.test(await node.control('enable_feature_flag', 'all').catch(String)));
   const format = formatOf(first);
 
   // The last node holds the cluster alone. It is not the controller, because it has just been restarted.
   for (const node of nodes) await restart(node, () => node.start(null, node === last ? HOLD : {}));
   await first.control('pre_stop');
   await restart(first, async () => {
-    await assert.rejects(second.control('enable_feature_flag', 'all'), /warren1@localhost is down/);
+    await enable(second, /warren1@localhost is down/);
     rmSync(first.dataDir, { recursive: true });
     await first.start(null);
   });
@@ -44,9 +46,9 @@ test('a held upgrade is rolled back, repeated and enabled: every queue serves, a
 
   for (const node of nodes) {
     await restart(node, () => node.start(null, HOLD));
-    if (node !== last) await assert.rejects(enable(), /warren3@localhost runs Warren 0\./);
+    if (node !== last) await enable(first, /warren3@localhost runs Warren 0\./);
   }
-  await enable();
+  await enable(first, /^$/);
   await eventually([FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL], async () => nodes.map(formatOf));
   await finish();
   await last.stop();
