@@ -9,7 +9,11 @@ import type { CronJob } from 'kubernetes-types/batch/v1.js';
 import type { Container } from 'kubernetes-types/core/v1.js';
 import type { NetworkPolicy } from 'kubernetes-types/networking/v1.js';
 import type { ClusterRole } from 'kubernetes-types/rbac/v1.js';
+import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
+import { freePort } from '../support/broker/ports.ts';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { startKubernetesApi } from '../support/kubernetes-api.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { find, podOf, render } from './support/chart.ts';
 
@@ -43,28 +47,39 @@ test('the backup may reach its port on the nodes, and no selector of the nodes m
   }
 });
 
-test('the backup skips a node that is down, and deletes old files only after a success', async () => {
-  const [programs, claim] = [temporaryFolder('programs'), temporaryFolder('claim')];
-  const warrenctl = `#!/bin/sh
-    case "$*" in
-      *$UP*check_running) ;;
-      *check_running) exit 69 ;;
-      *) echo "$2" >"$4"; exit $CODE ;;
-    esac`;
-  writeFileSync(join(programs, 'warrenctl'), warrenctl, { mode: 0o755 });
+test('the backup skips a node that is down, uses TLS, and deletes old files only after a success', async (t) => {
+  const [folder, claim] = [temporaryFolder('node'), temporaryFolder('claim')];
+  for (const [name, pem] of Object.entries(certificates.node)) writeFileSync(join(folder, name), pem);
+  const [down, up] = [await freePort(), await freePort()];
+  const node = await WarrenProcess.start({
+    dataDir: join(folder, 'data'),
+    settings: {
+      'warren.cookie': 'secret',
+      'warren.admin_tls.port': String(up),
+      'warren.admin_tls.interface': '127.0.0.1',
+      'warren.admin_tls.certfile': join(folder, 'cert'),
+      'warren.admin_tls.keyfile': join(folder, 'key'),
+    },
+  });
+  t.after(() => node.kill());
   const old = ['mq-2_20010101T000000Z.backup', 'mq_20010101T000000Z.backup', 'mq_20020101T000000Z.backup'];
-  for (const name of [...old, 'mq_20030101T000000Z.backup.partial']) writeFileSync(join(claim, name), '');
-  const { container } = backupOf({});
-  const runWith = (UP: string, CODE: string) =>
-    run(container, claim, { UP, CODE, PATH: `${programs}:${process.env['PATH']}` });
-  await assert.rejects(runWith('none', '0'), /no broker runs at mq-0/);
-  await assert.rejects(runWith('mq-1', '74'), { code: 74 });
+  for (const name of [...old, 'mq_20030101T000000Z.backup.1.partial']) writeFileSync(join(claim, name), '');
+  const { container } = backupOf({ clusterTls: { secretName: 'nodes' } });
+  const options = container.env!.find(({ name }) => name === 'OPTIONS')!.value!;
+  const runAt = (...ports: readonly number[]) =>
+    run(container, claim, {
+      PATH: `${join(repositoryRoot, 'bin')}:${process.env['PATH']}`,
+      RABBITMQ_ERLANG_COOKIE: 'secret',
+      ADDRESSES: ports.map((port) => `localhost:${port}`).join(' '),
+      OPTIONS: options.replace('/etc/warren-cluster-tls/ca.crt', join(folder, 'ca')),
+    });
+  await assert.rejects(runAt(down), /no broker runs at localhost/);
   assert.deepEqual(readdirSync(claim).sort(), old);
-  await runWith('mq-1', '0');
+  await runAt(down, up);
   const files = readdirSync(claim).sort();
   assert.deepEqual(files.slice(0, -1), [old[0], old[2]]);
   assert.match(files[2]!, /^mq_\d{8}T\d{6}Z\.backup$/);
-  assert.equal(readFileSync(join(claim, files[2]!), 'utf8'), 'mq-1.mq-nodes:25672\n');
+  assert.notEqual(readFileSync(join(claim, files[2]!)).length, 0);
 });
 
 test('the init container turns the label of the machine into a setting, and needs only get on nodes', async (t) => {

@@ -1,15 +1,11 @@
 # Writes a backup into the working directory, through the first of ADDRESSES whose broker runs. Keeps the newest KEEP
-# backups of the release NAME. A failure deletes no complete backup.
+# backups of the release NAME. warrenctl uses a name that ends in .partial until the file is complete and synced.
 umask 027
-rm -f "$NAME"_*.partial*
+rm -f "$NAME"_*.partial
 for address in $ADDRESSES; do
   warrenctl --address "$address" ${OPTIONS:-} -t 10 check_running || continue
   file=${NAME}_$(date -u +%Y%m%dT%H%M%SZ).backup
-  trap 'rm -f "$file".partial*' EXIT
-  warrenctl --address "$address" ${OPTIONS:-} backup "$file.partial"
-  sync "$file.partial"
-  mv "$file.partial" "$file"
-  sync .
+  warrenctl --address "$address" ${OPTIONS:-} backup "$file"
   ls -r "$NAME"_????????T??????Z.backup | tail -n +$((KEEP + 1)) | xargs rm -f
   echo "wrote $file"
   exit 0
