@@ -7,11 +7,13 @@
  *
  * Attempts without an answer (no majority yet, leader lost) are repeated without a limit. Only a refusal ends
  * the start.
+ *
+ * The node's tags enter the log only with the feature `node_zones`. If that is enabled later, they follow then.
  */
 import type { Command, CommandReply } from '../metadata/commands.ts';
-import type { NodeDefinition } from '../metadata/definitions.ts';
+import type { NodeDefinition, NodeTags } from '../metadata/definitions.ts';
 import { type DiskStart, startsToKeep } from '../metadata/disk-starts.ts';
-import { canBeHeld, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, featureLevelOf } from '../metadata/features.ts';
+import { canBeHeld, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, featureLevelOf, hasFeature } from '../metadata/features.ts';
 import { CLUSTER_KEY } from '../metadata/keys.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataUnavailable } from '../metadata-client.ts';
@@ -55,6 +57,8 @@ export class Registration {
   /** Whether an attempt to register had no answer, and may have been applied. */
   private mayBeRegistered = false;
   private isStartSaved = false;
+  /** The tags that an attempt to register has left out, until they are in the log. */
+  private dueTags: NodeTags | null = null;
 
   /**
    * @param portOf returns the port at which other nodes reach this one, or 0 if there is none. It is called at the time
@@ -111,6 +115,7 @@ export class Registration {
 
   tick(): void {
     if (this.retryTicks > 0 && --this.retryTicks === 0) this.proceed();
+    this.sendTags();
   }
 
   end(error: Error): void {
@@ -144,7 +149,10 @@ export class Registration {
 
   private register(): void {
     const port = this.portOf();
-    const node = port === 0 ? this.node : { ...this.node, port };
+    const { tags = null, ...untagged } = this.node;
+    const hasZones = hasFeature(this.state, 'node_zones');
+    if (!hasZones) this.dueTags = tags;
+    const node = { ...(hasZones ? this.node : untagged), ...(port === 0 ? {} : { port }) };
     const { all } = this.starts;
     const starts = all.length === 0 ? {} : { starts: all };
     const command: Command = { type: 'register-node', node, ...starts, featureLevel: this.featureLevel };
@@ -158,6 +166,17 @@ export class Registration {
     if (this.portOf() !== 0 && this.state.size('nodes') === 0) return FIRST_FEATURE_LEVEL;
     const isHeld = this.holdsFeatures && canBeHeld(this.state);
     return isHeld ? Math.min(featureLevelOf(this.state), FEATURE_LEVEL) : FEATURE_LEVEL;
+  }
+
+  private sendTags(): void {
+    const { dueTags: tags, node } = this;
+    if (tags === null || this.isWaiting || this.retryTicks > 0 || !hasFeature(this.state, 'node_zones')) return;
+    this.dueTags = null;
+    const reject = (): void => {
+      this.dueTags = tags;
+      this.retryTicks = RETRY_TICKS;
+    };
+    this.submit({ type: 'tag-node', nodeId: node.nodeId, incarnation: node.incarnation, tags }, { resolve() {}, reject });
   }
 
   private ask(command: Command, then: () => void): void {

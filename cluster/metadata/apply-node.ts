@@ -75,11 +75,11 @@ function whyNotRegistered(
 }
 
 function rowOf(node: RegisterNode['node'], before: NodeDefinition | null, joinedAt: number): NodeDefinition {
-  const { nodeId, name, kind, incarnation, version, startToken, port, drain } = node;
+  const { nodeId, name, kind, incarnation, version, startToken, port, tags, drain } = node;
   // A node that returns only to leave the cluster keeps its place in the order of leaving nodes.
   const given = drain === undefined ? {} : { drain: before?.drain ?? drain };
   const shown = { ...(startToken === undefined ? {} : { startToken }), ...(port === undefined ? {} : { port }) };
-  const row = { nodeId, name, kind, incarnation, version, ...shown, ...given };
+  const row = { nodeId, name, kind, incarnation, version, ...shown, ...(tags === undefined ? {} : { tags }), ...given };
   return joinedAt === 0 ? row : { ...row, joinedAt };
 }
 
@@ -167,6 +167,17 @@ export function reviveNode(state: MetadataState, nodeId: string, incarnation: nu
   if (node.incarnation !== incarnation) return otherLife(node, incarnation);
   const { drain, ...row } = node;
   if (drain !== undefined) state.put('nodes', row);
+  return { type: 'ok' };
+}
+
+export function tagNode(
+  state: MetadataState,
+  { nodeId, incarnation, tags }: Extract<Command, { type: 'tag-node' }>,
+): CommandReply {
+  const node = state.get('nodes', nodeId);
+  if (node === null) return unknownNode(nodeId);
+  if (node.incarnation !== incarnation) return otherLife(node, incarnation);
+  state.put('nodes', { ...node, tags });
   return { type: 'ok' };
 }
 

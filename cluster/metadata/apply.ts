@@ -21,6 +21,7 @@ import {
   registerNode,
   removeNode,
   reviveNode,
+  tagNode,
 } from './apply-node.ts';
 import { deleteParameter, deletePolicy, putParameter, putPolicy } from './apply-policy.ts';
 import { declareQueue, deleteQueue, endConnection } from './apply-queue.ts';
@@ -157,6 +158,8 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
       return nodeUp(state, command.nodeId, command.incarnation);
     case 'revive-node':
       return reviveNode(state, command.nodeId, command.incarnation);
+    case 'tag-node':
+      return tagNode(state, command);
     case 'drain-node':
       return drainNode(state, command, index);
     case 'remove-node':

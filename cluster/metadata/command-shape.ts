@@ -19,6 +19,7 @@ type Kind =
   | 'flag?'
   | 'texts'
   | 'texts?'
+  | 'tags?'
   | 'table'
   | 'object'
   | 'any'
@@ -50,6 +51,7 @@ const NODE: Shape = {
     version: 'text',
     startToken: 'text?',
     port: 'int?',
+    tags: 'tags?',
     drain: { fields: { since: 'int', isLeaving: 'flag' }, isOptional: true },
   },
 };
@@ -176,6 +178,7 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
   ['node-up', { nodeId: 'text', incarnation: 'int' }],
   ['end-life', { nodeId: 'text', incarnation: 'int' }],
   ['revive-node', { nodeId: 'text', incarnation: 'int' }],
+  ['tag-node', { nodeId: 'text', incarnation: 'int', tags: 'tags?' }],
   ['drain-node', { nodeId: 'text', incarnation: 'int', isLeaving: 'flag' }],
   ['remove-node', { nodeId: 'text', isReplaced: 'flag?' }],
   ['put-vhost', { vhost: VHOST, mode: PUT_MODE }],
@@ -355,6 +358,8 @@ function isOfKind(value: unknown, kind: Exclude<Kind, Shape | 'commands'>, depth
       return value === undefined || isOfKind(value, 'texts', depth);
     case 'texts':
       return Array.isArray(value) && value.every((item) => typeof item === 'string');
+    case 'tags?':
+      return value === undefined || (isObject(value) && isOfKind(Object.values(value), 'texts', depth));
     case 'table':
       return isFieldTable(value, depth);
     case 'object':

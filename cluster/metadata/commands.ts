@@ -11,6 +11,7 @@ import type {
   ExchangeDefinition,
   MqttSessionRecord,
   NodeDefinition,
+  NodeTags,
   ParameterDefinition,
   PermissionDefinition,
   PolicyDefinition,
@@ -150,6 +151,8 @@ export type Command =
   | { readonly type: 'end-life'; readonly nodeId: string; readonly incarnation: number }
   /** Sent by a node whose maintenance mode ends: undoes `drain-node`. Needs the feature `revived_nodes`. */
   | { readonly type: 'revive-node'; readonly nodeId: string; readonly incarnation: number }
+  /** Sent by a node that has registered before the feature `node_zones` was enabled, and so without its tags. */
+  | { readonly type: 'tag-node'; readonly nodeId: string; readonly incarnation: number; readonly tags: NodeTags }
   /** Sent by a node before it stops or leaves the cluster: it leads no new queues, see `NodeDrain`. */
   | {
       readonly type: 'drain-node';

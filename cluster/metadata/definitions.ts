@@ -237,6 +237,9 @@ export interface NodeDrain {
   readonly isLeaving: boolean;
 }
 
+/** The settings `node_tags.*` of a node, by the name of the tag. */
+export type NodeTags = Readonly<Record<string, string>>;
+
 /** Key: node id. */
 export interface NodeDefinition {
   /** Random, permanent id of the data directory. */
@@ -251,6 +254,8 @@ export interface NodeDefinition {
   readonly startToken?: string;
   /** Port for connections of other nodes, on the host in `name`. Absent if there is none. */
   readonly port?: number;
+  /** Absent if there are none, and in the metadata without the feature `node_zones`. */
+  readonly tags?: NodeTags;
   /** False while the cluster considers the node dead. Set by apply. Absent: alive. */
   readonly isUp?: boolean;
   /**

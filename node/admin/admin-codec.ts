@@ -85,6 +85,11 @@ export function textsOf(fields: Fields, name: string): readonly string[] {
   return Array.isArray(value) ? value.filter((item) => typeof item === 'string') : [];
 }
 
+export function mapOf(fields: Fields, name: string): Fields {
+  const value = fields[name];
+  return typeof value === 'object' ? { ...value } : {};
+}
+
 export function messagesOf(fields: Fields, name: string): readonly Fields[] {
   const value = fields[name];
   return Array.isArray(value) ? value.filter((item) => typeof item === 'object' && item !== null) : [];

@@ -86,6 +86,7 @@ export async function joinAgreement(parts: AgreementParts, stops: Stops) {
 async function openAgreement(parts: AgreementParts): Promise<Agreement> {
   const { options, stores, turn, time, name, founding, warnings } = parts;
   const { config, log } = options;
+  const { nodeTags } = config.values;
   const node: NodeDefinition = {
     nodeId: stores.nodeId,
     name,
@@ -93,6 +94,7 @@ async function openAgreement(parts: AgreementParts): Promise<Agreement> {
     incarnation: stores.incarnation,
     version: warrenVersion,
     startToken: randomBytes(16).toString('hex'),
+    ...(Object.keys(nodeTags).length === 0 ? {} : { tags: nodeTags }),
   };
   const settings = clusterSettingsOf(config.values, name, stores.cluster);
   if (settings !== null) {

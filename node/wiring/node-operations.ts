@@ -199,5 +199,6 @@ function statusOf(parts: NodeParts): NodeStatus {
     listeners: parts.peers === null ? frontEnds.status() : [parts.peers.listener(), ...frontEnds.status()],
     clusterName: metadata.view.get('cluster', 'cluster')?.name ?? '',
     isDrained: metadata.view.get('nodes', nodeId)?.drain !== undefined,
+    tags: parts.config.values.nodeTags,
   };
 }

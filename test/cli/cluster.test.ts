@@ -29,6 +29,10 @@ Running Nodes
 rabbit@fake
 rabbit@mute
 
+Node Tags
+
+Node: rabbit@fake, az: east
+
 Versions
 
 rabbit@fake: RabbitMQ 3.13.7 (Warren 0.1.0) on Node
@@ -79,6 +83,7 @@ test("cluster_status for machines has rabbitmqctl's keys", async () => {
       'rabbit@fake': [{ interface: '[::]', node: 'rabbit@fake', port: 5672, protocol: 'amqp', purpose: 'AMQP 0-9-1' }],
     },
     maintenance_status: { 'rabbit@fake': 'not under maintenance', 'rabbit@mute': 'under maintenance' },
+    node_tags: { 'rabbit@fake': { az: 'east' } },
     partitions: {},
     ram_nodes: ['rabbit@mute'],
     running_nodes: ['rabbit@fake', 'rabbit@mute'],

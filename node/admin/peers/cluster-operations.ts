@@ -5,7 +5,7 @@
  * Source: rabbitmqctl cluster_status, await_online_nodes, forget_cluster_node.
  */
 import type { SentCounts } from '../../../cluster/drivers/peer/outbox.ts';
-import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { NodeDefinition, NodeTags } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { NodeFault } from '../../alarms/warnings.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -48,6 +48,7 @@ export interface MemberReport {
   readonly warnings: readonly string[];
   readonly faults: readonly NodeFault[];
   readonly listeners: readonly ListenerStatus[];
+  readonly tags: NodeTags;
 }
 
 export interface MemberStatus {
@@ -161,7 +162,7 @@ function runningText(name: string): string {
 
 /** Parses the answer of another node, which is its `NodeStatus`. */
 function reportOf(answer: Report): MemberReport {
-  const { rabbitmqVersion, warrenVersion, runtime, alarms, warnings, faults, listeners } = answer;
+  const { rabbitmqVersion, warrenVersion, runtime, alarms, warnings, faults, listeners, tags = {} } = answer;
   return {
     rabbitmqVersion: String(rabbitmqVersion),
     warrenVersion: String(warrenVersion),
@@ -170,5 +171,6 @@ function reportOf(answer: Report): MemberReport {
     warnings: Array.isArray(warnings) ? warnings.map(String) : [], // an earlier release sends none
     faults: Array.isArray(faults) ? (faults as readonly NodeFault[]) : [],
     listeners: Array.isArray(listeners) ? (listeners as readonly ListenerStatus[]) : [],
+    tags: tags as NodeTags,
   };
 }

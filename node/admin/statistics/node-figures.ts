@@ -87,6 +87,7 @@ export class NodeFigures implements AnsweringFigures {
       applications: [{ name: 'warren', description: 'Warren', version: status.warrenVersion }],
       log_files: status.logFiles,
       db_dir: status.dataDirectory,
+      node_tags: status.tags,
       config_files: status.configFiles,
     };
   }

@@ -5,7 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { votersMissingText } from '../../../cluster/drivers/missing-voters.ts';
-import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, mapOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
@@ -176,6 +176,7 @@ function clusterJson(
       })),
     ),
     maintenance_status: Object.fromEntries(running.map((member) => [member.name, maintenanceOf(member)])),
+    node_tags: byName((_member, report) => mapOf(report, 'tags')),
     partitions: {},
     ram_nodes: namesOf(members.filter(({ isRam }) => isRam)),
     running_nodes: namesOf(running),
@@ -208,11 +209,15 @@ function clusterText(
         `Node: ${name}, interface: ${textOf(listener, 'interface')}, port: ${numberOf(listener, 'port')}, protocol: ${textOf(listener, 'protocol')}, purpose: ${textOf(listener, 'purpose')}`,
     ),
   );
+  const tags = members.flatMap(({ name, report }) =>
+    Object.entries(mapOf(report ?? {}, 'tags')).map(([tag, value]) => `Node: ${name}, ${tag}: ${value}`),
+  );
   const sections: readonly (readonly [string, readonly string[]])[] = [
     ['Basics', [`Cluster name: ${clusterName}`]],
     ['Disk Nodes', namesOf(members.filter(({ isRam }) => !isRam))],
     ...(ram.length === 0 ? [] : [['RAM Nodes', ram] as const]),
     ['Running Nodes', namesOf(running)],
+    ...(tags.length === 0 ? [] : [['Node Tags', tags] as const]),
     ['Versions', versions],
     ['Maintenance status', running.map((member) => `Node: ${member.name}, status: ${maintenanceOf(member)}`)],
     ['Alarms', alarmLines(members)],

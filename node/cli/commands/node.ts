@@ -1,6 +1,6 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, mapOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { bold } from '../formatters.ts';
 import { sizeFormat } from './command-parts.ts';
@@ -101,6 +101,7 @@ function statusJson(status: Fields): Record<string, unknown> {
     log_files: textsOf(status, 'logFiles'),
     alarms: textsOf(status, 'alarms'),
     warnings: textsOf(status, 'warnings'),
+    tags: mapOf(status, 'tags'),
     memory: {
       strategy: 'rss',
       total: { rss: numberOf(status, 'memoryUsedBytes'), heap: numberOf(status, 'heapUsedBytes') },
@@ -142,6 +143,7 @@ function statusText(status: Fields, { options, world: { isTerminal } }: CommandC
   const plugins = textsOf(status, 'plugins').map((name) => ` * ${name}`);
   const alarms = textsOf(status, 'alarms');
   const warnings = textsOf(status, 'warnings');
+  const tags = Object.entries(mapOf(status, 'tags')).map(([name, value]) => `${name}: ${value}`);
   const listeners = messagesOf(status, 'listeners').map(listenerLine);
   const sections: readonly (readonly [string, readonly string[]])[] = [
     [
@@ -164,6 +166,7 @@ function statusText(status: Fields, { options, world: { isTerminal } }: CommandC
     ['Log file(s)', textsOf(status, 'logFiles').map((file) => ` * ${file}`)],
     ['Alarms', alarms.length === 0 ? ['(none)'] : alarms],
     ['Warnings', warnings.length === 0 ? ['(none)'] : warnings],
+    ...(tags.length === 0 ? [] : [['Tags', tags] as const]),
     [
       'Memory',
       [

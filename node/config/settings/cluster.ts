@@ -3,6 +3,7 @@
  * Erlang's own flags for these matters.
  */
 import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
+import type { NodeTags } from '../../../cluster/metadata/definitions.ts';
 import { family, scalar } from '../setting.ts';
 import { boolean, filledText, integer, oneOf, port, type ValueType } from '../values.ts';
 import { kubernetesSettings } from './kubernetes.ts';
@@ -92,6 +93,17 @@ export const clusterSettings = {
     type: leaderLocator,
     default: 'client-local' as const,
     doc: 'Node that leads a new queue, if neither a policy nor an argument of the queue chooses one. `client-local`: the node to which the declaring client is connected. All other values: the node that leads the fewest queues.',
+  }),
+  nodeTags: family<NodeTags>({
+    key: 'node_tags.*',
+    prefix: 'node_tags',
+    suffixes: null,
+    empty: {},
+    default: {},
+    defaultText: 'none',
+    expected: 'a tag and its value, as in node_tags.az = eu-west-1a',
+    doc: 'Tags of this node, one key per tag. `node_tags.az` names its [zone](../operating/replicated-queues.md#zones). Other tags are only shown.',
+    add: (tags, name, text) => (name !== '' ? { ...tags, [name]: text } : text === 'none' ? {} : null),
   }),
   clusterNodeTimeoutMs: scalar({
     key: 'cluster.node_timeout',

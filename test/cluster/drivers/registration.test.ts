@@ -6,8 +6,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registration } from '../../../cluster/drivers/registration.ts';
 import { apply } from '../../../cluster/metadata/apply.ts';
+import type { Command } from '../../../cluster/metadata/commands.ts';
+import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL, featureLevelOf } from '../../../cluster/metadata/features.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
+import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { node } from '../builders.ts';
 
 const FOUNDING = { clusterId: 'c', name: 'c', defaults: [] };
@@ -73,4 +76,35 @@ test('a node that holds the features starts although they are enabled during its
   const state = upgraded();
   register(state, 'b', 25_672, true, () => void apply(state, { type: 'raise-feature-level', level: FEATURE_LEVEL }, 3));
   assert.equal(state.size('nodes'), 2);
+});
+
+test('tags enter the log only with the feature node_zones, without a restart, and each start replaces them', () => {
+  const state = new MetadataState();
+  register(state, 'a', 25_672);
+  const log: Command[] = [];
+  let failuresLeft = 0;
+  const start = (changes: Partial<NodeDefinition>): Registration => {
+    const starts = { all: [], save: () => {} };
+    const registration = new Registration(node({ nodeId: 'b', ...changes }), () => 25_672, state, starts, (command, sink) => {
+      if (failuresLeft-- > 0) sink.reject(new MetadataUnavailable('no majority', false));
+      else sink.resolve(apply(state, command, 20 + log.push(command)).reply);
+    });
+    registration.begin(null, assert.ifError);
+    registration.onLeader('other', true);
+    return registration;
+  };
+  const tagsAfterTicks = (registration: Registration) => {
+    for (let i = 0; i < 20; i++) registration.tick();
+    return state.get('nodes', 'b')!.tags;
+  };
+  const first = start({ incarnation: 1, tags: { az: 'east' } });
+  assert.equal(tagsAfterTicks(first), undefined);
+  assert.doesNotMatch(JSON.stringify(log), /tag|east/);
+
+  apply(state, { type: 'raise-feature-level', level: FEATURE_LEVEL }, 21);
+  failuresLeft = 1;
+  assert.deepEqual(tagsAfterTicks(first), { az: 'east' });
+  assert.deepEqual(tagsAfterTicks(start({ incarnation: 2, tags: { az: 'west' } })), { az: 'west' });
+  assert.equal(tagsAfterTicks(start({ incarnation: 3 })), undefined);
+  assert.deepEqual(log.map(({ type }) => type), ['register-node', 'tag-node', 'register-node', 'register-node']);
 });

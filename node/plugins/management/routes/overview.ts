@@ -39,7 +39,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
   const { hasStatistics, hasQueueTotals } = shownStatistics(query, node);
   const vhosts = user.has('monitoring') ? null : await listedVhosts(request, operations);
   const [totals, status] = await Promise.all([statistics.totals(vhosts, historyOf(query)), cluster.status()]);
-  const { runtime, clusterName } = node.status();
+  const { runtime, clusterName, tags } = node.status();
   const general: JsonObject = {
     management_version: rabbitmqVersion,
     rates_mode: statistics.ratesMode,
@@ -55,6 +55,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
     warren_version: warrenVersion,
     rabbitmq_version: rabbitmqVersion,
     cluster_name: clusterName,
+    node_tags: tags,
     erlang_version: runtime,
     erlang_full_version: runtime,
     release_series_support_status: 'supported',

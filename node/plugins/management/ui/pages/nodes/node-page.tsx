@@ -144,9 +144,11 @@ function RunningNode({ node }: { readonly node: ClusterNode }) {
 }
 
 function detailFacts(node: ClusterNode): readonly Fact[] {
+  const tags = Object.entries(node.node_tags ?? {}).map(([name, value]) => `${name}: ${value}`);
   return [
     ['Version', node.applications?.[0]?.version],
     ['Type', node.type],
+    ['Tags', tags.length > 0 && tags.join(', ')],
     ['Uptime', formatDuration(node.uptime)],
     ['Process id', node.os_pid],
     ['Processors', node.processors],

@@ -20,6 +20,7 @@ export interface ClusterNode {
   readonly processors?: number;
   readonly os_pid?: string;
   readonly rates_mode?: string;
+  readonly node_tags?: Readonly<Record<string, string>>;
   readonly db_dir?: string;
   readonly config_files?: readonly string[];
   readonly enabled_plugins?: readonly string[];
