@@ -41,6 +41,7 @@ Starts a cluster on this machine. Ctrl-C stops it.
   --data-dir DIR     folder for the data of all nodes (default: ./cluster-data)
   --demo             adds the traffic of a shop and four problems; uses a temporary folder by default
   --set KEY=VALUE    a setting for every node; can be repeated
+  --zones A,B,...    the zone of each node (node_tags.az)
   --ready-file FILE  receives the names, process ids and ports of the nodes as JSON
   --program FILE     runs this program instead of bin/warren
   -h, --help         shows this text`;
@@ -75,6 +76,7 @@ function readOptions() {
     nodes: { type: 'string', default: '3' },
     'data-dir': { type: 'string' },
     set: { type: 'string', multiple: true, default: [] },
+    zones: { type: 'string' },
     'ready-file': { type: 'string' },
     program: { type: 'string', default: ownProgram },
     help: { type: 'boolean', short: 'h', default: false },
@@ -201,6 +203,7 @@ function start(node, plan, cookieFile, ports = {}) {
   const folder = folderOf(node.name);
   mkdirSync(folder, { recursive: true });
   rmSync(join(folder, 'ready.json'), { force: true });
+  const zone = values.zones?.split(',')[plan.findIndex(({ name }) => name === node.name)];
   const settings = [
     ...plan.map(({ name, peerPort }, i) => `cluster_formation.classic_config.nodes.${i + 1}=${name}:${peerPort}`),
     `cluster.port=${node.peerPort}`,
@@ -223,6 +226,7 @@ function start(node, plan, cookieFile, ports = {}) {
     'log.console.level=warning',
     // The demo has no spare node. The long timeout prevents a busy machine from looking like a second node failure.
     ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),
+    ...(zone ? [`node_tags.az=${zone}`] : []),
     ...values.set,
   ];
   const address = `127.0.0.1:${ports.amqp ?? 0}`;

@@ -69,6 +69,7 @@ export const nightlyTests = [
   'clustered/lost-volumes',
   'clustered/maintenance-mode',
   'clustered/membership',
+  'clustered/zones',
 
   // Clusters that lose nodes or data. Kept: clustered/replicated, streams and alarms, crash/damage, sim/lying-disks,
   // mqtt/exactly-once/kill, and the part `faults`.

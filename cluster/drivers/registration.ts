@@ -176,7 +176,10 @@ export class Registration {
       this.dueTags = tags;
       this.retryTicks = RETRY_TICKS;
     };
-    this.submit({ type: 'tag-node', nodeId: node.nodeId, incarnation: node.incarnation, tags }, { resolve() {}, reject });
+    this.submit(
+      { type: 'tag-node', nodeId: node.nodeId, incarnation: node.incarnation, tags },
+      { resolve() {}, reject },
+    );
   }
 
   private ask(command: Command, then: () => void): void {

@@ -87,10 +87,10 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   const { vhost, name, id } = command.queue;
   const queue = state.get('queues', rowKey(vhost, name));
   if (queue === null || queue.id !== id) return gone(command.queue);
-  const before = queue.replication ?? singleReplicaRecord(queue.leader);
+  const { move: planned = null, ...before } = queue.replication ?? singleReplicaRecord(queue.leader);
   if (before.version !== command.version)
     return refused(`version ${before.version} of the record, got ${command.version}`);
-  const { minInSync, promoteOnFailure, size = before.size } = command;
+  const { minInSync, promoteOnFailure, size = before.size, move = planned } = command;
   const unknown = command.replicas.find((nodeId) => state.get('nodes', nodeId) === null);
   const wrong =
     (unknown === undefined ? null : `${unknown} is no member of the cluster`) ??
@@ -117,6 +117,7 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
     minInSync,
     promoteOnFailure,
     ...(size === undefined ? {} : { size }),
+    ...(move === null ? {} : { move }),
   };
   // A minimum that rises because of new replicas does not stop the queue while they catch up (rule 11).
   const isRaised = minInSync > before.minInSync && added.length === 0;

@@ -214,6 +214,7 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
       minInSync: 'int',
       promoteOnFailure: PROMOTE_ON_FAILURE,
       size: 'int?',
+      move: { fields: { from: 'text', to: 'text' }, isNullable: true, isOptional: true },
     },
   ],
   ['move-leader', { queue: QUEUE_REF, epoch: 'int', version: 'int', to: 'text' }],

@@ -16,6 +16,7 @@ import type {
   PermissionDefinition,
   PolicyDefinition,
   QueueDefinition,
+  ReplicaMove,
   TopicPermissionDefinition,
   UserDefinition,
   VhostDefinition,
@@ -72,6 +73,8 @@ export interface SetReplicas {
   readonly promoteOnFailure: 'when-synced' | 'always';
   /** Number of replicas that the queue should have from now on. Absent: unchanged. */
   readonly size?: number;
+  /** The move to plan, or null to end the planned one. Absent: unchanged. */
+  readonly move?: ReplicaMove | null;
 }
 
 /** Moves the leadership to another member. */

@@ -80,6 +80,12 @@ export interface ReplicaDefinition {
   readonly assignment: number;
 }
 
+/** The planned replacement of the replica on one node by a new one on another node. */
+export interface ReplicaMove {
+  readonly from: string;
+  readonly to: string;
+}
+
 /** The replicated part of a queue's record. */
 export interface QueueReplication {
   /** Increased by each change of the queue's record, including elections (rule 10). */
@@ -104,6 +110,8 @@ export interface QueueReplication {
    * queue's arguments and policy decide.
    */
   readonly size?: number;
+  /** Planned by `rebalance`. It has begun when `to` is one of the replicas. Needs the feature `node_zones`. */
+  readonly move?: ReplicaMove;
   /** Number of disc members that `inSync` must reach before the leader commits again (rule 11). Absent: it has enough. */
   readonly neededCount?: number;
   /** Names of the nodes that have lost their replica with their disk, and are not in sync again. Absent: none. */

@@ -32,7 +32,7 @@ export function memberStep(
   const members = membersOf(queue);
   if (members.includes(nodeId) === isMember) return null;
   const { vhost, name, id, epoch, leader } = queue;
-  const { version, inSync, marked, promoteOnFailure } = queue.replication ?? singleReplicaRecord(leader);
+  const { version, inSync, marked, promoteOnFailure, move } = queue.replication ?? singleReplicaRecord(leader);
   const ref = { vhost, name, id };
   if (!isMember && leader === nodeId) {
     const able = (member: string): boolean => !marked.includes(member) && isAlive(nodeOf(nodes, member));
@@ -45,5 +45,6 @@ export function memberStep(
   // node.
   const size = Math.max(1, Math.min(wish.count, members.length) + (isMember ? 1 : -1));
   const minInSync = floorOf(wish, replicas, nodes);
-  return { type: 'set-replicas', queue: ref, version, replicas, minInSync, promoteOnFailure, size };
+  const step = { type: 'set-replicas', queue: ref, version, replicas, minInSync, promoteOnFailure, size } as const;
+  return move === undefined ? step : { ...step, move: null }; // the operator's choice ends a planned move
 }

@@ -8,14 +8,17 @@
  * A change never puts existing data at risk. New replicas are added first. Old ones are removed when all
  * wanted replicas on live nodes are in sync. The leader is never removed; the leadership is moved to a wanted
  * member first. Replicas on a node that leaves the cluster are moved in the same way, even if they are the
- * only ones.
+ * only ones. So is the replica that a planned move names (`replica-balance`).
+ *
+ * A new replica goes to the zone with the fewest replicas of its queue, and there to the node with the fewest replicas.
  *
  * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14.
  */
 import { findField } from '../../proto/amqp091/field-table.ts';
 import { singleReplicaRecord } from './apply-replication.ts';
 import type { MoveLeader, Placement, QueueRef, SetReplicas } from './commands.ts';
-import type { NodeDefinition, QueueDefinition } from './definitions.ts';
+import type { NodeDefinition, QueueDefinition, QueueReplication, ReplicaMove } from './definitions.ts';
+import { crowdOf } from './zones.ts';
 
 /** The replicas that a policy or the type of a queue asks for. */
 export interface ReplicationWish {
@@ -37,6 +40,8 @@ export interface PlacementNode extends NodeDefinition {
   readonly leaders: number;
   /** True if the node has been down for so long that its replicas are moved to other nodes. */
   readonly isLost: boolean;
+  /** `failing`: its disk is full or stalled. Absent: the node is healthy. */
+  readonly sickness?: 'slow' | 'failing';
 }
 
 export type LeaderLocator = 'client-local' | 'balanced';
@@ -151,7 +156,7 @@ export function placeQueue(
   const staying = nodes.filter((node) => !isLeaving(node));
   const named = wish.mode === 'nodes' ? namedNodes(wish, staying).filter(isAlive) : [];
   const first = named.length > 0 && !named.some((node) => node.nodeId === leader) ? named[0]!.nodeId : leader;
-  const replicas = wishedReplicas(wish, staying, first, [first]);
+  const replicas = wishedReplicas(wish, staying, first, []);
   return { replicas, minInSync: floorOf(wish, replicas, nodes), promoteOnFailure: wish.promoteOnFailure };
 }
 
@@ -159,11 +164,13 @@ export function placeQueue(
  * Returns the next command that brings `queue` closer to `wish`. Null if there is nothing to do, or if a
  * replica has to get in sync first.
  * @param wish null for a single replica
+ * @param mayBeginMove false while enough other queues are moving
  */
 export function nextStep(
   queue: QueueDefinition,
   wish: ReplicationWish | null,
   nodes: readonly PlacementNode[],
+  mayBeginMove = true,
 ): SetReplicas | MoveLeader | null {
   const isLeft = isLeaving(nodeOf(nodes, queue.leader));
   if (queue.replication === null && wish === null && !isLeft) return null;
@@ -171,34 +178,87 @@ export function nextStep(
   if (!isAlive(nodeOf(nodes, queue.leader))) return stepWithoutLeader(queue, wish);
   const record = queue.replication ?? singleReplicaRecord(queue.leader);
   const present = record.replicas.map((replica) => replica.nodeId);
-  const complete = present.filter((nodeId) => record.inSync.includes(nodeId));
-  const byWorth = [...complete, ...present.filter((nodeId) => !complete.includes(nodeId))];
-  const staying = nodes.filter((node) => !isLeaving(node));
-  const first = isLeft ? heirOf(queue.id, staying, [complete, present]) : queue.leader;
-  if (first === null) return null; // no live node can take over
-  const wished = wish === null ? [first] : wishedReplicas(wish, staying, first, byWorth);
+  const { move, isGivenUp } = moveOf(record, wish, nodes, mayBeginMove);
+  const target = targetOf(queue, record, wish, nodes, move);
+  if (target === null) return null; // no live node can take over
+  const { wished, isFull } = target;
   const ref: QueueRef = { vhost: queue.vhost, name: queue.name, id: queue.id };
   const promoteOnFailure = wish?.promoteOnFailure ?? 'when-synced';
   const missing = wished.filter((nodeId) => !present.includes(nodeId));
   const surplus = present.filter((nodeId) => !wished.includes(nodeId));
-  const isFull = wished.every((nodeId) => record.inSync.includes(nodeId) || !isAlive(nodeOf(nodes, nodeId)));
   if (missing.length === 0 && isFull && !wished.includes(queue.leader)) {
-    const to = wished.find(
-      (id) => record.inSync.includes(id) && !record.marked.includes(id) && isAlive(nodeOf(nodes, id)),
-    );
+    const to = wished.find((nodeId) => isComplete(record, nodes, nodeId));
     if (to === undefined) return null;
     return { type: 'move-leader', queue: ref, epoch: queue.epoch, version: record.version, to };
   }
   const dropped = missing.length === 0 && isFull ? surplus.filter((nodeId) => nodeId !== queue.leader) : [];
   const replicas = [...present.filter((nodeId) => !dropped.includes(nodeId)), ...missing];
   const minInSync = wish === null ? 1 : floorOf(wish, wished, nodes, record.lostDisks);
+  const step = {
+    type: 'set-replicas',
+    queue: ref,
+    version: record.version,
+    replicas,
+    minInSync,
+    promoteOnFailure,
+  } as const;
+  // A move also ends if the queue cannot do without the old replica any more.
+  const isMoved = move !== null && (!replicas.includes(move.from) || wished.includes(move.from));
+  if (isMoved || isGivenUp) return { ...step, move: null };
   const isSame =
     replicas.length === present.length &&
     missing.length === 0 &&
     minInSync === record.minInSync &&
     promoteOnFailure === record.promoteOnFailure;
-  if (isSame) return null;
-  return { type: 'set-replicas', queue: ref, version: record.version, replicas, minInSync, promoteOnFailure };
+  return isSame ? null : step;
+}
+
+/** Returns the planned move if it can proceed now. It waits for a node that is slow, and gives up one that is worse. */
+function moveOf(
+  { move, replicas }: QueueReplication,
+  wish: ReplicationWish | null,
+  nodes: readonly PlacementNode[],
+  mayBegin: boolean,
+): { readonly move: ReplicaMove | null; readonly isGivenUp: boolean } {
+  if (move === undefined) return { move: null, isGivenUp: false };
+  const to = nodeOf(nodes, move.to);
+  const holds = (id: string): boolean => replicas.some(({ nodeId }) => nodeId === id);
+  const isUnfit = to === undefined || !mayLead(to) || to.sickness === 'failing';
+  const isGivenUp = isUnfit || wish?.mode !== 'exactly' || !holds(move.from);
+  const isDue = !isGivenUp && (holds(move.to) || (mayBegin && mayReceive(to)));
+  return { move: isDue ? move : null, isGivenUp };
+}
+
+/**
+ * Returns the replicas that a queue should have, the leader first, and whether they are ready to replace the others.
+ * Null if the leader has to go and no node can take over.
+ */
+function targetOf(
+  { id, leader }: QueueDefinition,
+  record: QueueReplication,
+  wish: ReplicationWish | null,
+  nodes: readonly PlacementNode[],
+  move: ReplicaMove | null,
+): { readonly wished: readonly string[]; readonly isFull: boolean } | null {
+  const [arriving, parting] = move === null ? [[], []] : [[move.to], [move.from]];
+  const present = record.replicas.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== move?.from);
+  const complete = present.filter((nodeId) => record.inSync.includes(nodeId));
+  const staying = nodes.filter((node) => !isLeaving(node));
+  const isLeft = isLeaving(nodeOf(nodes, leader)) || leader === move?.from;
+  const first = isLeft ? heirOf(id, staying, [arriving, complete, present]) : leader;
+  if (first === null) return null;
+  const wished = wish === null ? [first] : wishedReplicas(wish, staying, first, [arriving, complete, present, parting]);
+  // A move is never urgent, so it also waits for replicas that are down or have restarted.
+  const isFull = wished.every((nodeId) =>
+    move === null
+      ? record.inSync.includes(nodeId) || !isAlive(nodeOf(nodes, nodeId))
+      : isComplete(record, nodes, nodeId),
+  );
+  return { wished, isFull };
+}
+
+function isComplete({ inSync, marked }: QueueReplication, nodes: readonly PlacementNode[], nodeId: string): boolean {
+  return inSync.includes(nodeId) && !marked.includes(nodeId) && isAlive(nodeOf(nodes, nodeId));
 }
 
 /**
@@ -233,13 +293,13 @@ function heirOf(
 
 /**
  * Returns all nodes that should have a replica, in order of preference.
- * @param present the nodes that have one now, the most complete first. They are kept if they fit
+ * @param holders lists of the nodes that have one now, the best ones first. They are kept if they fit
  */
 function wishedReplicas(
   wish: ReplicationWish,
   nodes: readonly PlacementNode[],
   leader: string,
-  present: readonly string[],
+  holders: readonly (readonly string[])[],
 ): string[] {
   const discs = inJoinOrder(nodes).filter((node) => node.kind === 'disc');
   switch (wish.mode) {
@@ -256,18 +316,25 @@ function wishedReplicas(
       return named.includes(leader) ? withFirst(leader, named) : named;
     }
     case 'exactly': {
-      const chosen = present.filter((id) => id === leader || nodeOf(nodes, id)?.isLost === false);
-      const kept = withFirst(leader, chosen).slice(0, wish.count);
-      const others = discs.filter((node) => isAlive(node) && !kept.includes(node.nodeId));
-      while (kept.length < wish.count && others.length > 0) {
-        const next = leastOf(others, (node) => node.replicas, null);
-        kept.push(next.nodeId);
-        others.splice(others.indexOf(next), 1);
-      }
+      const kept = [leader];
+      const add = (candidates: readonly PlacementNode[], load: (node: PlacementNode) => number): void => {
+        while (kept.length < wish.count) {
+          const rest = candidates.filter(({ nodeId }) => !kept.includes(nodeId));
+          if (rest.length === 0) return;
+          const fewest = Math.min(...rest.map((node) => crowdOf(node, kept, nodes)));
+          const spreading = rest.filter((node) => crowdOf(node, kept, nodes) === fewest);
+          kept.push(leastOf(spreading, load, null).nodeId);
+        }
+      };
+      const groups = holders.map((ids) => ids.flatMap((nodeId) => nodeOf(nodes, nodeId) ?? []));
+      for (const group of groups)
+        add(
+          group.filter(({ isLost }) => !isLost),
+          () => 0,
+        );
+      add(discs.filter(isAlive), (node) => node.replicas);
       // If there are too few other nodes, keep replicas on lost nodes: such a replica is better than none.
-      for (const id of present) {
-        if (kept.length < wish.count && !kept.includes(id) && nodeOf(nodes, id) !== undefined) kept.push(id);
-      }
+      add(groups.flat(), () => 0);
       return kept;
     }
   }
@@ -309,11 +376,16 @@ function mayLead(node: PlacementNode): boolean {
   return isAlive(node) && node.kind === 'disc' && node.drain === undefined;
 }
 
+/** Returns whether a replica may be moved to the node. */
+export function mayReceive(node: PlacementNode): boolean {
+  return mayLead(node) && node.sickness === undefined;
+}
+
 function isLeaving(node: PlacementNode | undefined): boolean {
   return node?.drain?.isLeaving === true;
 }
 
-export function nodeOf(nodes: readonly PlacementNode[], nodeId: string): PlacementNode | undefined {
+export function nodeOf<T extends NodeDefinition>(nodes: readonly T[], nodeId: string): T | undefined {
   return nodes.find((node) => node.nodeId === nodeId);
 }
 

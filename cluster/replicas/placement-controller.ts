@@ -5,10 +5,14 @@
  *
  * A queue is checked after its record has changed. All queues are checked after a change of policies, nodes or
  * controller. That scan is spread over several ticks. There is at most one pending change per queue.
+ *
+ * Queues with a planned move of a replica are also checked in turn, because they wait for other moves and healthy nodes.
  */
 import type { Clock } from '../../proto/base/clock.ts';
-import { type SetReplicas, together } from '../metadata/commands.ts';
+import { type MoveLeader, type SetReplicas, together } from '../metadata/commands.ts';
 import { type Change, type QueueDefinition, rowKey } from '../metadata/definitions.ts';
+import { membersOf } from '../metadata/members.ts';
+import type { PlacementNode } from '../metadata/placement.ts';
 import type { MetadataListener } from '../metadata-client.ts';
 import type { PlannedMove } from './leader-balance.ts';
 import type { ReplicationMetadata, ReplicationOptions } from './options.ts';
@@ -29,6 +33,8 @@ const FAILOVER_MS = 3000;
 const FAILOVER_QUEUES_MIN = 1000;
 /** Maximum time to wait for a leader that was asked to move. */
 const MOVE_MS = 3000;
+/** Maximum number of queues that move a replica at the same time. Each has one more copy meanwhile. */
+export const REPLICA_MOVES_MAX = 8;
 
 export class PlacementController implements MetadataListener {
   private readonly metadata: ReplicationMetadata;
@@ -44,6 +50,10 @@ export class PlacementController implements MetadataListener {
   private readonly underWay = new Set<string>();
   /** Queues whose leader was asked to move, with the time until which to wait for it. */
   private readonly moving = new Map<string, number>();
+  /** Keys of queues with a planned move, in the order of their next checks. */
+  private readonly planned = new Set<string>();
+  /** Keys of queues whose pending change begins their move. */
+  private readonly beginning = new Set<string>();
   private commands = 0;
   private wasController = false;
   private readonly downSinceMs = new Map<string, number>();
@@ -57,6 +67,7 @@ export class PlacementController implements MetadataListener {
     this.askToMove = askToMove;
     this.sickLeaders = new SickLeaders(options, askToMove);
     this.placement.isLost = (nodeId) => this.lost.has(nodeId);
+    this.placement.severityOf = (nodeId) => options.health.severityOf(nodeId);
   }
 
   /** Schedules checks for changed metadata. Call it after `QueuePlacement` has received the same changes. */
@@ -86,6 +97,7 @@ export class PlacementController implements MetadataListener {
     this.wasController = isController;
     if (!isController) {
       this.waiting.clear();
+      this.planned.clear();
       this.walk = null;
       return;
     }
@@ -93,6 +105,7 @@ export class PlacementController implements MetadataListener {
     this.noteLost();
     if (this.commands >= COMMANDS_MAX || this.isFailover) return;
     this.walkOn();
+    this.checkPlanned();
     if (this.waiting.size > 0) this.propose();
   }
 
@@ -133,6 +146,15 @@ export class PlacementController implements MetadataListener {
     }
   }
 
+  private checkPlanned(): void {
+    let count = 0;
+    for (const key of this.planned) {
+      if (++count > REPLICA_MOVES_MAX) break;
+      this.planned.delete(key);
+      this.waiting.add(key);
+    }
+  }
+
   private propose(): void {
     const steps: SetReplicas[] = [];
     const moves: PlannedMove[] = [];
@@ -146,7 +168,7 @@ export class PlacementController implements MetadataListener {
       if (this.underWay.has(key) || (this.moving.get(key) ?? 0) > nowMs) continue;
       this.waiting.delete(key);
       const queue = this.metadata.view.get('queues', key);
-      const step = queue === null ? null : this.placement.nextStep(queue, nodes);
+      const step = queue === null ? null : this.stepOf(key, queue, nodes);
       if (step?.type === 'move-leader') {
         moves.push({ queueId: step.queue.id, from: queue!.leader, to: step.to });
         this.moving.set(key, nowMs + MOVE_MS);
@@ -160,12 +182,26 @@ export class PlacementController implements MetadataListener {
     if (steps.length > 0) this.submit(steps, keys);
   }
 
+  private stepOf(key: string, queue: QueueDefinition, nodes: PlacementNode[]): SetReplicas | MoveLeader | null {
+    const { placement, beginning } = this;
+    const step = placement.nextStep(queue, nodes, placement.begunMoveCount + beginning.size < REPLICA_MOVES_MAX);
+    const to = queue.replication?.move?.to;
+    if (to === undefined) return step;
+    this.planned.add(key);
+    if (step?.type === 'set-replicas' && step.replicas.includes(to) && !membersOf(queue).includes(to))
+      beginning.add(key);
+    return step;
+  }
+
   private submit(steps: readonly SetReplicas[], keys: readonly string[]): void {
     this.commands++;
     for (const key of keys) this.underWay.add(key);
     const over = (): void => {
       this.commands--;
-      for (const key of keys) this.underWay.delete(key);
+      for (const key of keys) {
+        this.underWay.delete(key);
+        this.beginning.delete(key);
+      }
     };
     this.metadata.submit(together(steps), false, {
       // No new check is needed: a changed record is already queued, and a refused change would fail again.

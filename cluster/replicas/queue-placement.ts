@@ -16,7 +16,9 @@ import {
   placeQueue,
   replicationWish,
 } from '../metadata/placement.ts';
+import { planMoves } from '../metadata/replica-balance.ts';
 import type { MetadataListener, MetadataView } from '../metadata-client.ts';
+import { Severity } from '../replication/role.ts';
 import type { QueuePolicies } from './options.ts';
 
 interface Load {
@@ -41,6 +43,10 @@ export class QueuePlacement implements MetadataListener {
   private planned = new Map<string, Load>();
   /** Returns whether a node has been down for so long that its replicas are created elsewhere. */
   isLost: (nodeId: string) => boolean = () => false;
+  severityOf: (nodeId: string) => Severity = () => Severity.none;
+  /** Number of queues with a planned move, and of those whose move has begun. */
+  moveCount = 0;
+  begunMoveCount = 0;
 
   /** @param usualLocator where leaders of new queues go if neither policy nor arguments decide it */
   constructor(view: MetadataView, policies: QueuePolicies, usualLocator = 'client-local') {
@@ -65,6 +71,9 @@ export class QueuePlacement implements MetadataListener {
     loadOf(this.loads, leader).leaders += by;
     const replicas = replication === null ? [leader] : replication.replicas.map(({ nodeId }) => nodeId);
     for (const nodeId of replicas) loadOf(this.loads, nodeId).replicas += by;
+    if (replication?.move === undefined) return;
+    this.moveCount += by;
+    if (replicas.includes(replication.move.to)) this.begunMoveCount += by;
   }
 
   nodes(): PlacementNode[] {
@@ -73,7 +82,15 @@ export class QueuePlacement implements MetadataListener {
       const { replicas, leaders } = loadOf(this.loads, node.nodeId);
       const planned = this.planned.get(node.nodeId) ?? NO_LOAD;
       const isLost = this.isLost(node.nodeId);
-      nodes.push({ ...node, replicas: replicas + planned.replicas, leaders: leaders + planned.leaders, isLost });
+      const severity = this.severityOf(node.nodeId);
+      const sickness = severity === Severity.none ? undefined : severity === Severity.slow ? 'slow' : 'failing';
+      nodes.push({
+        ...node,
+        replicas: replicas + planned.replicas,
+        leaders: leaders + planned.leaders,
+        isLost,
+        sickness,
+      });
     }
     return nodes;
   }
@@ -98,9 +115,15 @@ export class QueuePlacement implements MetadataListener {
    * now. For the controller.
    * @param nodes the current nodes. Callers that check many queues in one turn compute them once
    */
-  nextStep(queue: QueueDefinition, nodes = this.nodes()): SetReplicas | MoveLeader | null {
+  nextStep(queue: QueueDefinition, nodes = this.nodes(), mayBeginMove = true): SetReplicas | MoveLeader | null {
     if (queue.owner !== null) return null;
-    return nextStep(queue, replicationWish(queue, this.policies.ofQueue(queue)), nodes);
+    return nextStep(queue, replicationWish(queue, this.policies.ofQueue(queue)), nodes, mayBeginMove);
+  }
+
+  /** Returns the commands that plan moves of replicas of the selected queues. They need the feature `node_zones`. */
+  planMoves(isSelected: (queue: QueueDefinition) => boolean): SetReplicas[] {
+    const queues = [...this.view.rows('queues')].filter(isSelected);
+    return planMoves(queues, (queue) => replicationWish(queue, this.policies.ofQueue(queue)), this.nodes());
   }
 
   /**

@@ -1,6 +1,7 @@
 /**
  * Decides when replicas fetch missing messages. They do so unless the policy says `manual`. Even then they fetch if the
- * queue has too few copies to confirm, if a node with a replica is leaving the cluster, or if an operator orders it.
+ * queue has too few copies to confirm, if a node with a replica is leaving the cluster, if they replace a replica that
+ * moves, or if an operator orders it.
  *
  * The commands `sync_queue` and `cancel_sync_queue` send an order to all nodes. Nodes with a replica that lacks
  * messages carry it out. Every node remembers cancelled queues, to show them to operators, until it restarts.
@@ -28,8 +29,9 @@ export function fetchModeOf(
   const batchSize = policy?.['ha-sync-batch-size'];
   const isWished = queue.type !== 'classic' || policy?.['ha-sync-mode'] !== 'manual';
   const isShort = queue.replication?.neededCount !== undefined;
+  const isMoved = queue.replication?.move?.to === nodeId;
   return {
-    isAutomatic: isWished || isShort || isSinceDeclared(queue, nodeId) || isBeingLeft(queue, view),
+    isAutomatic: isWished || isShort || isMoved || isSinceDeclared(queue, nodeId) || isBeingLeft(queue, view),
     positionsMax: typeof batchSize === 'number' && batchSize > 0 ? batchSize : SYNC_BATCH_SIZE,
   };
 }

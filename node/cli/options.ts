@@ -148,6 +148,7 @@ const DEFAULT_TIMEOUTS = new Map([
   ['close_all_connections', 'infinity'],
   ['close_all_user_connections', 'infinity'],
   ['consume_event_stream', 'infinity'],
+  ['rebalance', 'infinity'],
   ['restore', 'infinity'],
 ]);
 

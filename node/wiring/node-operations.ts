@@ -130,7 +130,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     backups: backups.get,
     queues: new QueueOperations(finder),
     connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions),
-    replicas: new ReplicaOperations(metadata, parts.policies, replicas, peers?.replicas ?? null, (queueId, source) =>
+    replicas: new ReplicaOperations(metadata, parts.policies, replicas, peers, (queueId, source) =>
       broker.republish(queueId, source),
     ),
     members: new MemberOperations(metadata, nodeId, peers),

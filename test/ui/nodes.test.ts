@@ -138,8 +138,8 @@ async function clusterPage(context: TestContext, { page, api, open, nodes: [a, b
       await new ApiClient(b.ports.management).ok('PUT', `/api/queues/%2F/${name}`, queue);
     await eventually([0, 0, 3], () => figures('leaders'));
     await eventually([0, 0, 0], () => figures('out_of_sync'));
-    await click('Rebalance leaders…');
-    await click('Rebalance leaders');
+    await click('Rebalance queues…');
+    await click('Rebalance queues');
     await eventually([1, 1, 1], () => figures('leaders'));
   });
 }

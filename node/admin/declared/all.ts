@@ -3,7 +3,7 @@ import type { Operation } from '../../plugin-api/operation.ts';
 import type { BrokerOperations } from '../operations.ts';
 import { accessOperations } from './access.ts';
 import type { CoreOperation } from './declaration.ts';
-import { dismissMessageLoss } from './replicas.ts';
+import { dismissMessageLoss, listReplicaMoves } from './replicas.ts';
 import { streamOperations } from './streams.ts';
 import { listTasks } from './tasks.ts';
 import { vhostOperations } from './vhosts.ts';
@@ -27,6 +27,7 @@ export const coreOperations: readonly CoreOperation[] = [
   ...vhostOperations,
   ...streamOperations,
   dismissMessageLoss,
+  listReplicaMoves,
   listOperations,
   listTasks,
 ];

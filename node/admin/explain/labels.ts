@@ -70,6 +70,8 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'task-error': 'Task error',
     unroutable: 'Unroutable',
     'wrong-binding': 'Wrong binding',
+    'zone-loss': 'Needs one zone',
+    'zone-majority': 'Needs one zone',
   },
   note: { 'dead-letters-waiting': 'Dead letters', 'session-offline': 'Offline' },
 };

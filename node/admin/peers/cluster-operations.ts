@@ -12,7 +12,7 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
 import type { MemberPlacement } from '../replicas/member-operations.ts';
-import type { ReplicaControl } from '../replicas/replica-operations.ts';
+import type { MovePlanner, ReplicaControl } from '../replicas/replica-operations.ts';
 import type { PeerQuestions, Report } from './peer-questions.ts';
 
 const notAMember = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}";
@@ -21,7 +21,7 @@ const notAMember = "{:not_a_cluster_node, 'The node selected is not in the clust
 export interface ClusterPeers {
   readonly questions: PeerQuestions;
   readonly replicas: ReplicaControl;
-  readonly placement: MemberPlacement;
+  readonly placement: MemberPlacement & MovePlanner;
   /** What this node has sent to the others, by channel. */
   readonly sent: Readonly<Record<string, SentCounts>>;
   /** Removes a member. Calls `done` with null, or with the reason for the failure. */

@@ -1,15 +1,21 @@
 /**
- * Operations on replicas: start or cancel their synchronisation, resolve a dispute, dismiss a loss, and rebalance the
- * leaders. Any node may be asked. That node sends the request to all members, and the leaders' nodes carry it out.
+ * Operations on replicas: start or cancel their synchronisation, resolve a dispute, dismiss a loss, and rebalance
+ * replicas and leaders. Any node may be asked. That node sends the request to all members, and the leaders' nodes carry it out.
  *
  * Texts are rabbitmqctl's and rabbitmq-queues'.
  */
-import { type DismissLoss, together } from '../../../cluster/metadata/commands.ts';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type DismissLoss, type ReplicationCommand, together } from '../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
+import { membersOf } from '../../../cluster/metadata/members.ts';
+import { mayReceive } from '../../../cluster/metadata/placement.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
+import type { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { count } from '../../base/words.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { MessageSource } from '../../broker/republishing.ts';
 import { propose } from '../metadata-proposer.ts';
@@ -37,7 +43,10 @@ export interface DisputeControl {
 export type Republish = (queueId: number, source: MessageSource) => Promise<number>;
 
 /** Maximum number of queues in one metadata command. */
-const DISMISSALS_MAX = 250;
+const CHANGES_MAX = 250;
+/** Maximum number of plans in one rebalancing. A plan moves one replica of each queue, and repeats failed moves. */
+const PLANS_MAX = 10;
+const POLL_MS = 100;
 
 export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum', 'stream'];
 
@@ -47,7 +56,31 @@ export interface RebalanceRequest {
   /** Regular expressions, matched anywhere; empty for all. */
   readonly vhostPattern: string;
   readonly queuePattern: string;
+  readonly isLeadersOnly?: boolean;
 }
+
+export interface Rebalanced {
+  readonly nodes: readonly LeaderCount[];
+  /** Sentences about replicas that were not moved. */
+  readonly notes: readonly string[];
+}
+
+/** A planned move of a replica, with the names of the nodes. */
+export interface MoveRow {
+  readonly vhost: string;
+  readonly name: string;
+  readonly from: string;
+  readonly to: string;
+  readonly state: 'waiting' | 'copying' | 'in sync';
+}
+
+/** The parts of a cluster member that these operations use. */
+interface ReplicaPeers {
+  readonly replicas: ReplicaControl;
+  readonly placement: MovePlanner;
+}
+
+export type MovePlanner = Pick<QueuePlacement, 'planMoves' | 'moveCount' | 'nodes'>;
 
 /** The number of replicated queues that a node leads. */
 export interface LeaderCount {
@@ -65,9 +98,10 @@ export class ReplicaOperations {
   private readonly metadata: MetadataClient;
   private readonly view: MetadataView;
   private readonly policyNames: PolicyNames;
-  /** `rows` and `control` are null if the node is not part of a cluster. */
+  /** `rows`, `control` and `planner` are null if the node is not part of a cluster. */
   private readonly rows: ReplicaRows | null;
   private readonly control: ReplicaControl | null;
+  private readonly planner: MovePlanner | null;
   private readonly republish: Republish;
   /** Logs whose messages are being published. */
   private readonly recovering = new WeakSet<MessageSource>();
@@ -76,7 +110,7 @@ export class ReplicaOperations {
     metadata: MetadataClient,
     policyNames: PolicyNames,
     rows: ReplicaRows | null,
-    control: ReplicaControl | null,
+    peers: ReplicaPeers | null,
     republish: Republish,
   ) {
     this.republish = republish;
@@ -84,7 +118,8 @@ export class ReplicaOperations {
     this.view = metadata.view;
     this.policyNames = policyNames;
     this.rows = rows;
-    this.control = control;
+    this.control = peers?.replicas ?? null;
+    this.planner = peers?.placement ?? null;
   }
 
   /** Tells the replicas that lack messages to fetch them. Does not wait for the result. */
@@ -163,14 +198,18 @@ export class ReplicaOperations {
         ? []
         : [{ type: 'dismiss-loss', queue: { vhost, name, id }, epoch: replication.loss.epoch }],
     );
-    for (let at = 0; at < commands.length; at += DISMISSALS_MAX) {
-      await propose(this.metadata, together(commands.slice(at, at + DISMISSALS_MAX)));
-    }
+    await this.proposeAll(commands);
     return commands.map(({ queue }) => queue.name);
   }
 
-  /** Spreads the leaders over the nodes and returns the new distribution. @throws AdminRefusal invalid */
-  async rebalance({ type, vhostPattern, queuePattern }: RebalanceRequest): Promise<readonly LeaderCount[]> {
+  private async proposeAll(commands: readonly ReplicationCommand[]): Promise<void> {
+    for (let at = 0; at < commands.length; at += CHANGES_MAX) {
+      await propose(this.metadata, together(commands.slice(at, at + CHANGES_MAX)));
+    }
+  }
+
+  /** Spreads the replicas and then the leaders over the nodes. Resolves when both are done. @throws AdminRefusal invalid */
+  async rebalance({ type, vhostPattern, queuePattern, isLeadersOnly }: RebalanceRequest): Promise<Rebalanced> {
     if (!REBALANCE_TYPES.includes(type)) {
       throw new AdminRefusal('invalid', `type ${type} is not supported. Try one of all, classic, quorum, stream.`);
     }
@@ -181,9 +220,46 @@ export class ReplicaOperations {
       if (vhosts.test(vhost) === 'match' && queues.test(name) === 'match') meant.add(id);
     }
     const isMeant = ({ id }: QueueDefinition): boolean => meant.has(id);
-    const { control } = this;
+    const { control, planner } = this;
+    const notes = planner === null || isLeadersOnly === true ? [] : await this.moveReplicas(planner, isMeant);
     if (control !== null) await new Promise<void>((resolve) => control.rebalance(isMeant, resolve));
-    return this.leaderCounts(isMeant);
+    return { nodes: this.leaderCounts(isMeant), notes };
+  }
+
+  /** Stores plans until none is left. The controller carries out a stored plan, also if this node stops. */
+  private async moveReplicas(planner: MovePlanner, isMeant: (queue: QueueDefinition) => boolean): Promise<string[]> {
+    let plan = planner.planMoves(isMeant);
+    if (plan.length > 0 && !hasFeature(this.view, 'node_zones')) {
+      return [`Moving replicas ${needsFeature('node_zones')}`];
+    }
+    for (let plans = 0; plans < PLANS_MAX && plan.length + planner.moveCount > 0; plans++) {
+      await this.proposeAll(plan);
+      do await pause(POLL_MS, null, { ref: false });
+      while (planner.moveCount > 0);
+      plan = planner.planMoves(isMeant);
+    }
+    const unfit = planner.nodes().filter((node) => node.kind === 'disc' && !mayReceive(node));
+    const notes = unfit.map(({ name }) => `No replica can move to ${name}: it is down, drained, sick or full.`);
+    const meant = [...this.view.rows('queues')].filter(isMeant);
+    const late =
+      meant.filter((queue) => queue.replication!.inSync.length < membersOf(queue).length).length + plan.length;
+    if (late > 0) notes.push(`Not finished for ${count(late, 'queue')}. Repeat this when all replicas are in sync.`);
+    const chosen = meant.filter(({ replication }) => replication!.size !== undefined).length;
+    if (chosen > 0)
+      notes.push(`The members that an operator has chosen stay where they are (${count(chosen, 'queue')}).`);
+    return notes;
+  }
+
+  /** Returns the planned moves of replicas in all vhosts. */
+  moves(): MoveRow[] {
+    const nameOf = (nodeId: string): string => this.view.get('nodes', nodeId)?.name ?? nodeId;
+    return [...this.view.rows('queues')].flatMap((queue): MoveRow[] => {
+      const { vhost, name, replication } = queue;
+      if (replication?.move === undefined) return [];
+      const { from, to } = replication.move;
+      const state = replication.inSync.includes(to) ? 'in sync' : membersOf(queue).includes(to) ? 'copying' : 'waiting';
+      return [{ vhost, name, from: nameOf(from), to: nameOf(to), state }];
+    });
   }
 
   private leaderCounts(isMeant: (queue: QueueDefinition) => boolean): readonly LeaderCount[] {

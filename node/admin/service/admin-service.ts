@@ -145,7 +145,7 @@ export const adminMethods: Readonly<Record<string, AdminMethod>> = {
   IsSynchronising: question(({ replicas }, { vhost, name }: InVhost) => ({
     isSynchronising: replicas.isSynchronising(vhost, name),
   })),
-  Rebalance: change(async ({ replicas }, request: RebalanceRequest) => ({ nodes: await replicas.rebalance(request) })),
+  Rebalance: change(({ replicas }, request: RebalanceRequest) => replicas.rebalance(request)),
 
   QuorumStatus: question(async ({ members }, { vhost, name }: InVhost) => ({
     members: await members.quorumStatus(vhost, name),

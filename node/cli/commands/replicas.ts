@@ -4,12 +4,14 @@
  * Source: output of rabbitmqctl and rabbitmq-queues 3.10.8.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Fields, flagOf, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { count } from '../../base/words.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { printBordered } from './command-parts.ts';
 
 const POLL_MS = 200;
+const PROGRESS_MS = 2000;
 const TYPES: readonly string[] = ['all', 'classic', 'quorum', 'stream'];
 
 const command = commandWith({ group: 'Replication' });
@@ -49,7 +51,7 @@ export const replicaCommands: readonly CliCommand[] = [
   command({
     name: 'rebalance',
     usage: '< all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
-    summary: 'Re-balances leaders of replicated queues across up-and-running cluster nodes',
+    summary: 'Re-balances replicas and leaders of replicated queues across up-and-running cluster nodes',
     args: 1,
     banner: ([type]) => `Re-balancing leaders of ${type} queues...`,
     check: ([type]) => {
@@ -75,7 +77,11 @@ async function syncQueue({ link, args, options }: CommandContext): Promise<void>
 }
 
 async function rebalance(context: CommandContext): Promise<void> {
-  const reply = await context.link.call('Rebalance', { type: context.args[0], ...context.options.own });
+  const { link, args, options, world } = context;
+  // Faults are ignored: the main call reports a lost link, and an older release moves no replicas.
+  const progress = setInterval(() => showMoves(context).catch(() => {}), PROGRESS_MS);
+  const reply = await link.call('Rebalance', { type: args[0], ...options.own }).finally(() => clearInterval(progress));
+  for (const note of textsOf(reply, 'notes')) world.writeErr(`${note}\n`);
   const columns = ['Node name', 'Number of quorum queues', 'Number of replicated classic queues'];
   const nodes = messagesOf(reply, 'nodes');
   if (nodes.some((node) => numberOf(node, 'stream') > 0)) columns.push('Number of streams');
@@ -84,6 +90,12 @@ async function rebalance(context: CommandContext): Promise<void> {
     columns,
     nodes.map((node) => cellsOf(node).slice(0, columns.length)),
   );
+}
+
+async function showMoves({ link, say }: CommandContext): Promise<void> {
+  const reply = await link.call('RunOperation', { name: 'list_replica_moves', inputJson: '{}' });
+  const moves: readonly unknown[] = JSON.parse(textOf(reply, 'resultJson'));
+  if (moves.length > 0) say(`${count(moves.length, 'replica')} left to move ...`);
 }
 
 function cellsOf(node: Fields): readonly (string | number)[] {

@@ -44,7 +44,7 @@ export const upgradeCommands: readonly CliCommand[] = [
     name: 'post_upgrade',
     summary: 'Distributes the leaders of all queues evenly',
     banner: () => 'Executing post upgrade tasks...\nRebalancing queue masters...',
-    run: ({ link }) => link.call('Rebalance', { type: 'all' }),
+    run: ({ link }) => link.call('Rebalance', { type: 'all', isLeadersOnly: true }),
   }),
   command({
     name: 'check_if_node_is_quorum_critical',

@@ -178,6 +178,7 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['restart_stream s', /^\S+@\S+\n$/],
   ['list_stream_tracking s --all'],
   ['reset_offset --stream s --reference r', /has no offset with the reference 'r'/, 69],
+  ['list_replica_moves'],
   ['dismiss_message_loss'],
   ['dismiss_message_loss --queue none', /not_found/, 69],
   ['rebalance stream'],

@@ -85,10 +85,16 @@ test('tags enter the log only with the feature node_zones, without a restart, an
   let failuresLeft = 0;
   const start = (changes: Partial<NodeDefinition>): Registration => {
     const starts = { all: [], save: () => {} };
-    const registration = new Registration(node({ nodeId: 'b', ...changes }), () => 25_672, state, starts, (command, sink) => {
-      if (failuresLeft-- > 0) sink.reject(new MetadataUnavailable('no majority', false));
-      else sink.resolve(apply(state, command, 20 + log.push(command)).reply);
-    });
+    const registration = new Registration(
+      { node: node({ nodeId: 'b', ...changes }) },
+      () => 25_672,
+      state,
+      starts,
+      (command, sink) => {
+        if (failuresLeft-- > 0) sink.reject(new MetadataUnavailable('no majority', false));
+        else sink.resolve(apply(state, command, 20 + log.push(command)).reply);
+      },
+    );
     registration.begin(null, assert.ifError);
     registration.onLeader('other', true);
     return registration;
@@ -106,5 +112,8 @@ test('tags enter the log only with the feature node_zones, without a restart, an
   assert.deepEqual(tagsAfterTicks(first), { az: 'east' });
   assert.deepEqual(tagsAfterTicks(start({ incarnation: 2, tags: { az: 'west' } })), { az: 'west' });
   assert.equal(tagsAfterTicks(start({ incarnation: 3 })), undefined);
-  assert.deepEqual(log.map(({ type }) => type), ['register-node', 'tag-node', 'register-node', 'register-node']);
+  assert.deepEqual(
+    log.map(({ type }) => type),
+    ['register-node', 'tag-node', 'register-node', 'register-node'],
+  );
 });

@@ -43,7 +43,15 @@ export class MetadataPart implements NodePart {
     const { machine, nodeId, incarnation, network, endpoint, turn, timers, clock, time, random } = process;
     const startToken = `life ${machine.currentLife}`;
     this.member = new ClusterMember({
-      node: { nodeId, name: machine.name, kind: machine.kind, incarnation, version: '1', startToken },
+      node: {
+        nodeId,
+        name: machine.name,
+        kind: machine.kind,
+        incarnation,
+        version: '1',
+        startToken,
+        tags: machine.tags,
+      },
       peerNames,
       namesMin,
       founding: { clusterId, name: machine.name, defaults: [putVhost()] },

@@ -27,6 +27,7 @@ import {
   warning,
 } from '../finding.ts';
 import { availability } from '../queue/explain-queue.ts';
+import { explainZoneMajority } from '../queue/explain-zones.ts';
 import { leaderNameOf, missingCopiesOf } from '../queue/queue-facts.ts';
 import { exchangeStateOf } from '../route/exchange-facts.ts';
 import { explainExchange, messageCountOf, storeDown, typeMissing } from '../route/explain-exchange.ts';
@@ -59,13 +60,14 @@ export class ClusterExplainer {
     for (const task of tasks) if (viewer?.vhosts.includes(task.vhost) ?? true) this.addTask(groups, task);
     for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
     const majority = status === null ? null : explainMajority(status.members);
+    const zones = status === null ? null : explainZoneMajority([...this.parts.view.rows('nodes')]);
     const faults = explainFaults(status?.members ?? []);
     const ofObjects = groups
       .findings()
       .map((found) => (found.object ? blameTask(found, found.object, tasks, this.parts.clock.wallMs()) : found));
     const { view, features } = this.parts;
     const upgrade = status === null ? null : explainFeatures(featureStatuses(view), features.obstacles(FEATURE_LEVEL));
-    const explanation = explanationOf('the cluster', [...faults, majority, ...ofObjects, incomplete, upgrade]);
+    const explanation = explanationOf('the cluster', [...faults, majority, ...ofObjects, zones, incomplete, upgrade]);
     const facts = {
       ...explanation,
       isHealthy: explanation.findings.every(({ severity }) => severity === 'note'),

@@ -69,6 +69,6 @@ function isComplete({ isInSync, isMarked }: ReplicaRow): boolean {
   return isInSync && !isMarked;
 }
 
-function commandLine(...words: readonly string[]): string {
+export function commandLine(...words: readonly string[]): string {
   return ['warrenctl', ...words.map(shellWord)].join(' ');
 }

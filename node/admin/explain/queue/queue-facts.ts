@@ -19,6 +19,7 @@ import type { Finding } from '../finding.ts';
 import { deadLetterTarget } from './dead-letter-facts.ts';
 import type { DeadLetterStores } from './dead-letter-stores.ts';
 import { possibleLoss, tooFewCopies } from './explain-copies.ts';
+import { explainZones } from './explain-zones.ts';
 import type { ConsumerState, LimitPolicy, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';
 
 export const numberColumns = [
@@ -87,18 +88,22 @@ export function queueStateOf(
     isDeadLetterStore: stores.has(queue),
     replicas: copies?.rows ?? [],
     isSyncStopped: copies?.isSyncStopped ?? false,
-    missingCopies: missingCopiesOf({ policies, replicas }, definition),
+    missingCopies: missingCopiesOf({ view, policies, replicas }, definition),
     policies: [],
     alarms: [],
     permission: null,
   };
 }
 
-export function missingCopiesOf(parts: Pick<ExplainParts, 'policies' | 'replicas'>, queue: QueueDefinition): Finding[] {
+export function missingCopiesOf(
+  parts: Pick<ExplainParts, 'view' | 'policies' | 'replicas'>,
+  queue: QueueDefinition,
+): Finding[] {
   const replicas = parts.replicas?.of(queue) ?? null;
   const isStopped = replicas !== null && isMinority(replicas);
   const tooFew = isStopped ? tooFewCopies(queue, replicas, parts.policies.namesOfQueue(queue)) : null;
-  return [tooFew, possibleLoss(queue)].filter((finding) => finding !== null);
+  const zones = explainZones(queue, () => parts.policies.namesOfQueue(queue).definition, [...parts.view.rows('nodes')]);
+  return [tooFew, possibleLoss(queue), zones].filter((finding) => finding !== null);
 }
 
 export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): string | null {

@@ -4,6 +4,7 @@ import type { JsonObject } from '../../../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import type { MemberOutcome, QuorumMember } from '../../../../admin/replicas/member-operations.ts';
 import { AdminRefusal } from '../../../../base/admin-refusal.ts';
+import { within } from '../../../../base/within.ts';
 import {
   type Answer,
   ApiError,
@@ -16,6 +17,9 @@ import {
 import { textField } from '../../objects/requests.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
 import { queueOf } from './queues.ts';
+
+/** Longest wait for a rebalancing, which can take hours. Shorter than the usual time-outs of clients and proxies. */
+const REBALANCE_MS = 20_000;
 
 const QUORUM_QUEUE = '/api/queues/quorum/:vhost/:queue';
 const ACCEPTED: Answer = { status: 202 };
@@ -97,9 +101,9 @@ export const replicaRoutes: readonly Route[] = [
     method: 'POST',
     path: '/api/rebalance/queues',
     tag: 'administrator',
-    summary: 'Spreads the leaders of replicated queues evenly over the nodes.',
+    summary: 'Spreads the replicas and leaders of queues over the nodes. After 20 s it answers, and continues.',
     handle: async (_request, { replicas }) => {
-      await replicas.rebalance({ type: 'all', vhostPattern: '', queuePattern: '' });
+      await within(REBALANCE_MS, replicas.rebalance({ type: 'all', vhostPattern: '', queuePattern: '' }));
       return NO_CONTENT;
     },
   },

@@ -15,7 +15,7 @@ export function ClusterPage() {
   const cluster = useApi<{ readonly name: string }>('cluster-name');
   const actions = hasTag('administrator') && (
     <>
-      <Button onClick={rebalance}>Rebalance leaders…</Button>
+      <Button onClick={rebalance}>Rebalance queues…</Button>
       <ResetStatistics node={null} />
     </>
   );
@@ -52,11 +52,11 @@ function RenameForm({ current }: { readonly current: string }) {
 
 function rebalance(): void {
   confirmAction({
-    title: 'Rebalance the queue leaders?',
-    text: 'The leaders of replicated queues will be spread evenly over the running nodes. Clients stay connected, and no message is lost.',
-    button: 'Rebalance leaders',
+    title: 'Rebalance the queues?',
+    text: 'The replicas and leaders of queues will be spread evenly over the zones and running nodes. Large queues continue to move in the background. Clients stay connected, and no message is lost.',
+    button: 'Rebalance queues',
     kind: 'primary',
     run: () => api.post('rebalance/queues'),
-    done: 'Leaders rebalanced',
+    done: 'Rebalancing started',
   });
 }
