@@ -77,7 +77,7 @@ export function flagOf(fields: Fields, name: string): boolean {
 
 export function bytesOf(fields: Fields, name: string): Buffer {
   const value = fields[name];
-  return value instanceof Uint8Array ? Buffer.from(value) : Buffer.alloc(0);
+  return value instanceof Uint8Array ? Buffer.from(value.buffer, value.byteOffset, value.length) : Buffer.alloc(0);
 }
 
 export function textsOf(fields: Fields, name: string): readonly string[] {

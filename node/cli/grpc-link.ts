@@ -36,6 +36,7 @@ export class GrpcLink implements AdminLink {
     const security = ca === undefined ? credentials.createInsecure() : credentials.createSsl(Buffer.from(ca));
     this.client = new Client(address, security, {
       'grpc.max_receive_message_length': messageBytesMax,
+      'grpc-node.flow_control_window': 1024 * 1024, // for backups
       'grpc.enable_http_proxy': 0,
       'grpc.use_local_subchannel_pool': 1, // a new link does not inherit the back-off of a failed one
       ...(isTunnel ? { 'grpc.http_connect_target': 'dns:warren-admin' } : {}),

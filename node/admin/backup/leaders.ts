@@ -1,7 +1,7 @@
 /**
  * Sends the questions of a backup or a restore to the current leader of a queue, and answers those of other nodes.
  *
- * Between nodes, they are reports with `about: 'backup'`. A payload travels in base64, and a large one in several pieces.
+ * Between nodes, they are reports with `about: 'backup'`. A payload is attached to the answer, a large one in pieces.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -9,7 +9,7 @@ import { queueNames } from '../../base/words.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { ANSWER_MS, RETRY_MS } from '../messages/waiting.ts';
 import type { NodeParts } from '../node-parts.ts';
-import { REPORT_TIMEOUT_MS, type Report } from '../peers/peer-questions.ts';
+import { REPORT_TIMEOUT_MS, type Report, type ReportAnswer } from '../peers/peer-questions.ts';
 import { type Answers, answerAsLeader, type Cursors, type Question } from './leader-answers.ts';
 
 const FIRST_VERSION = '0.11.0';
@@ -21,7 +21,7 @@ const KEPT_MAX = 4;
 type PeerQuestion =
   | { readonly token: number; readonly start: number }
   | { readonly queueId: number; readonly question: Question };
-type Piece = { readonly token: number; readonly bytes: number; readonly base64: string };
+type Piece = { readonly token: number; readonly bytes: number; readonly attachment: Buffer };
 
 /** The place of a reader in a queue. */
 export interface Reading {
@@ -101,17 +101,17 @@ export class Leaders {
       ((await this.parts.questions?.ask(nodeId, { about: 'backup', ...asked })) ?? null) as Piece | null;
     const answer = await ask({ queueId, question });
     if (answer === null || question.type !== 'slice') return answer;
-    const { token, bytes, base64, ...fields } = answer;
-    const payload = Buffer.allocUnsafe(bytes);
-    for (let start = payload.write(base64, 'base64'); start < bytes; ) {
+    const { token, bytes, attachment, ...fields } = answer;
+    const payload = attachment.length === bytes ? attachment : Buffer.concat([attachment], bytes);
+    for (let start = attachment.length; start < bytes; ) {
       const piece = await ask({ token, start });
       if (piece === null) return null;
-      start += payload.write(piece.base64, start, 'base64');
+      start += piece.attachment.copy(payload, start);
     }
     return { ...fields, payload };
   }
 
-  async answerPeer(report: Report): Promise<string | null> {
+  async answerPeer(report: Report): Promise<ReportAnswer> {
     const asked = report as PeerQuestion; // made by `askPeer`
     if ('token' in asked) {
       const payload = this.kept.get(asked.token)?.payload;
@@ -123,15 +123,14 @@ export class Leaders {
     return this.pieceOf(fields, payload, ++this.lastToken, 0);
   }
 
-  private pieceOf(fields: object, payload: Buffer, token: number, start: number): string {
+  private pieceOf(fields: object, payload: Buffer, token: number, start: number): ReportAnswer {
     clearTimeout(this.kept.get(token)?.timer);
     this.kept.delete(token);
     if (start + PIECE_BYTES < payload.length && this.kept.size < KEPT_MAX) {
       this.kept.set(token, { payload, timer: setTimeout(() => this.kept.delete(token), REPORT_TIMEOUT_MS).unref() });
     }
-    // JSON.stringify would examine each character of the base64.
-    const head = JSON.stringify({ ...fields, token, bytes: payload.length }).slice(0, -1);
-    return `${head},"base64":"${payload.toString('base64', start, start + PIECE_BYTES)}"}`;
+    const text = JSON.stringify({ ...fields, token, bytes: payload.length });
+    return { text, attachment: payload.subarray(start, start + PIECE_BYTES) };
   }
 }
 

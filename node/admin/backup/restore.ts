@@ -5,7 +5,7 @@
  * its queue. So a repetition adds only what a queue lacks, and the id tells the messages of the backup from others. An empty
  * queue gets an id that it does not know yet, because it may have been purged. A stream drops repetitions by their offsets.
  */
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { decodeChunks, decodeMessages } from '../../../proto/backup/contents.ts';
@@ -96,7 +96,7 @@ export class Restore {
     this.header = header;
     await this.leaders.checkCluster();
     if (!hasFeature(parts.metadata.view, 'stream_imports')) {
-      throw unavailable('a restore needs the feature flag stream_imports: run warrenctl enable_feature_flag all');
+      throw unavailable(`a restore ${needsFeature('stream_imports')}`);
     }
     await this.addTargets(header.queues);
     for (const note of await importDefinitions(parts, this.definitions, header)) this.notes.add(note);

@@ -13,7 +13,7 @@ import {
   type PeerNetwork,
 } from '../../../cluster/peer-network.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import { decodeReport, encodeReport } from '../../../proto/peer/report-frames.ts';
+import { decodeReport, encodeReport, type ReportFrame } from '../../../proto/peer/report-frames.ts';
 
 /** Maximum wait for an answer. A healthy node needs milliseconds, and a stalled one is soon considered dead. */
 export const REPORT_TIMEOUT_MS = 5000;
@@ -22,11 +22,13 @@ export const REPORT_TIMEOUT_MS = 5000;
  */
 const QUESTIONS_MAX = 1000;
 
-/** A question or an answer: a JSON object. */
+/** A question or an answer: a JSON object. The bytes that are attached to an answer become its field `attachment`. */
 export type Report = Readonly<Record<string, unknown>>;
 
+export type ReportAnswer = string | Omit<ReportFrame, 'number'> | null;
+
 /** Returns this node's answer as JSON, or null for an unknown question. @throws RangeError if it is malformed */
-export type ReportAnswerer = (question: Report) => string | null | Promise<string | null>;
+export type ReportAnswerer = (question: Report) => ReportAnswer | Promise<ReportAnswer>;
 
 interface PendingQuestion {
   readonly nodeId: string;
@@ -84,21 +86,23 @@ export class PeerQuestions implements PeerListener {
     const question = parse(text);
     const { about } = question;
     const answer = this.answerersBySubject.get(about)?.(question) ?? null;
-    const send = (result: string | null): void => this.answer(nodeId, link, number, result);
+    const send = (result: ReportAnswer): void => this.answer(nodeId, link, number, result);
     // A fault, such as code that can't be loaded, must not end the process. The asking node reports a missing answer.
     if (answer instanceof Promise) void answer.then(send, () => send(null));
     else send(answer);
   }
 
   /** Sends an answer. The answer is null if the question comes from a later release or arrives before `serveAbout`. */
-  private answer(nodeId: string, link: number, number: number, answer: string | null): void {
-    this.network.send(nodeId, link, PeerChannel.bulk, encodeReport('answer', { number, text: answer ?? 'null' }));
+  private answer(nodeId: string, link: number, number: number, answer: ReportAnswer): void {
+    const content = answer === null || typeof answer === 'string' ? { text: answer ?? 'null' } : answer;
+    this.network.send(nodeId, link, PeerChannel.bulk, encodeReport('answer', { number, ...content }));
   }
 
   private onAnswer(nodeId: string, frame: Uint8Array): void {
-    const { number, text } = decodeReport(frame);
+    const { number, text, attachment } = decodeReport(frame);
     if (this.questions.get(number)?.nodeId !== nodeId) return; // the question has timed out
-    this.settle(number, text === 'null' ? null : parse(text));
+    const answer = text === 'null' ? null : parse(text);
+    this.settle(number, attachment === undefined ? answer : { ...answer, attachment });
   }
 
   private settle(number: number, answer: Report | null): void {

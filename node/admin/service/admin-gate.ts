@@ -24,6 +24,9 @@ export const tokenKey = 'warren-token';
 /** Header that the gate sets for the handlers: the URL-encoded name of the administrator, or '' for the cookie. */
 export const userKey = 'warren-user';
 
+/** The flow-control window for a restore. With the default, the node would read 64 KiB per turn of its event loop. */
+const UPLOAD_WINDOW_BYTES = 1024 * 1024;
+
 export interface AdminGateOptions {
   readonly listener: Pick<GuardedListener, 'strangerAt' | 'admit'>;
   /** Paths of the methods that need no authentication. */
@@ -54,6 +57,7 @@ export class AdminGate {
     headers[userKey] = '';
     const token = headers[tokenKey];
     if (typeof token === 'string' && auth.isValid(address, token)) {
+      if (headers[':path']?.endsWith('/Restore') === true) widenWindow(stream);
       serve();
     } else if (!openPaths.has(headers[':path'] ?? '')) {
       this.askForPassword(stream, headers, serve);
@@ -124,4 +128,11 @@ export class AdminGate {
     };
     stream.respond(answer, { endStream: true });
   }
+}
+
+function widenWindow({ session }: ServerHttp2Stream): void {
+  if (session === undefined || session.destroyed || session.localSettings.initialWindowSize === UPLOAD_WINDOW_BYTES)
+    return;
+  if (!session.pendingSettingsAck) session.settings({ initialWindowSize: UPLOAD_WINDOW_BYTES });
+  session.setLocalWindowSize(UPLOAD_WINDOW_BYTES);
 }
