@@ -87,6 +87,11 @@ spec:
             # feature_flags.auto_enable: an upgrade can be rolled back until `warrenctl enable_feature_flag all`.
             - name: WARREN_AUTO_ENABLE_FEATURES
               value: 'false'
+            # The default of node_tags.az. From 1.35 on, Kubernetes copies this label from the machine to the pod.
+            - name: WARREN_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
             - name: WARREN_K8S_SERVICE_NAME

@@ -8,7 +8,7 @@ import { readSecretFiles, tolerateLoginProblems } from './environment/secret-fil
 import { unusedVariableWarnings } from './environment/unused-variables.ts';
 import { loadConfigFiles } from './load-files.ts';
 import type { PluginSettings } from './plugin-settings.ts';
-import type { Entry, Environment } from './setting.ts';
+import { type Entry, type Environment, Layer, type Source } from './setting.ts';
 
 export interface LoadedConfig {
   readonly config: ResolvedConfig;
@@ -27,7 +27,12 @@ export function loadConfig(
   const { environment, warnings } = withEnvFile(processEnvironment);
   const files = loadConfigFiles(plugins, line.configFile, environment);
   const secrets = readSecretFiles(environment);
-  const sources = [files, ...readErlangArguments(plugins, environment), { ...secrets, problems: [] }];
+  const sources = [
+    readZone(environment),
+    files,
+    ...readErlangArguments(plugins, environment),
+    { ...secrets, problems: [] },
+  ];
   const config = resolveConfig(
     plugins,
     [...sources.flatMap((source) => source.entries), ...entriesOfEnvironment(environment), ...line.entries],
@@ -38,4 +43,10 @@ export function loadConfig(
   requireDefaultLogin(config, environment);
   const loginProblems = [...secrets.problems, ...missingPassword(config, environment)];
   return { config: tolerateLoginProblems(config, loginProblems), files: files.files, environment };
+}
+
+/** Reads the default of `node_tags.az`. It counts as the first file, so that it does not replace the other tags. */
+function readZone({ WARREN_ZONE: text }: Environment): Source {
+  const entries = text ? [{ key: 'node_tags.az', text, layer: Layer.file, origin: 'WARREN_ZONE' }] : [];
+  return { entries, problems: [], warnings: [] };
 }

@@ -186,6 +186,16 @@ test('a default login that is incomplete by accident stops the node, and the mes
   }
 });
 
+test('WARREN_ZONE is the default of the tag az, and keeps the other tags', () => {
+  for (const [content, WARREN_ZONE, tags] of [
+    ['node_tags.rack = 7', 'a', { az: 'a', rack: '7' }],
+    ['node_tags.az = b', 'a', { az: 'b' }],
+    ['', '', {}],
+  ] as const) {
+    assert.deepEqual(load(content, { WARREN_ZONE }).values.nodeTags, tags);
+  }
+});
+
 test('a listener key that one file repeats opens each of its ports once', () => {
   const { values } = load(['1', '2', '127.0.0.1:2'].map((text) => `listeners.tcp.default = ${text}`).join('\n'));
   assert.deepEqual(

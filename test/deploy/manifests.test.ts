@@ -44,7 +44,8 @@ function configOfPod(): ResolvedConfig & { readonly configFile: string } {
   );
   const known = entriesOfEnvironment(environment);
   assert.equal(environment['RABBITMQ_ENABLED_PLUGINS_FILE'], join(dirname(line.configFile), 'enabled_plugins'));
-  assert.equal(known.length + 1, container.env!.length, 'every variable is one that Warren reads');
+  assert.ok('WARREN_ZONE' in environment);
+  assert.equal(known.length + 2, container.env!.length, 'every variable is one that Warren reads');
   return { ...resolveConfig([...entries, ...known, ...line.entries], problems), configFile: line.configFile };
 }
 

@@ -1,6 +1,5 @@
 # Writes a backup into the working directory, through the first of ADDRESSES whose broker runs. Keeps the newest KEEP
 # backups of the release NAME. warrenctl uses a name that ends in .partial until the file is complete and synced.
-umask 027
 rm -f "$NAME"_*.partial
 for address in $ADDRESSES; do
   warrenctl --address "$address" ${OPTIONS:-} -t 10 check_running || continue

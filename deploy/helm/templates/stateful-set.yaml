@@ -128,6 +128,10 @@ spec:
             - name: WARREN_AUTO_ENABLE_FEATURES
               value: 'false'
             {{- end }}
+            - name: WARREN_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
             - name: WARREN_K8S_SERVICE_NAME
