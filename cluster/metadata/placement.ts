@@ -41,7 +41,7 @@ export interface PlacementNode extends NodeDefinition {
   /** True if the node has been down for so long that its replicas are moved to other nodes. */
   readonly isLost: boolean;
   /** `failing`: its disk is full or stalled. Absent: the node is healthy. */
-  readonly sickness?: 'slow' | 'failing';
+  readonly sickness?: 'slow' | 'failing' | undefined;
 }
 
 export type LeaderLocator = 'client-local' | 'balanced';

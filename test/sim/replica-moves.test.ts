@@ -74,7 +74,7 @@ for (const [seed, [what, victimOf]] of Object.entries(VICTIMS).entries()) {
     world.checkAtRest(nodes);
     assert.ok(world.counts.get('confirmed and checked')! > 400);
     const members = NAMES.map((name) => membersOf(world.queueOf(name)!).map(nodeOf));
-    for (const some of members) assert.deepEqual(some.map(({ tags }) => tags?.['az']).sort(), ['a', 'b', 'c']);
+    for (const some of members) assert.deepEqual(some.map(({ tags }) => tags['az']).sort(), ['a', 'b', 'c']);
     assert.deepEqual(
       nodes.map((node) => members.flat().filter((one) => one === node).length),
       [2, 2, 2, 2, 4],

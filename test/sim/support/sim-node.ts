@@ -61,7 +61,7 @@ const WALL_MS = 1_700_000_000_000;
 export class SimNode {
   readonly name: string;
   readonly kind: 'disc' | 'ram';
-  tags: Readonly<Record<string, string>> | undefined;
+  tags: Readonly<Record<string, string>> = {};
   disk = new SimDisk();
   nodeId: string;
   incarnation = 0;
