@@ -171,4 +171,11 @@ async function declareOnAll(nodes: readonly UpgradedNode[], when: string): Promi
   await Promise.all(models.map((model) => model.close()));
 }
 
-const sorted = (text: string): string => text.split('\n').sort().join('\n');
+/** Sorts the lines of a list, or the lists of an export. Their order depends on when a node has last started. */
+function sorted(text: string): string {
+  if (!text.startsWith('{')) return text.split('\n').sort().join('\n');
+  const parts = Object.entries(JSON.parse(text));
+  return JSON.stringify(parts.map(([key, part]) => [key, [part].flat().map(textOf).sort()]));
+}
+
+const textOf = (value: unknown): string => JSON.stringify(value);
