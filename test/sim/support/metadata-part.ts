@@ -50,7 +50,7 @@ export class MetadataPart implements NodePart {
         incarnation,
         version: '1',
         startToken,
-        tags: machine.tags,
+        ...(Object.keys(machine.tags).length === 0 ? {} : { tags: machine.tags }),
       },
       peerNames,
       namesMin,
