@@ -1,6 +1,17 @@
-/** Recognises the queues of MQTT subscriptions by their names, which are those of RabbitMQ, and their bindings. */
+/**
+ * Recognises the queues of MQTT subscriptions by their names, which are those of RabbitMQ, and their bindings. Describes
+ * their sessions for a backup.
+ */
 import { findField } from '../../proto/amqp091/field-table.ts';
-import { type BindingDefinition, type QueueDefinition, rowKey } from './definitions.ts';
+import type { Command } from './commands.ts';
+import {
+  type BindingDefinition,
+  type MqttSessionRecord,
+  type Owner,
+  type QueueDefinition,
+  rowKey,
+} from './definitions.ts';
+import type { Tables } from './features.ts';
 import { hasFeature } from './features.ts';
 import type { MetadataState } from './state.ts';
 
@@ -76,4 +87,31 @@ export function cleanSessionQueues(state: MetadataState, nodeId: string): readon
 /** Returns whether the consumers of a protocol, named as in metrics, use only subscription queues. */
 export function usesSubscriptionQueues(protocol: string): boolean {
   return protocol.startsWith('mqtt');
+}
+
+/** Begins the name of the internal queue with a session's unfinished QoS 2 exchanges. */
+export const JOURNAL_PREFIX = 'mqtt-qos2-';
+
+/** What a backup has of a session besides its queues. It is part of the file format. */
+export type SavedSession = Pick<MqttSessionRecord, 'vhost' | 'clientId' | 'expirySeconds' | 'sharedQueues'>;
+
+export function savedSessions(view: { rows(table: 'mqttSessions'): Iterable<MqttSessionRecord> }): SavedSession[] {
+  return [...view.rows('mqttSessions')]
+    .filter(({ expirySeconds }) => expirySeconds !== 0)
+    .map(({ vhost, clientId, expirySeconds, sharedQueues }) => ({ vhost, clientId, expirySeconds, sharedQueues }));
+}
+
+/** Returns the commands that add the missing sessions, as if their clients had just disconnected. */
+export function restoredSessions(
+  tables: Tables,
+  sessions: readonly SavedSession[],
+  owner: Owner,
+  nowMs: number,
+): Command[] {
+  return sessions
+    .filter(({ vhost, clientId }) => tables.get('mqttSessions', rowKey(vhost, clientId)) === null)
+    .map((saved) => ({
+      type: 'put-mqtt-session',
+      session: { ...saved, version: 0, owner, disconnectedAtMs: nowMs, will: null },
+    }));
 }

@@ -12,7 +12,7 @@ import type { Command, CommandReply } from '../commands.ts';
 import { type MqttSessionRecord, rowKey } from '../definitions.ts';
 import { INTERNAL_QUEUE_PREFIX } from '../internal-queue.ts';
 import type { MetadataState } from '../state.ts';
-import { memberOf } from '../subscription-queue.ts';
+import { JOURNAL_PREFIX, memberOf } from '../subscription-queue.ts';
 
 export const SESSION_QUEUE_KINDS = ['qos0', 'qos1'] as const;
 export type SessionQueueKind = (typeof SESSION_QUEUE_KINDS)[number];
@@ -26,7 +26,7 @@ export function sessionQueueName(clientId: string, kind: SessionQueueKind): stri
 
 /** Returns the name, without its prefix, of the internal queue with the session's unfinished QoS 2 exchanges. */
 export function journalName(clientId: string): string {
-  return `mqtt-qos2-${clientId}`;
+  return JOURNAL_PREFIX + clientId;
 }
 
 /** Stores a record. The session leaves the shared subscriptions that only the previous record lists. */

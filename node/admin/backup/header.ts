@@ -1,8 +1,8 @@
 /** The payloads of a backup that are JSON, and the choice of what they describe. They are part of the file format. */
 import { randomInt } from 'node:crypto';
-import type { MqttSessionRecord, ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX } from '../../../cluster/metadata/internal-queue.ts';
-import { journalName } from '../../../cluster/metadata/mqtt/apply-session.ts';
+import { JOURNAL_PREFIX, type SavedSession, savedSessions } from '../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { KEYED_ID_MIN, RESTORED_ID_MIN } from '../../../proto/entry/message.ts';
 import { warrenVersion } from '../../base/version.ts';
@@ -26,7 +26,7 @@ export interface Header {
   readonly definitions: Readonly<Record<string, readonly Row[]>>;
   /** The parameters of plugins with their authors, which definitions.json lacks. */
   readonly parameters: readonly ParameterDefinition[];
-  readonly sessions: readonly Pick<MqttSessionRecord, 'vhost' | 'clientId' | 'expirySeconds' | 'sharedQueues'>[];
+  readonly sessions: readonly SavedSession[];
   readonly queues: readonly SavedQueue[];
 }
 
@@ -35,7 +35,7 @@ export type SavedTracking = Readonly<Record<'offsets' | 'writers', readonly (rea
 
 /** Returns false for queues that end with their node, and for QoS 2 journals, which refer to positions in other queues. */
 export function isSaved({ isDurable, isExclusive, name }: QueueDefinition): boolean {
-  return isDurable && !isExclusive && !name.startsWith(INTERNAL_QUEUE_PREFIX + journalName(''));
+  return isDurable && !isExclusive && !name.startsWith(INTERNAL_QUEUE_PREFIX + JOURNAL_PREFIX);
 }
 
 export function savedQueue({ vhost, name, type, isAutoDelete, arguments: table, exchange }: SavedQueue): SavedQueue {
@@ -60,9 +60,7 @@ export function headerOf(view: MetadataView, only: string | null, queues: readon
     createdAt: new Date().toISOString(),
     definitions: { ...definitions, parameters: ofCore },
     parameters: [...view.rows('parameters')].filter(({ vhost }) => vhost !== '' && isWanted(vhost)),
-    sessions: [...view.rows('mqttSessions')]
-      .filter(({ vhost, expirySeconds }) => expirySeconds !== 0 && isWanted(vhost))
-      .map(({ vhost, clientId, expirySeconds, sharedQueues }) => ({ vhost, clientId, expirySeconds, sharedQueues })),
+    sessions: savedSessions(view).filter(({ vhost }) => isWanted(vhost)),
     queues: queues.map(savedQueue),
   };
 }

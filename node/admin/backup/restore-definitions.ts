@@ -2,6 +2,7 @@
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import { restoredSessions } from '../../../cluster/metadata/subscription-queue.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { names } from '../../base/words.ts';
@@ -69,18 +70,10 @@ export async function declareQueue(
   }
 }
 
-/** Adds what must wait for the messages: MQTT sessions, shovels and federation. @throws MetadataUnavailable */
+/** Adds what must wait for the messages: persistent sessions, shovels and federation. @throws MetadataUnavailable */
 export async function activate({ metadata, nodeId, incarnation, time }: NodeParts, header: Header): Promise<string[]> {
-  const offline = {
-    version: 0,
-    owner: { nodeId, incarnation, connectionId: null },
-    disconnectedAtMs: time.nowMs(),
-    will: null,
-  };
   const commands: Command[] = [
-    ...header.sessions
-      .filter(({ vhost, clientId }) => metadata.view.get('mqttSessions', rowKey(vhost, clientId)) === null)
-      .map((session) => ({ type: 'put-mqtt-session', session: { ...session, ...offline } }) as const),
+    ...restoredSessions(metadata.view, header.sessions, { nodeId, incarnation, connectionId: null }, time.nowMs()),
     ...header.parameters.map((parameter) => ({ type: 'put-parameter', parameter }) as const),
   ];
   const notes = new Set<string>();
