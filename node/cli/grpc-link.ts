@@ -3,7 +3,7 @@
  * service with a token.
  */
 import { randomBytes } from 'node:crypto';
-import { Readable } from 'node:stream';
+import { Readable, type Writable } from 'node:stream';
 import { Client, connectivityState, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { deriveKey, isProofOf, makeProof } from '../../cluster/drivers/peer-auth.ts';
@@ -139,7 +139,7 @@ export class GrpcLink implements AdminLink {
         reject(error);
         call.cancel();
       });
-      source.pipe(call);
+      source.pipe<Writable>(call);
     });
   }
 

@@ -13,7 +13,7 @@ function ask(bench: TestBench, request: Partial<BrowseRequest>): (Slice | null)[
   assert.ok(bench.queue instanceof LocalQueue);
   const answers: (Slice | null)[] = [];
   const defaults = { from: HEAD, until: 1e9, countMax: 7, shouldRemove: () => false };
-  bench.queue.browse({ ...defaults, done: (slice) => answers.push(slice), ...request });
+  bench.queue.browse({ ...defaults, done: (slice: Slice | null) => answers.push(slice), ...request });
   return answers;
 }
 
