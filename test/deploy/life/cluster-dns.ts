@@ -7,6 +7,10 @@
 import { createSocket } from 'node:dgram';
 import type { Owner } from '../support/machine.ts';
 
+/** The namespace of all pods. */
+export const NAMESPACE = 'prod';
+export const DOMAIN = `${NAMESPACE}.svc.cluster.local`;
+
 const PORT = 53;
 const HEADER_BYTES = 12;
 const TYPE_A = 1;
@@ -14,7 +18,7 @@ const NO_SUCH_NAME = 3;
 
 /** Returns the contents of /etc/resolv.conf for a pod. */
 export function resolverOf(server: string): string {
-  const search = 'prod.svc.cluster.local svc.cluster.local cluster.local';
+  const search = `${DOMAIN} svc.cluster.local cluster.local`;
   return `nameserver ${server}\nsearch ${search}\noptions ndots:5\n`;
 }
 

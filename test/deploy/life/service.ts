@@ -5,12 +5,14 @@
 import { createServer, type Socket, connect as tcpConnect } from 'node:net';
 import type { Owner } from '../support/machine.ts';
 
-/** @param pick returns the address of a pod, or null if none is ready @returns the port on 127.0.0.1 */
-export async function startService(context: Owner, port: number, pick: () => string | null): Promise<number> {
+/** @param ready returns the addresses of the pods that are ready @returns the port on 127.0.0.1 */
+export async function startService(context: Owner, port: number, ready: () => readonly string[]): Promise<number> {
   const sockets = new Set<Socket>();
+  let next = 0;
   const server = createServer((client) => {
-    const host = pick();
-    if (host === null) {
+    const hosts = ready();
+    const host = hosts[next++ % hosts.length];
+    if (host === undefined) {
       client.destroy();
       return;
     }
