@@ -5,7 +5,7 @@
  *
  * Source: Dockerfile reference.
  */
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Machine, type Owner } from './machine.ts';
@@ -35,15 +35,23 @@ const CONTEXT = '/tmp/context';
 /** Path, inside a temporary machine, of the shared folder that carries files from one stage to the next. */
 const BETWEEN = '/tmp/between';
 
-/** @param root the build context @param file path of the Dockerfile in it */
-export function buildImage(context: Owner, root: string, file: string): Image {
+/** The commands of the Dockerfile that create `node_modules` and `dist` in /src. */
+const BUILD_COMMANDS = ['npm ci', 'node deploy/build.mjs'];
+
+/**
+ * @param root the build context @param file path of the Dockerfile in it
+ * @param isPrebuilt takes `node_modules` and `dist` from `root`, so that the build needs no network
+ */
+export function buildImage(context: Owner, root: string, file: string, isPrebuilt = false): Image {
   const scratch = mkdtempSync(join(tmpdir(), 'warren-image-'));
   context.after(() => rmSync(scratch, { recursive: true, force: true }));
   const sent = join(scratch, 'context');
   sendContext(root, sent);
   const between = join(scratch, 'between');
   mkdirSync(between);
-  const mounts = { [CONTEXT]: sent, [BETWEEN]: between, [homedir()]: homedir() };
+  const mounts: Record<string, string> = { [CONTEXT]: sent, [BETWEEN]: between, [homedir()]: homedir() };
+  for (const name of isPrebuilt ? ['node_modules', 'dist'] : [])
+    mounts[`/src/${name}`] = realpathSync(join(root, name));
   const stages = new Map<string, Stage>();
   const environment: Record<string, string> = {};
   let stage: Stage | null = null;
@@ -57,6 +65,7 @@ export function buildImage(context: Owner, root: string, file: string): Image {
     if (stage === null) throw new Error(`${word} before FROM`);
     const options = { mounts, folder: stage.folder, environment: { HOME: homedir() } };
     if (word === 'RUN' && rest.startsWith('apt-get ')) continue; // the base image has the packages of this system
+    if (word === 'RUN' && isPrebuilt && BUILD_COMMANDS.includes(rest)) continue;
     if (word === 'RUN') stage.machine.run(rest, options);
     else if (word === 'ENV') Object.assign(environment, Object.fromEntries([rest.split('=')]));
     else if (word === 'WORKDIR') {

@@ -1,0 +1,133 @@
+/**
+ * What an operator does with the chart over the years, with the commands of docs/operating/deployment.md. If the acts
+ * with the key `upgrade` are selected, the previous release is installed first.
+ */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect } from 'node:tls';
+import { patiently } from '../../../chaos/patiently.ts';
+import { TestAuthority } from '../../../support/certificates.ts';
+import { repositoryRoot } from '../../../support/repository-root.ts';
+import { type Act, COMMON_ACTS, SECRET, STATUS_MS, urlOf } from '../rehearsal.ts';
+import { type ChartLife, RELEASE, versionOf } from './chart-life.ts';
+import { CORE } from './control-plane.ts';
+
+const PEER_PORT = 25672;
+
+export const ACTS: readonly Act<ChartLife>[] = [
+  { key: 'upgrade', name: 'upgrade from the previous release', run: upgrade },
+  { key: 'upgrade', name: 'rollback', run: rollBack },
+  { key: 'upgrade', name: 'second upgrade', run: upgrade },
+  { key: 'upgrade', name: 'the feature flags are enabled', run: enableFeatures },
+  ...COMMON_ACTS,
+  { key: 'cookie', name: 'the cookie is rotated', run: rotateCookie },
+  { key: 'tls', name: 'TLS between the nodes is turned on', run: turnOnTls },
+  { key: 'backup', name: 'a backup of the CronJob is restored into a new release', run: restoreBackup },
+  { key: 'password', name: 'a release whose Secret lacks the password does not start', run: installWithoutPassword },
+  { key: 'backlog', name: 'the backlog is complete', run: (life) => life.backlog.expectAt(urlOf(life.port)) },
+];
+
+/** The new release adds to the backlog, so the old one has to read data that the new one has written. */
+async function upgrade(life: ChartLife): Promise<void> {
+  await life.upgrade();
+  await expectVersion(life, repositoryRoot);
+  assert.notDeepEqual(await disabledFeatures(life), [], 'the upgrade has enabled all feature flags');
+  await life.backlog.add(urlOf(life.port));
+}
+
+async function rollBack(life: ChartLife): Promise<void> {
+  await life.plane.run('helm', 'rollback', RELEASE);
+  await life.rolledOut(RELEASE);
+  await expectVersion(life, life.first);
+  await life.backlog.expectAt(urlOf(life.port));
+}
+
+async function enableFeatures(life: ChartLife): Promise<void> {
+  await life.control('enable_feature_flag', 'all');
+  assert.deepEqual(await disabledFeatures(life), []);
+}
+
+async function rotateCookie(life: ChartLife): Promise<void> {
+  const [old, cookie] = [SECRET.cookie, 'after the rotation'];
+  for (const keys of [{ 'secondary-cookie': cookie }, { cookie, 'secondary-cookie': old }, { cookie }]) {
+    await life.setSecret(RELEASE, { ...SECRET, ...keys });
+    await life.plane.run('kubectl', 'rollout', 'restart', `statefulset/${RELEASE}`);
+    await life.rolledOut(RELEASE);
+  }
+  await life.control('--erlang-cookie', cookie, 'list_users');
+  await assert.rejects(life.control('--erlang-cookie', old, 'list_users'), 'the old cookie is still accepted');
+}
+
+async function turnOnTls(life: ChartLife): Promise<void> {
+  const authority = TestAuthority.create();
+  const hosts = [0, 1, 2].map((ordinal) => life.nodeNameOf(ordinal).split('@')[1]!);
+  const alternativeNames = hosts.map((host) => `DNS:${host}`).join();
+  const { cert, key } = authority.issue('nodes', { subject: '/CN=nodes', alternativeNames });
+  const secretName = 'cluster-tls';
+  await life.setSecret(secretName, { 'ca.crt': `${authority.cert}`, 'tls.crt': `${cert}`, 'tls.key': `${key}` });
+  await life.upgrade({ clusterTls: { secretName, allowPlain: true } });
+  await life.upgrade({ clusterTls: { secretName } });
+  for (const servername of hosts) {
+    const host = life.kubelet.podOf(servername.split('.')[0]!)!.address;
+    const socket = connect({ host, port: PEER_PORT, servername, ca: authority.cert, cert, key });
+    await once(socket, 'secureConnect').finally(() => socket.destroy());
+  }
+}
+
+async function restoreBackup(life: ChartLife): Promise<void> {
+  const { plane, kubelet, backlog } = life;
+  const [claimName, job, copy] = ['backups', 'first-backup', 'copy'];
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+  await plane.call('POST', `${CORE}/persistentvolumeclaims`, { metadata: { name: claimName }, spec });
+  await life.upgrade({ backup: { enabled: true, claimName } });
+  await backlog.add(urlOf(life.port));
+  await plane.run('kubectl', 'create', 'job', job, `--from=cronjob/${RELEASE}-backup`);
+  await life.until('the backup has succeeded', async () => {
+    const [first] = await life.podsOf(`job-name=${job}`);
+    const pod = kubelet.podOf(first?.metadata?.name ?? '');
+    if (pod !== null && (pod.phase === 'Failed' || pod.restarts > 0)) throw new Error(`the backup failed: ${pod.log}`);
+    return pod?.phase === 'Succeeded';
+  });
+  const volume = life.worker.volumeOf(claimName);
+  const files = readdirSync(volume);
+  assert.match(files.join(), /^warren_\w+\.backup$/);
+
+  await life.setSecret(copy, { ...SECRET, cookie: 'of the copy' });
+  await life.apply(copy, {});
+  await life.rolledOut(copy);
+  const pod = kubelet.podOf(`${copy}-0`)!;
+  await pod.control(['restore', '-'], join(volume, files[0]!));
+  await backlog.expectAt(urlOf(await life.expose(copy)));
+  const queues = ['list_queues', 'name', 'type', 'policy'];
+  const lines = (text: string): readonly string[] => text.split('\n').sort();
+  assert.deepEqual(lines(await pod.control(queues)), lines(await life.control(...queues)));
+  await life.uninstall(copy);
+}
+
+async function installWithoutPassword(life: ChartLife): Promise<void> {
+  const release = 'weak';
+  await life.setSecret(release, { cookie: SECRET.cookie, username: SECRET.username });
+  await life.apply(release, { replicas: 1 });
+  const pod = () => life.kubelet.podOf(`${release}-0`);
+  await life.until('the container has ended', () => {
+    assert.notEqual(pod()?.isReady, true, 'the pod is ready');
+    return (pod()?.restarts ?? 0) > 0;
+  });
+  assert.match(pod()!.log, /key\W+password/);
+  await life.uninstall(release);
+}
+
+function expectVersion(life: ChartLife, checkout: string): Promise<void> {
+  return patiently(STATUS_MS, async () => {
+    const { versions } = JSON.parse(await life.control('cluster_status', '--formatter', 'json'));
+    const found = Object.values<{ readonly warren_version: string }>(versions).map((node) => node.warren_version);
+    assert.deepEqual(found, Array(3).fill(versionOf(checkout)));
+  });
+}
+
+async function disabledFeatures(life: ChartLife): Promise<readonly string[]> {
+  const rows = (await life.control('list_feature_flags', 'name', 'state')).trim().split('\n').slice(1);
+  return rows.filter((row) => !/\benabled$/.test(row));
+}
