@@ -49,7 +49,7 @@ export class Leaders {
     const untilMs = performance.now() + ANSWER_MS;
     for (let behind = metadata.catchUp(); behind !== null; behind = metadata.catchUp()) {
       await Promise.all([behind, pause(RETRY_MS)]);
-      if (performance.now() > untilMs) throw unavailable('this node has no contact with a majority of the cluster');
+      if (performance.now() > untilMs) throw unavailable('this node is overloaded or cut off: use another node');
     }
     for (const { name, version } of metadata.view.rows('nodes')) {
       if (version.localeCompare(FIRST_VERSION, 'en', { numeric: true }) >= 0) continue;
