@@ -140,7 +140,7 @@ test('every changed value, and every lost entry or row, is reported', async () =
   }
 });
 
-test('a hundred thousand rows load in well under a second', async () => {
+test('a hundred thousand rows load in few reads', async (context) => {
   const path = await mkdtemp(join(tmpdir(), 'warren-raft-'));
   const options = { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: true };
   const store = await openStore(await LevelDatabase.open(path, options));
@@ -150,13 +150,12 @@ test('a hundred thousand rows load in well under a second', async () => {
   store.saveRows(rows, 1);
   await store.close();
   const kv = await LevelDatabase.open(path, { ...options, createIfMissing: false });
-  const cpuBefore = process.cpuUsage();
+  const { mock: reads } = context.mock.method(kv, 'read');
   const again = await openStore(kv);
-  const cpu = process.cpuUsage(cpuBefore);
   assert.equal(again.load().rows.get('queues')!.size, 100_000);
   await again.close();
   await rm(path, { recursive: true });
-  assert.ok(cpu.user + cpu.system < 1_500_000, `${(cpu.user + cpu.system) / 1000} ms of CPU`);
+  assert.ok(reads.callCount() > 0 && reads.callCount() < 100, `${reads.callCount()} reads`);
 });
 
 test('the store in memory answers in a later turn stage, in order', async () => {
