@@ -59,6 +59,7 @@ export const nightlyTests = [
   // image, drains its nodes and scales it.
   'upgrade/middle-releases',
   'upgrade/bridged-migration',
+  'upgrade/single-node',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
   'deploy/image',
