@@ -1,4 +1,4 @@
-/** The payloads of a backup that are JSON, and the choice of what they describe. They are part of the file format. */
+/** The JSON payloads of a backup file, and the selection of the definitions and queues that are saved. */
 import { randomInt } from 'node:crypto';
 import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX } from '../../../cluster/metadata/internal-queue.ts';

@@ -1,4 +1,4 @@
-/** Explains the feature flags that wait after an upgrade: what is missing without them, and what enabling costs. Pure. */
+/** Reports the feature flags that are still disabled after an upgrade. Enabling them rules out a rollback. Pure. */
 import type { FeatureStatus } from '../../../../cluster/metadata/features.ts';
 import { count } from '../../../base/words.ts';
 import { type Finding, note, warning } from '../finding.ts';
