@@ -59,6 +59,7 @@ const FEATURES = {
   stream_single_active_consumer: { level: 8, description: 'Groups of stream consumers with one active member' },
   stream_text_headers: { level: 10, description: 'Streams store nested headers as text, which every client can read' },
   web_sessions: { level: 3, description: 'A login to the web UI is valid on every node' },
+  work_queues: { level: 12, description: 'Stored delivery counts, delayed retries, message groups, pause and rates' },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 export type FeatureName = keyof typeof FEATURES;
