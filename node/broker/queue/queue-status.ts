@@ -2,12 +2,24 @@
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Contents } from './contents.ts';
-import type { ConsumerStatus, QueueStatus } from './queue.ts';
+import type { ConsumerStatus, QueueStatus, WorkStatus } from './queue.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Unsettled } from './unsettled.ts';
 
 /** A queue in which nothing moved for this long counts as idle. */
 const IDLE_AFTER_MS = 10_000;
+
+/** The values of a queue in which no message is held back. */
+export const NO_WORK: WorkStatus = {
+  delayed: 0,
+  delayedBytes: 0,
+  nextDelayedAtMs: null,
+  lastDelayedAtMs: null,
+  blocked: 0,
+  groups: 0,
+  hotGroup: null,
+  heldBy: null,
+};
 
 export interface QueueParts {
   readonly contents: Contents;

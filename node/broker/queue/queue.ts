@@ -212,13 +212,51 @@ export interface QueueStatus {
   readonly headTimestamp: number | string | null;
   /** Time since the oldest ready message arrived; null if there is none, or it has not been read from disk. */
   readonly oldestReadyMs: number | null;
-  readonly state: 'running' | 'idle' | 'flow' | 'down';
+  readonly state: 'running' | 'idle' | 'flow' | 'paused' | 'down';
   /** Monotonic time of the last activity; null unless the queue is idle. */
   readonly idleSinceMs: number | null;
   /** Only for a stream, on the node of its leader. */
   readonly stream?: StreamStatus;
   /** Only while a message is requeued again and again, and no delivery limit ends that. */
   readonly requeueLoop?: RequeueLoop;
+  /** Only for a queue with delayed messages, groups or a limit on its deliveries. */
+  readonly work?: WorkStatus;
+}
+
+/** Why messages wait although a consumer could take them. */
+export type WorkStatus = {
+  /** Messages that wait for their retry. They are neither ready nor unsettled. */
+  readonly delayed: number;
+  readonly delayedBytes: number;
+  /** The earliest and the latest due time, in Unix milliseconds. */
+  readonly nextDelayedAtMs: number | null;
+  readonly lastDelayedAtMs: number | null;
+  /** Messages that wait for a slot of their group. They are part of `ready`. */
+  readonly blocked: number;
+  /** Groups that occupy a slot. */
+  readonly groups: number;
+  readonly hotGroup: HotGroup | null;
+  /** What stops or slows the deliveries of the whole queue. */
+  readonly heldBy: 'paused' | 'rate' | 'max-unacked' | 'set-aside' | null;
+};
+
+/** The group with the most blocked messages. */
+export type HotGroup = {
+  /** Part of a message, so only users who may read the queue may see it. Null if no such message is in memory. */
+  readonly key: string | null;
+  readonly blocked: number;
+  /** Null if the message in the slot waits for its retry, or was taken by basic.get. */
+  readonly consumer: RequeueLoop['consumer'];
+};
+
+/** Counts all messages of a queue. */
+export function messageCountOf({ ready, unsettled, work }: QueueStatus): number {
+  return ready + unsettled + (work?.delayed ?? 0);
+}
+
+/** Adds up the bodies of all messages of a queue. */
+export function messageBytesOf({ readyBytes, unsettledBytes, work }: QueueStatus): number {
+  return readyBytes + unsettledBytes + (work?.delayedBytes ?? 0);
 }
 
 export type RequeueLoop = {
