@@ -309,6 +309,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     if (!isDeferred) this.addSettling(item);
   }
 
+  requeue(): void {}
+
   private addSettling(item: QueuedMessage): void {
     const { position } = item;
     const first = this.firstOf(item);

@@ -38,8 +38,10 @@ export class QueuedMessage {
   expiresAtMs: number;
   /** How often the message was requeued. Quorum queues show this as x-delivery-count. */
   deliveryCount: number;
-  /** How many of these deliveries a consumer has reported as failed. Only in quorum queues. */
+  /** How many of these deliveries a consumer has reported as failed. */
   failedCount: number;
+  /** Time before which the requeued message is not delivered, in milliseconds of `MessageTime`; 0 for none. */
+  dueAtMs: number;
   isRedelivered: boolean;
   /**
    * The message may be a duplicate, or a former leader of its queue may already have removed it. Its dead
@@ -84,6 +86,7 @@ export class QueuedMessage {
     this.expiresAtMs = expiresAtMs;
     this.deliveryCount = 0;
     this.failedCount = 0;
+    this.dueAtMs = 0;
     this.isRedelivered = false;
     this.isRepeated = false;
     this.deliveredAtMs = 0;

@@ -103,6 +103,8 @@ export interface Modification {
   readonly isFailed: boolean;
   /** An encoded AMQP 1.0 map, to be merged into the message annotations. The bytes must never change. */
   readonly annotations: Buffer | null;
+  /** The annotation `x-opt-delivery-time`, in Unix milliseconds; 0 or absent for none. */
+  readonly deliveryTimeMs?: number;
 }
 
 /** The fields of a subscription. The broker defines their meaning. */

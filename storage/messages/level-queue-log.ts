@@ -191,6 +191,8 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.afterSettle(chain);
   }
 
+  requeue(): void {}
+
   private afterSettle(chain: Chain): void {
     if (chain.isPersistent) {
       this.isRecordChanged = true;

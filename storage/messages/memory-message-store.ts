@@ -153,6 +153,7 @@ function copyOf({ item, message }: Kept): QueuedMessage {
   const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;
+  copy.dueAtMs = item.dueAtMs;
   copy.isRepeated = item.isRepeated;
   copy.storeState = StoreState.stored;
   return copy;
@@ -220,6 +221,8 @@ class MemoryQueueLog implements QueueLog {
     if (item.isPersistent) this.isConcerned = true;
     this.store.changed(this);
   }
+
+  requeue(): void {}
 
   settleRange(lane: number, first: number, last: number, _count: number, _bodyBytes: number): void {
     this.laneOf(lane).settleRange(first, last);

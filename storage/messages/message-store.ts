@@ -31,7 +31,7 @@ export interface QueueLogListener {
   onStored(position: number): void;
   /**
    * Answer to `QueueLog.read`: live messages of the lane in order of position, with content, `storeState`
-   * stored, and `deliveryCount` as recorded. `isEnd` is true if no live message follows on disk below the
+   * stored, and the values of their last `requeue`. `isEnd` is true if no live message follows on disk below the
    * requested end.
    */
   onRead(lane: number, items: QueuedMessage[], isEnd: boolean): void;
@@ -112,6 +112,12 @@ export interface QueueLog {
    * after the next commit.
    */
   settle(item: QueuedMessage): void;
+
+  /**
+   * Records `deliveryCount`, `failedCount` and `dueAtMs` of a message that returns to its position. It is batched like
+   * a settle, and accepts any live message. Below the feature `work_queues`, nothing is written.
+   */
+  requeue(item: QueuedMessage): void;
 
   /**
    * Settles all stored messages of a lane with first <= position <= last that are only on disk. The caller

@@ -41,6 +41,8 @@ class ReplicatedLog implements QueueLog, LogPositions {
 
   writeKept(): void {}
 
+  requeue(): void {}
+
   append(item: QueuedMessage): void {
     assert.equal(item.position, this.next++);
     item.storeState = StoreState.writing;

@@ -91,6 +91,15 @@ export class FakeLog implements QueueLog {
     item.storeState = StoreState.settled;
   }
 
+  requeue(item: QueuedMessage): void {
+    assert.notEqual(item.storeState, StoreState.settled, 'requeue: a live message');
+    const stored = this.disk.records.get(item.position);
+    if (stored === undefined) return;
+    stored.deliveryCount = item.deliveryCount;
+    stored.failedCount = item.failedCount;
+    stored.dueAtMs = item.dueAtMs;
+  }
+
   settleRange(lane: number, first: number, last: number, count: number, bodyBytes: number): void {
     let found = 0;
     let foundBytes = 0;
@@ -248,6 +257,7 @@ function copyOf(item: QueuedMessage): QueuedMessage {
   const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;
+  copy.dueAtMs = item.dueAtMs;
   copy.storeState = StoreState.stored;
   return copy;
 }
