@@ -147,6 +147,8 @@ export interface QueueDefinition {
   readonly replication: QueueReplication | null;
   /** The exchange that stores messages in this internal queue. The queue is deleted with it. */
   readonly exchange?: string;
+  /** An operator has stopped the deliveries. */
+  readonly isPaused?: true;
 }
 
 /** Key: JSON.stringify([vhost, source, kind, destination, routingKey, argumentsKey]). */

@@ -10,6 +10,7 @@
  * Must not know: exchanges, permissions, the owner of an exclusive queue.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { stricterLimit } from '../../../cluster/metadata/work-keys.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
@@ -33,12 +34,13 @@ import {
   queueVersion,
 } from './argument-checks.ts';
 import type { EffectivePolicy } from './live-queue.ts';
+import { NO_WORK_SETTINGS, type WorkSettings, workSettings } from './work-settings.ts';
 
 export type QueueTypeName = QueueDefinition['type'];
 export type Overflow = 'drop-head' | 'reject-publish' | 'reject-publish-dlx';
 
 /** The settings that result from arguments and policy. Null means not set. */
-export interface QueueSettings {
+export interface QueueSettings extends WorkSettings {
   readonly messageTtlMs: number | null;
   /** The queue is deleted after this time without use. */
   readonly expiresMs: number | null;
@@ -55,6 +57,7 @@ export interface QueueSettings {
   readonly isSingleActive: boolean;
   /** x-committed-delivery: a classic queue with replicas delivers only committed messages, like a quorum queue. */
   readonly waitsForCommit: boolean;
+  /** A classic queue has a limit only together with retries or groups. */
   readonly deliveryLimit: number | null;
   readonly consumerTimeoutMs: number | null;
 }
@@ -229,15 +232,25 @@ export function checkQueueEquivalent(existing: QueueDefinition, properties: Queu
   }
 }
 
-/** Combines arguments and policy. Ignores invalid values, which earlier releases could import. */
-export function effectiveSettings(definition: QueueDefinition, policy: EffectivePolicy): QueueSettings {
+/**
+ * Combines arguments and policy. Ignores invalid values, which earlier releases could import.
+ * @param hasWorkQueues whether the feature `work_queues` is enabled
+ */
+export function effectiveSettings(
+  definition: QueueDefinition,
+  policy: EffectivePolicy,
+  hasWorkQueues = true,
+): QueueSettings {
   const table = definition.arguments;
   const overflow = stringSetting(table, policy, 'x-overflow');
   const maxLength = numberSetting(table, policy, 'x-max-length');
   const maxBytes = numberSetting(table, policy, 'x-max-length-bytes');
   // As in RabbitMQ, at-least-once does not apply with drop-head, because the queue could not keep its limit.
   const isDropping = (maxLength !== null || maxBytes !== null) && !overflow?.startsWith('reject-publish');
-  const deliveryLimit = numberSetting(table, policy, 'x-delivery-limit', Number.NEGATIVE_INFINITY);
+  const { retry, groups, maxUnacked, rate } = hasWorkQueues ? workSettings(definition, policy) : NO_WORK_SETTINGS;
+  // Otherwise, broad policies that were written for quorum queues would drop messages of classic queues.
+  const isLimited = definition.type === 'quorum' || retry !== null || groups !== null;
+  const deliveryLimit = isLimited ? deliveryLimitOf(table, policy) : null;
   const messageTtlMs = numberSetting(table, policy, 'x-message-ttl');
   return {
     messageTtlMs: messageTtlMs === null ? null : Math.min(messageTtlMs, MESSAGE_TTL_MS_MAX),
@@ -253,7 +266,18 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
     waitsForCommit: isTrue(findField(table, 'x-committed-delivery')),
     deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
     consumerTimeoutMs: numberSetting(table, policy, 'x-consumer-timeout'),
+    retry,
+    groups,
+    maxUnacked,
+    rate,
   };
+}
+
+/** Returns the stricter delivery limit of argument and policy: negative for unlimited, and null if neither has one. */
+function deliveryLimitOf(table: FieldTable, policy: EffectivePolicy): number | null {
+  const own = numberSetting(table, null, 'x-delivery-limit', Number.NEGATIVE_INFINITY);
+  const set = numberSetting([], policy, 'x-delivery-limit', Number.NEGATIVE_INFINITY);
+  return own === null || set === null ? (own ?? set) : stricterLimit(own, set);
 }
 
 /** Combines the arguments and the policy of a stream. As in RabbitMQ, the policy takes precedence. */

@@ -91,7 +91,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.meters = context.meters.ofQueue(definition);
     this.epoch = definition.epoch;
     this.isStoring = definition.isDurable;
-    this.settings = effectiveSettings(definition, policy);
+    this.settings = effectiveSettings(definition, policy, context.cluster.hasFeature('work_queues'));
     this.lanes = new ReadyLanes(context.limits.windowBytesMax);
     this.flow = new QueueFlow(context.limits);
     this.awaiting = new AwaitingStore(queue);

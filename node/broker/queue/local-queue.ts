@@ -123,7 +123,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
     this.definition = definition;
-    this.contents.configure(effectiveSettings(definition, policy), policy);
+    const hasWorkQueues = this.context.cluster.hasFeature('work_queues');
+    this.contents.configure(effectiveSettings(definition, policy, hasWorkQueues), policy);
     this.wake();
   }
 

@@ -1,0 +1,91 @@
+/**
+ * The keys of delayed retries, message groups and delivery limits, with their valid values. Each one is a key of
+ * policies and operator policies, and with the prefix `x-` a queue argument. All need the feature `work_queues`. Pure.
+ *
+ * Source: RabbitMQ 4.3 for the type, minimum and maximum of retries. The other keys exist only in Warren.
+ */
+
+type Values = Readonly<Record<string, unknown>>;
+
+interface WorkKey {
+  readonly kind: 'number' | 'string';
+  /** Follows the word "expected". */
+  readonly expected: string;
+  isValid(value: unknown): boolean;
+}
+
+const positive = (what: string): WorkKey => ({
+  kind: 'number',
+  expected: `${what} above 0`,
+  isValid: (value) => Number.isSafeInteger(value) && Number(value) > 0,
+});
+const oneOf = (names: readonly string[], pattern = new RegExp(`^(${names.join('|')})$`)): WorkKey => ({
+  kind: 'string',
+  expected: `${names.slice(0, -1).join(', ')} or ${names.at(-1)}`,
+  isValid: (value) => typeof value === 'string' && pattern.test(value),
+});
+const COUNT = positive('an integer');
+const TIME = positive('whole milliseconds');
+
+export const WORK_KEYS: ReadonlyMap<string, WorkKey> = new Map([
+  ['delayed-retry-type', oneOf(['disabled', 'all', 'failed', 'returned'])],
+  ['delayed-retry-min', TIME],
+  ['delayed-retry-max', TIME],
+  ['delayed-retry-backoff', oneOf(['linear', 'exponential'])],
+  [
+    'message-group-by',
+    oneOf(
+      ['routing-key', 'header:NAME', 'correlation-id', 'group-id'],
+      /^(routing-key|header:.{1,255}|correlation-id|group-id)$/,
+    ),
+  ],
+  ['message-group-concurrency', COUNT],
+  ['max-unacked', COUNT],
+  ['delivery-rate', COUNT],
+  ['delivery-rate-period', TIME],
+]);
+
+/**
+ * Returns what is expected of `key` if its value is invalid, alone or together with the other values. Otherwise null.
+ * @param values one policy, or the arguments of one queue, by policy key
+ * @param prefix `x-` for arguments
+ */
+export function expectedOf(key: string, values: Values, prefix = ''): string | null {
+  const rule = WORK_KEYS.get(key);
+  const value = values[key];
+  if (rule === undefined || value === undefined) return null;
+  if (!rule.isValid(value)) return `expected ${rule.expected}`;
+  const min = values['delayed-retry-min'];
+  if (key === 'delayed-retry-type' && value !== 'disabled' && min === undefined) {
+    return `expected together with ${prefix}delayed-retry-min`;
+  }
+  if (key === 'delayed-retry-max' && Number(value) < Number(min)) {
+    return `expected at least ${min}, the value of ${prefix}delayed-retry-min`;
+  }
+  const isAlone = key === 'delivery-rate-period' && values['delivery-rate'] === undefined;
+  return isAlone ? `expected together with ${prefix}delivery-rate` : null;
+}
+
+export interface DeliveryRate {
+  readonly count: number;
+  readonly periodMs: number;
+}
+
+/** Returns the rate in valid values, or null. */
+export function rateOf(values: Values): DeliveryRate | null {
+  const count = values['delivery-rate'];
+  return count === undefined
+    ? null
+    : { count: Number(count), periodMs: Number(values['delivery-rate-period'] ?? 1000) };
+}
+
+/** Returns the values with the lower rate, or `first`. A count has a meaning only together with its own period. */
+export function slowerOf(first: Values, second: Values): Values {
+  const [a, b] = [rateOf(first), rateOf(second)];
+  return b !== null && (a === null || b.count / b.periodMs < a.count / a.periodMs) ? second : first;
+}
+
+/** Returns the stricter of two delivery limits. A negative one means unlimited. */
+export function stricterLimit(a: number, b: number): number {
+  return a < 0 || b < 0 ? Math.max(a, b) : Math.min(a, b);
+}
