@@ -13,6 +13,7 @@ const NOBODY: readonly number[] = Object.freeze([]);
 export class LastSequences implements KeyRemoval {
   /** By publisher id, in order of last use. */
   private readonly sequences = new Map<number, number>();
+  private newestId = 0;
   private keys: RecentKeys | null = null;
   private readonly removedKeys: number[] = [];
 
@@ -30,7 +31,8 @@ export class LastSequences implements KeyRemoval {
       return this.removedKeys;
     }
     const { sequences } = this;
-    sequences.delete(publisherId);
+    if (publisherId !== this.newestId) sequences.delete(publisherId); // deleting often makes a Map rebuild its table
+    this.newestId = publisherId;
     sequences.set(publisherId, sequence);
     if (sequences.size <= SEQUENCES_MAX) return NOBODY;
     const oldest = [...sequences.keys()].slice(0, FORGOTTEN_AT_ONCE);

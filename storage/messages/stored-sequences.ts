@@ -6,6 +6,7 @@
  *   k | queue | publisher    [version u8][crc32 u32] sequence position, as varints
  */
 import { LastSequences } from '../../proto/entry/last-sequences.ts';
+import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import { isSealed, VALUE_HEADER_BYTES } from '../database/checksum.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
@@ -20,11 +21,23 @@ const KEY_BYTES = 13;
 /** Shared by all logs, because it is only used within one call. */
 const writer = new VarintWriter();
 
+interface Row {
+  readonly item: QueuedMessage;
+  readonly publisherId: number;
+  readonly sequence: number;
+}
+
+/** Returns whether the next row overwrites this one in the same commit. */
+function isReplaced({ publisherId, sequence }: Row, next: Row | undefined): boolean {
+  if (next?.publisherId !== publisherId || publisherId >= KEYED_ID_MIN) return false;
+  return next.sequence > sequence && next.item.storeState !== StoreState.pending;
+}
+
 export class StoredSequences {
   /** The rows on disk and in the running commit. */
   readonly written = new LastSequences();
   private readonly head: Buffer;
-  private pending: { readonly item: QueuedMessage; readonly publisherId: number; readonly sequence: number }[] = [];
+  private pending: Row[] = [];
 
   constructor(queueId: number) {
     this.head = persistentHead(Prefix.sequences, queueId);
@@ -41,11 +54,12 @@ export class StoredSequences {
     if (pending.length === 0) return false;
     this.pending = [];
     let isChanged = false;
-    for (const row of pending) {
+    for (let i = 0; i < pending.length; i++) {
+      const row = pending[i]!;
       const { item, publisherId, sequence } = row;
       // A large body takes several commits, and the row must wait for the last one.
       if (item.storeState === StoreState.pending) this.pending.push(row);
-      else if (!written.has(publisherId, sequence)) {
+      else if (!isReplaced(row, pending[i + 1]) && !written.has(publisherId, sequence)) {
         for (const forgotten of written.add(publisherId, sequence)) batch.delete(this.keyOf(forgotten));
         writer.start();
         writer.number(sequence);

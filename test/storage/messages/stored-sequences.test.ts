@@ -57,6 +57,21 @@ test('a sequence survives a crash even if its message was settled before it was 
   );
 });
 
+test('a commit writes one row for a run of messages from one publisher', async (t) => {
+  const disk = new SimDatabase(setImmediate);
+  const { append, stored } = await open(disk);
+  const put = t.mock.method(WriteBatch.prototype, 'put');
+  for (let sequence = 1; sequence <= 100; sequence++) append(ID, sequence);
+  append(ID + 1, 7);
+  await stored();
+  assert.equal(put.mock.calls.filter(({ arguments: [key] }) => key[0] === Prefix.sequences).length, 2);
+  const { log } = await open(disk.crash());
+  assert.deepEqual(
+    [log.hasPublish!(ID, 100), log.hasPublish!(ID, 101), log.hasPublish!(ID + 1, 7)],
+    [true, false, true],
+  );
+});
+
 test('the sequence of a large message is written with its last part', async () => {
   const disk = new SimDatabase(setImmediate);
   const { append, listener, stored } = await open(disk);
