@@ -39,6 +39,7 @@ import type { MessageStamp } from './message-stamp.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
 import { PeerAlarms } from './peer-alarms.ts';
 import { Policies, type PolicySource } from './policies.ts';
+import { AsideBudget } from './queue/aside-budget.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
 import { DeliveryBudget } from './queue/delivery-budget.ts';
 import { FirstReads } from './queue/first-reads.ts';
@@ -86,7 +87,7 @@ export interface BrokerParts {
   /** Applies in vhosts that have no default of their own. Absent: classic. */
   readonly defaultQueueType?: string;
   readonly limits: QueueMemoryLimits;
-  /** The limit of `DeliveryBudget`. Absent: none. */
+  /** The limit of `DeliveryBudget`. Half as many messages may be set aside. Absent: none. */
   readonly unsettledMax?: number;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
@@ -172,6 +173,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       firstReads: new FirstReads(),
       streamReads: new ReadBudget({ clock, deadlines, connections: this.connections }),
       deliveries: new DeliveryBudget(parts.unsettledMax),
+      asideBudget: new AsideBudget((parts.unsettledMax ?? Number.POSITIVE_INFINITY) / 2),
       meters: this.meters,
       limits: parts.limits,
     };

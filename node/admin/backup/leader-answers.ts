@@ -50,7 +50,7 @@ export async function answerAsLeader(
   if (question.type === 'slice') return sliceOf(queue, question.cursors, question.until);
   if (!(await isCommitted(queue))) return null;
   const { contents } = queue;
-  const count = queue.readyCount + queue.unsettledCount + (contents.uncommitted?.count ?? 0);
+  const count = contents.waitingCount + queue.unsettledCount + (contents.uncommitted?.count ?? 0);
   let attempts = 0;
   while (attempts < ATTEMPTS_MAX && contents.repeats.knows(question.backupId + attempts, 1)) attempts++;
   return { count, transientCount: count - contents.persistentCount, attempts };

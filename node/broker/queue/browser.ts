@@ -1,6 +1,6 @@
 /**
- * Reads the ready messages of a queue without delivering them, and removes chosen
- * ones from the middle of the queue. Operators use it to peek, copy, move and delete.
+ * Reads the ready and delayed messages of a queue without delivering them, and removes
+ * chosen ones from the middle of the queue. Operators use it to peek, copy, move and delete.
  * A backup reads the log through it instead.
  *
  * A request returns one slice of one lane, and the place where the next slice begins.
@@ -109,14 +109,24 @@ export class Browser {
     });
   }
 
+  private mayHave(lane: ReadyLane): boolean {
+    return !lane.isEmpty || (this.contents.aside?.count ?? 0) > 0;
+  }
+
+  /** Like `ReadyLane.list`, but includes the lane's messages that are set aside. */
+  private list(lane: ReadyLane, from: number, countMax: number): QueuedMessage[] {
+    const aside = this.contents.aside?.list(lane.lane, from, countMax) ?? [];
+    return lane.list(from, countMax).concat(aside).sort(byPosition).slice(0, countMax);
+  }
+
   private serve(request: BrowseRequest): void {
-    const lane = this.contents.lanes.all().find((one) => one.lane <= request.from.lane && !one.isEmpty);
+    const lane = this.contents.lanes.all().find((one) => one.lane <= request.from.lane && this.mayHave(one));
     if (lane === undefined) {
       this.answer(request, { messages: [], next: null });
       return;
     }
     const from = lane.lane === request.from.lane ? request.from.position : 0;
-    const items = lane.list(from, request.countMax + 1);
+    const items = this.list(lane, from, request.countMax + 1);
     const range = lane.firstRangeOnDisk(from, items);
     if (range === null || range.from >= request.until || items.some(({ position }) => position < range.from)) {
       this.complete(request, lane, items, new Map(), range?.from ?? request.until);
@@ -137,7 +147,7 @@ export class Browser {
     this.state = 'yielding';
     const inGap = read.filter(({ position }) => lane.isInGap(position));
     for (const item of inGap) lane.restoreFlags(item);
-    const items = [...lane.list(from, request.countMax + 1), ...inGap].sort(byPosition);
+    const items = [...this.list(lane, from, request.countMax + 1), ...inGap].sort(byPosition);
     this.complete(request, lane, items, new Map(read.map((item) => [item.position, item.message])), until);
   }
 
@@ -167,14 +177,22 @@ export class Browser {
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }
     const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message)).map(({ item }) => item);
-    if (removed.length > 0) lane.remove(removed);
-    for (const item of removed) this.contents.finish(item);
+    this.remove(lane, removed);
     const next = position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane);
     this.answer(request, { messages, next });
   }
 
+  private remove(lane: ReadyLane, items: readonly QueuedMessage[]): void {
+    const { contents } = this;
+    const isAside = (item: QueuedMessage): boolean => contents.aside?.has(item) === true;
+    const ready = items.filter((item) => !isAside(item));
+    if (ready.length > 0) lane.remove(ready);
+    contents.removeAside(items.filter(isAside));
+    for (const item of ready) contents.finish(item);
+  }
+
   private laneAfter({ lane }: ReadyLane): Place | null {
-    const next = this.contents.lanes.all().find((one) => one.lane < lane && !one.isEmpty);
+    const next = this.contents.lanes.all().find((one) => one.lane < lane && this.mayHave(one));
     return next === undefined ? null : { lane: next.lane, position: 0 };
   }
 

@@ -1,6 +1,7 @@
 /**
- * The messages of a queue that this node leads: ready messages, publishes that wait for the disk, and dead letters in
- * flight. Writes them to the log, answers publishers, and keeps the queue within its memory window.
+ * The messages of a queue that this node leads: ready messages, those that are set aside, publishes that wait for the
+ * disk, and dead letters in flight. Writes them to the log, answers publishers, and keeps the queue within its memory
+ * window.
  *
  * This class knows no consumers. When consumers must be served first, it calls `dispatch` of its owner.
  *
@@ -17,22 +18,18 @@ import type { QueueTypeMeters } from '../meters/broker-meters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
 import type { DeathReason, QueueContext } from './context.ts';
+import { Delayed } from './delayed.ts';
 import { contentOf, Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
 import type { EffectivePolicy } from './live-queue.ts';
-import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
-import {
-  type Modification,
-  PublishOutcome,
-  type PublishSink,
-  type Queue,
-  type RequeueLoop,
-  type SubscribeRequest,
-} from './queue.ts';
+import { WATCHED_COUNT } from './loop-detector.ts';
+import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 import { ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
+import { Returner } from './returner.ts';
 import type { ReturnRule } from './returns.ts';
+import { SetAside } from './set-aside.ts';
 import { Uncommitted } from './uncommitted.ts';
 
 export interface ContentsOwner extends Queue {
@@ -53,7 +50,14 @@ export class Contents implements QueueLogListener, DyingOwner {
   readonly flow: QueueFlow;
   readonly log: QueueLog;
   readonly meters: QueueTypeMeters;
+  readonly returns: ReturnRule;
+  readonly returner: Returner;
+  /** Both are null until they are needed. */
+  aside: SetAside | null = null;
+  delayed: Delayed | null = null;
   settings: QueueSettings;
+  /** See `ReturnRule.countsReturns`. A field, because every delivery reads it. */
+  countsReturns = false;
   persistentCount = 0;
   persistentBytes = 0;
   /** `MessageTime` of this turn; the queue sets it. */
@@ -61,7 +65,6 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   private readonly queue: ContentsOwner;
   private readonly context: QueueContext;
-  private readonly returns: ReturnRule;
   private readonly awaiting: AwaitingStore;
   private readonly isStoring: boolean;
   /** Assigns the positions in a replicated queue. If null, this class assigns them. */
@@ -70,13 +73,11 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Messages that wait for their commit. Null if messages are ready immediately. */
   readonly uncommitted: Uncommitted | null;
   private readonly epoch: number;
-  /** True if messages expired or were dropped in this turn. The next messages on disk are then needed soon. */
+  /** True if messages left their lane undelivered in this turn. The next messages on disk are then needed soon. */
   private isDyingOff = false;
   /** Null until the first idempotent publish. */
   private knownRepeats: Repeats | null = null;
   private requeueWatchers: Set<RequeueWatcher> | null = null;
-  /** Null unless a message was requeued often, and no such message has left the queue since. */
-  private loopDetector: LoopDetector | null = null;
 
   constructor(
     queue: ContentsOwner,
@@ -101,7 +102,8 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.positions = context.positions;
     this.uncommitted = context.positions === null ? null : new Uncommitted();
     this.ownNext = nextPosition;
-    this.eviction = new Eviction(this, queue, context.deadLetters, returns);
+    this.eviction = new Eviction(this, queue, context.deadLetters);
+    this.returner = new Returner(this, queue, context);
     if (lanes.length > 0) this.lanes.restsUntilMs = context.firstReads.plan(context.clock.monotonicMs());
     for (const lane of lanes) {
       this.lanes.recover(lane, nextPosition - 1);
@@ -121,6 +123,20 @@ export class Contents implements QueueLogListener, DyingOwner {
     return this.knownRepeats;
   }
 
+  get setAside(): SetAside {
+    this.aside ??= new SetAside(this.queue, this.lanes, this.log, this.context);
+    return this.aside;
+  }
+
+  /** The number of messages that wait for a consumer or for their due time. Length limits apply to them. */
+  get waitingCount(): number {
+    return this.lanes.count + (this.aside?.count ?? 0);
+  }
+
+  get waitingBytes(): number {
+    return this.lanes.bytes + (this.aside?.bytes ?? 0);
+  }
+
   get nextPosition(): number {
     return this.positions === null ? this.ownNext : this.positions.next;
   }
@@ -135,7 +151,9 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   configure(settings: QueueSettings, policy: EffectivePolicy): void {
+    if (this.settings.retry !== null && settings.retry === null) this.returner.releaseAll();
     this.settings = settings;
+    this.countsReturns = this.returns.countsReturns(settings);
     this.eviction.limits.take(settings);
     this.eviction.takeTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
   }
@@ -231,7 +249,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Removes a message permanently. The message must have left its lane already. */
   finish(item: QueuedMessage): void {
-    if (item.deliveryCount >= WATCHED_COUNT) this.loopDetector = null;
+    if (item.deliveryCount >= WATCHED_COUNT) this.returner.loopDetector = null;
     if (item.isPersistent) {
       this.persistentCount--;
       this.persistentBytes -= item.bodyBytes;
@@ -255,19 +273,29 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.dying.bury(item, reason, annotations);
   }
 
-  /** Requeues a message, or dead-letters it at the delivery limit. */
-  giveBack(item: QueuedMessage, by: SubscribeRequest | null, isToTail: boolean, change?: Modification): void {
-    item.isRedelivered = true;
-    if (++item.deliveryCount >= WATCHED_COUNT) {
-      this.loopDetector ??= new LoopDetector(item.deliveryCount);
-      this.loopDetector.onRequeue(item.deliveryCount, by, this.timeMs);
-    }
-    if (change?.isFailed === true) item.failedCount++;
-    const annotations = change?.annotations ?? null;
-    if (this.returns.isOverLimit(item.deliveryCount, this.settings)) this.die(item, 'delivery_limit', annotations);
-    else if (isToTail && item.message === null) this.dying.revive(item, annotations);
-    else if (isToTail) this.requeueAtTail(item, contentOf(item, annotations));
-    else this.lanes.requeue(item);
+  /** Sets a message aside until its `dueAtMs`. It has no content if it was returned after leaving memory. */
+  delay(item: QueuedMessage): void {
+    this.delayed ??= new Delayed(this.setAside, this.lanes);
+    this.delayed.add(item, this.timeMs);
+  }
+
+  /** Delays the message that was first in its lane, because its log has a due time for it. */
+  delayAgain(item: QueuedMessage): void {
+    this.isDyingOff = true;
+    this.delay(item);
+  }
+
+  /** Removes messages that are set aside, for an operator. */
+  removeAside(items: readonly QueuedMessage[]): void {
+    for (const item of items) this.setAside.take(item);
+    if (items.some(({ dueAtMs }) => dueAtMs !== 0)) this.delayed?.forgetRemoved();
+    for (const item of items) this.finish(item);
+  }
+
+  /** Replaces a returned message by a copy at the tail. Its content is read first if necessary. */
+  moveToTail(item: QueuedMessage, annotations: Buffer | null): void {
+    if (item.message === null) this.dying.revive(item, annotations);
+    else this.requeueAtTail(item, contentOf(item, annotations));
   }
 
   /** Calls `watcher` for each message that leaves its position for the tail, until the result is called. */
@@ -278,12 +306,6 @@ export class Contents implements QueueLogListener, DyingOwner {
       this.requeueWatchers?.delete(watcher);
       if (this.requeueWatchers?.size === 0) this.requeueWatchers = null;
     };
-  }
-
-  /** Returns the loop of requeues in this queue. Null if there is none, or if a delivery limit will end it. */
-  requeueLoop(nowMs: number): RequeueLoop | null {
-    if (this.loopDetector === null || this.returns.isOverLimit(Number.POSITIVE_INFINITY, this.settings)) return null;
-    return this.loopDetector.loop(nowMs);
   }
 
   /** Appends a copy and settles the original. Both changes are in the same commit. */
@@ -297,7 +319,12 @@ export class Contents implements QueueLogListener, DyingOwner {
     copy.failedCount = item.failedCount;
     copy.isRedelivered = true;
     copy.isRepeated = item.isRepeated;
+    copy.dueAtMs = item.dueAtMs;
     this.take(copy);
+    if (copy.dueAtMs !== 0) {
+      this.log.requeue(copy);
+      this.eviction.hasDeadlines = true; // the copy is set aside when it is first in its lane
+    }
     this.awaiting.replace(item, copy);
     if (item.storeState !== StoreState.none) this.log.settle(item);
   }
@@ -322,15 +349,20 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue.wake();
   }
 
-  /** Removes all ready messages and returns their number. */
+  /** Removes all ready and delayed messages, and returns their number. */
   purge(): number {
-    this.loopDetector = null;
-    const inMemory: QueuedMessage[] = [];
+    this.returner.loopDetector = null;
+    const inMemory = this.takeAllAside();
     const onDisk = this.lanes.purge(this.log, inMemory);
     this.persistentCount -= onDisk.persistentCount;
     this.persistentBytes -= onDisk.persistentBytes;
     for (let i = 0; i < inMemory.length; i++) this.finish(inMemory[i]!);
     return onDisk.count + inMemory.length;
+  }
+
+  private takeAllAside(): QueuedMessage[] {
+    this.delayed = null;
+    return this.aside?.takeAll() ?? [];
   }
 
   // End of the turn
@@ -358,6 +390,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (lanes.isOverWindow && !flow.isHeldForConsumers && lanes.relieve(log)) this.queue.wake();
     if (!isUsed && !isWanted) lanes.pageTails(log);
     if (this.eviction.limits.isSet) lanes.restsUntilMs = 0;
+    this.aside?.balance();
     lanes.pump(log, nowMs, isWanted || this.isDyingOff);
     this.isDyingOff = false;
   }
@@ -381,6 +414,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.flow.letGo(this.queue);
     this.dying.clear();
     this.lanes.clear();
+    this.takeAllAside();
     this.persistentCount = 0;
     this.persistentBytes = 0;
   }
@@ -392,12 +426,14 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.awaiting.onStored(position);
     this.queue.onStored(position);
     this.dying.onStored();
+    this.aside?.freeStored();
     this.lanes.freePaged();
     if (this.flow.isFull || this.lanes.isOverWindow) this.queue.wake();
   }
 
   onPaged(items: readonly QueuedMessage[]): void {
     this.queue.counters.diskWrites += items.length;
+    this.aside?.freeStored();
     this.lanes.freePaged();
     this.queue.wake();
   }

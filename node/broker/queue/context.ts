@@ -9,6 +9,7 @@ import type { LogPositions, MessageStore } from '../../../storage/messages/messa
 import type { StreamStore } from '../../../storage/segments/stream-store.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { ReadBudget } from '../stream/read-budget.ts';
+import type { AsideBudget } from './aside-budget.ts';
 import type { DeliveryBudget } from './delivery-budget.ts';
 import type { FirstReads } from './first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
@@ -102,6 +103,7 @@ export interface QueueContext {
   readonly firstReads: FirstReads;
   readonly streamReads: ReadBudget;
   readonly deliveries: DeliveryBudget;
+  readonly asideBudget: AsideBudget;
   readonly meters: BrokerMeters;
   readonly limits: QueueMemoryLimits;
 }

@@ -55,9 +55,9 @@ export class CreditQuestions {
   }
 
   private expectsDelivery(consumer: QueueConsumer, waiting: Waiting, nowMs: number): boolean {
-    const { scheduler, contents, returning, readyCount } = this.queue;
+    const { scheduler, contents, returning } = this.queue;
     if (consumer.credit === 0 || !scheduler.isActive(consumer)) return false;
-    if (readyCount > 0 || returning.isBusy || contents.dying.revivingCount > 0) return true;
+    if (contents.eviction.expectsReady || returning.isBusy || contents.dying.revivingCount > 0) return true;
     if (!contents.isCommitting) return false;
     waiting.commit ??= { end: contents.nextPosition, untilMs: nowMs + QUESTION_MS_MAX };
     const { end, untilMs } = waiting.commit;

@@ -12,7 +12,6 @@ import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
 import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
 import type { Returning } from './returning.ts';
-import type { ReturnRule } from './returns.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';
 import type { Holder, Unsettled } from './unsettled.ts';
 import type { Upkeep } from './upkeep.ts';
@@ -40,11 +39,10 @@ export class Dispatcher implements BudgetWaiter {
   private readonly counters: QueueCounters;
   private readonly upkeep: Upkeep;
   private readonly context: QueueContext;
-  private readonly returns: ReturnRule;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 
-  constructor(queue: DispatchedQueue, upkeep: Upkeep, context: QueueContext, returns: ReturnRule) {
+  constructor(queue: DispatchedQueue, upkeep: Upkeep, context: QueueContext) {
     this.queue = queue;
     this.contents = queue.contents;
     this.scheduler = queue.scheduler;
@@ -52,7 +50,6 @@ export class Dispatcher implements BudgetWaiter {
     this.counters = queue.counters;
     this.upkeep = upkeep;
     this.context = context;
-    this.returns = returns;
   }
 
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
@@ -65,14 +62,14 @@ export class Dispatcher implements BudgetWaiter {
     }
     const item = this.takeForGet();
     if (item === null) {
-      if (this.queue.readyCount > 0) return false;
+      if (this.contents.eviction.expectsReady) return false;
       this.counters.getEmpty++;
       sink.onQueueReply(this.queue, token, { type: 'empty' });
       return true;
     }
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
-    const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
+    const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
     this.contents.eviction.expire(); // so that `ready` does not count expired messages at the head
     const ready = this.queue.readyCount;
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
@@ -169,7 +166,7 @@ export class Dispatcher implements BudgetWaiter {
   private deliver(consumer: QueueConsumer, item: QueuedMessage): void {
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
-    const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
+    const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
     const { holder, isAutoAck } = consumer.request;
     this.contents.flow.drain(message.memoryBytes);
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));

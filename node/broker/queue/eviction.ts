@@ -4,7 +4,8 @@
  *
  * Consumers are served first, so a message with a TTL of 0 still reaches a
  * waiting consumer. `Contents.die` then drops or dead-letters the message.
- * Eviction pauses while too many dead letters are in flight.
+ * Eviction pauses while too many dead letters are in flight. A delayed message
+ * counts towards the limits, but is neither dropped nor expired before it is due.
  *
  * A message gets its deadline when it arrives. If the queue gets a shorter TTL
  * later, that TTL counts from then on. Stored messages are not rewritten.
@@ -21,7 +22,6 @@ import { PublishOutcome } from './queue.ts';
 import type { ReadyLane } from './ready-lane.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
 import type { Repeats } from './repeats.ts';
-import type { ReturnRule } from './returns.ts';
 
 /** Maximum number of messages that one call evicts. The rest follows in the next turn. */
 const DEATHS_PER_TURN_MAX = 4096;
@@ -31,9 +31,8 @@ export class Eviction {
   private readonly lanes: ReadyLanes;
   private readonly queue: ContentsOwner;
   private readonly deadLetters: DeadLetters;
-  private readonly returns: ReturnRule;
-  /** True once a message had a TTL. Also true after recovery, because stored messages may have one. */
-  private hasDeadlines: boolean;
+  /** True once a message in a lane had a TTL or a due time. Also true after recovery. */
+  hasDeadlines: boolean;
   /** Messages from this position on were not offered to consumers yet, so they do not expire (behaviour 129). */
   private freshFrom: number;
   private ttlMs: number | null = null;
@@ -42,12 +41,11 @@ export class Eviction {
   readonly limits = new LengthLimits();
   private isEnforcing = false;
 
-  constructor(contents: Contents, queue: ContentsOwner, deadLetters: DeadLetters, returns: ReturnRule) {
+  constructor(contents: Contents, queue: ContentsOwner, deadLetters: DeadLetters) {
     this.contents = contents;
     this.lanes = contents.lanes;
     this.queue = queue;
     this.deadLetters = deadLetters;
-    this.returns = returns;
     const { nextPosition, lanes } = contents.log.recovered;
     this.freshFrom = nextPosition;
     this.hasDeadlines = lanes.length > 0;
@@ -93,9 +91,9 @@ export class Eviction {
   wouldOverflow(bodyBytes: number): boolean {
     const count = 1 + (this.contents.uncommitted?.count ?? 0);
     const bytes = bodyBytes + (this.contents.uncommitted?.bytes ?? 0);
-    if (!this.limits.isOver(this.lanes.count + count, this.lanes.bytes + bytes)) return false;
+    if (!this.isOverLimits(count, bytes)) return false;
     this.makeRoom(this.contents.readyEnd);
-    return this.limits.isOver(this.lanes.count + count, this.lanes.bytes + bytes);
+    return this.isOverLimits(count, bytes);
   }
 
   refuse(message: Message, repeats: Repeats | null): PublishOutcome {
@@ -108,8 +106,8 @@ export class Eviction {
     return PublishOutcome.rejected;
   }
 
-  private isOverLimits(): boolean {
-    return this.limits.isOver(this.lanes.count, this.lanes.bytes);
+  private isOverLimits(addedCount = 0, addedBytes = 0): boolean {
+    return this.limits.isOver(this.contents.waitingCount + addedCount, this.contents.waitingBytes + addedBytes);
   }
 
   /** Applies drop-head after a publish: delivers, expires older messages, drops the excess, and expires again. */
@@ -137,7 +135,7 @@ export class Eviction {
 
   /** Applies drop-head after a requeue. As in RabbitMQ, this happens before consumers are served. */
   limitReturned(): void {
-    if (this.limits.isSet && this.contents.settings.overflow === 'drop-head' && !this.returns.requeuesToTail)
+    if (this.limits.isSet && this.contents.settings.overflow === 'drop-head' && this.contents.returns.limitsReturned)
       this.dropOverLimits();
   }
 
@@ -152,21 +150,45 @@ export class Eviction {
         this.queue.wake();
         break;
       }
+      if (this.isDelayed(lane.peek()!)) {
+        this.contents.delayAgain(lane.shift());
+        continue;
+      }
       this.queue.counters.dropped++;
       this.contents.die(lane.shift(), 'maxlen');
     }
     this.isEnforcing = false;
   }
 
+  /** Returns whether the first message of a lane was stored with a due time that has not come yet. */
+  private isDelayed(item: QueuedMessage): boolean {
+    return item.dueAtMs !== 0 && this.contents.returner.isStillDelayed(item);
+  }
+
+  /** True if the lanes have messages, but none may be delivered because too many are set aside. */
+  get isHeldAside(): boolean {
+    const { lanes } = this;
+    return this.contents.aside?.isFull === true && lanes.count > 0 && !lanes.all().some((lane) => lane.isNextReturned);
+  }
+
+  /** True if `nextReady` returns a message, at the latest after a read or in a later turn. */
+  get expectsReady(): boolean {
+    return this.lanes.count > 0 && !this.isHeldAside;
+  }
+
   // Expiry (behaviour 129)
 
   /**
-   * Returns the next message to deliver, after removing expired ones before it. `lanes.shift` takes it.
-   * @returns null if no message is ready, or the next one is not in memory
+   * Returns the next message to deliver, after removing expired and delayed ones before it. `lanes.shift` takes it.
+   * @returns null if no message is ready, the next one is not in memory, or `isHeldAside` is true
    */
   nextReady(): QueuedMessage | null {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
-      const item = this.lanes.peek();
+      const item = this.contents.aside?.isFull === true ? this.lanes.peekReturned() : this.lanes.peek();
+      if (item !== null && this.isDelayed(item)) {
+        this.contents.delayAgain(this.lanes.shift());
+        continue;
+      }
       if (item === null || !this.isExpired(item)) return item;
       if (!this.mayDie) return null;
       this.queue.counters.expired++;
@@ -190,6 +212,10 @@ export class Eviction {
   private expireHead(lane: ReadyLane): void {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
       const item = lane.peek();
+      if (item !== null && this.isDelayed(item)) {
+        this.contents.delayAgain(lane.shift());
+        continue;
+      }
       if (item === null || !this.isExpired(item) || !this.mayDie) return;
       this.queue.counters.expired++;
       this.contents.die(lane.shift(), 'expired');

@@ -92,7 +92,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.lifetime = new Lifetime(this, context);
     this.upkeep = new Upkeep(this, context.deadlines);
     this.waiters = new Waiters(this, context.deadlines);
-    this.dispatcher = new Dispatcher(this, this.upkeep, context, returns);
+    this.dispatcher = new Dispatcher(this, this.upkeep, context);
   }
 
   get settings(): QueueSettings {
@@ -100,7 +100,11 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   get readyCount(): number {
-    return this.contents.lanes.count;
+    return this.contents.waitingCount - this.delayedCount;
+  }
+
+  get delayedCount(): number {
+    return this.contents.delayed?.count ?? 0;
   }
 
   get unsettledCount(): number {
@@ -304,21 +308,21 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected', change?.annotations);
     } else {
-      const isToTail = outcome === SettleOutcome.requeue && this.returns.requeuesToTail;
+      const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
       if (outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
-      else this.contents.giveBack(item, consumer?.request ?? null, isToTail, change);
+      else this.contents.returner.giveBack(item, consumer?.request ?? null, cause, change);
       this.contents.eviction.limitReturned();
     }
   }
 
-  release(holder: HolderId): void {
+  release(holder: HolderId, isCutOff = false): void {
     if (this.isDeleted) return;
     const consumer = this.scheduler.remove(holder);
     this.waiters.dropGets(holder);
     const held = this.unsettled.holder(holder);
     if (held !== null) {
       held.consumer = null;
-      this.returning.add(this.unsettled.end(held), consumer?.request ?? null);
+      this.returning.add(this.unsettled.end(held), consumer?.request ?? null, isCutOff ? 'revoked' : 'abandoned');
       this.returnSome(RETURNS_PER_TURN_MAX);
     }
     if (consumer !== null) this.afterConsumer();
@@ -326,9 +330,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues up to `countMax` messages of released holders at their original positions. */
   private returnSome(countMax: number): void {
-    const isAll = this.returning.step(countMax, (item, by) => {
+    const isAll = this.returning.step(countMax, (item, by, cause) => {
       this.unsettled.exit(item);
-      this.contents.giveBack(item, by, false);
+      this.contents.returner.giveBack(item, by, cause);
     });
     if (isAll) this.contents.eviction.limitReturned();
     this.wake();
@@ -336,7 +340,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues all messages of a holder. This takes several turns if there are many. */
   giveBackAll(held: Holder): void {
-    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null);
+    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked');
     this.returnSome(RETURNS_PER_TURN_MAX);
     if (held.consumer !== null) this.scheduler.update(held.consumer);
   }
@@ -355,6 +359,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const { contents } = this;
     contents.timeMs = this.context.messageTime.nowMs();
     if (this.returning.isBusy) this.returnSome(RETURNS_PER_TURN_MAX);
+    if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
     contents.endTurn();
@@ -419,7 +424,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, this.readyCount);
+    this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, this.contents.waitingCount);
   }
 
   barrier(sink: QueueReplySink, token: number): void {
@@ -439,7 +444,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   status(): QueueStatus {
-    return statusOf(this, this.context.clock.monotonicMs(), this.context.messageTime.nowMs());
+    const { clock, messageTime } = this.context;
+    return statusOf(this, clock.monotonicMs(), messageTime.nowMs(), clock.wallMs());
   }
 
   consumers(): readonly ConsumerStatus[] {

@@ -31,21 +31,22 @@ export interface QueueParts {
   readonly consumerCapacity: number;
 }
 
-export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number): QueueStatus {
+export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number, wallMs: number): QueueStatus {
   const { contents, unsettled, scheduler } = queue;
   const { totals } = contents.lanes;
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
   const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
-  const requeueLoop = contents.requeueLoop(messageTimeMs);
+  const requeueLoop = contents.returner.requeueLoop(messageTimeMs);
+  const work = workOf(contents, wallMs - messageTimeMs);
   return {
-    ready: totals.count,
+    ready: contents.waitingCount - (work?.delayed ?? 0),
     unsettled: unsettled.count + contents.dying.count,
-    readyBytes: totals.bytes,
+    readyBytes: contents.waitingBytes - (work?.delayedBytes ?? 0),
     unsettledBytes: unsettled.bytes + contents.dying.bytes,
     persistent: contents.persistentCount,
     persistentBytes: contents.persistentBytes,
-    inMemory: totals.memoryCount + unsettled.memoryCount,
-    memoryBytes: totals.memoryBytes + unsettled.memoryBytes,
+    inMemory: totals.memoryCount + unsettled.memoryCount + (contents.aside?.memoryCount ?? 0),
+    memoryBytes: totals.memoryBytes + unsettled.memoryBytes + (contents.aside?.memoryBytes ?? 0),
     consumers: scheduler.count,
     exclusiveConsumerTag: scheduler.exclusiveConsumer?.request.consumerTag ?? null,
     singleActiveConsumerTag: scheduler.activeConsumer?.request.consumerTag ?? null,
@@ -55,6 +56,21 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
     state: queue.isDeleted ? 'down' : state,
     idleSinceMs: isIdle ? queue.lastActiveMs : null,
     ...(requeueLoop && { requeueLoop }),
+    ...(work && { work }),
+  };
+}
+
+/** @param toUnixMs what to add to a `MessageTime` to get Unix time */
+function workOf({ settings, aside, delayed, eviction }: Contents, toUnixMs: number): WorkStatus | null {
+  if (settings.retry === null && aside === null) return null;
+  const span = delayed?.span ?? null;
+  return {
+    ...NO_WORK,
+    delayed: delayed?.count ?? 0,
+    delayedBytes: delayed?.bytes ?? 0,
+    nextDelayedAtMs: span && span.firstMs + toUnixMs,
+    lastDelayedAtMs: span && span.lastMs + toUnixMs,
+    heldBy: eviction.isHeldAside ? 'set-aside' : null,
   };
 }
 

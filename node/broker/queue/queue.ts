@@ -321,8 +321,11 @@ export interface Queue {
    * @param change only for `requeue` and `reject` in a quorum queue, which store a new copy of the message
    */
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void;
-  /** Ends the holder's subscription and requeues its messages in order. Called when its channel closes. */
-  release(holder: HolderId): void;
+  /**
+   * Ends the holder's subscription and requeues its messages in order. Called when its channel closes.
+   * @param isCutOff the link to the holder's node is broken, so the returns are no failures. Only on the leader's node
+   */
+  release(holder: HolderId, isCutOff?: boolean): void;
 
   counts(sink: QueueReplySink, token: number): void;
   purge(sink: QueueReplySink, token: number): void;

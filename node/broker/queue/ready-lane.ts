@@ -94,6 +94,11 @@ export class ReadyLane {
     return this.head.length === 0 && this.gap.count === 0 && this.tail.length === 0 && this.requeued.length === 0;
   }
 
+  /** True unless the next message is known to be one that was never returned. */
+  get isNextReturned(): boolean {
+    return this.requeued.length > 0 || (!this.isEmpty && this.peek()?.deliveryCount !== 0);
+  }
+
   get isReading(): boolean {
     return this.purpose !== 'none';
   }
@@ -440,13 +445,13 @@ export class ReadyLane {
     return items.concat(this.requeued.list(from, countMax)).sort(byPosition).slice(0, countMax);
   }
 
-  /** Returns the first range at or after `from` that must be read from disk. @param items the result of `list` */
+  /** Returns the first range at or after `from` that must be read from disk. @param items those in memory */
   firstRangeOnDisk(from: number, items: readonly QueuedMessage[]): Range | null {
     const { first, last, count } = this.gap;
     const inGap = count > 0 && from <= last ? { from: Math.max(from, first), until: last + 1 } : null;
     const requeued = items.find((item) => item.message === null);
     if (requeued === undefined || (inGap !== null && inGap.from <= requeued.position)) return inGap;
-    return { from: requeued.position, until: this.contentlessLast + 1 };
+    return { from: requeued.position, until: items.findLast((item) => item.message === null)!.position + 1 };
   }
 
   readForBrowser(log: QueueLog, range: Range, countMax: number, bytesMax: number, done: BrowserRead): void {

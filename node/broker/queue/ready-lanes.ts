@@ -25,6 +25,8 @@ export class ReadyLanes {
   private lanes: readonly ReadyLane[] = [];
   /** No lane before this index has messages. */
   private top = 0;
+  /** The index of the lane whose message was peeked last. */
+  private peeked = 0;
   /** Bytes that were in memory when `relieve` could not page out any more. */
   private stuckBytes = 0;
 
@@ -79,12 +81,19 @@ export class ReadyLanes {
   /** Returns the next message for a consumer. Returns null if there is none, or if it must be read from disk first. */
   peek(): QueuedMessage | null {
     const lane = this.topLane();
+    this.peeked = this.top;
     return lane === null ? null : lane.peek();
   }
 
-  /** Removes the message that `peek` returned. */
+  /** Like `peek`, but passes over the lanes whose next message was never returned. */
+  peekReturned(): QueuedMessage | null {
+    this.peeked = this.lanes.findIndex((lane) => lane.isNextReturned);
+    return this.peeked < 0 ? null : this.lanes[this.peeked]!.peek();
+  }
+
+  /** Removes the message that was peeked last. */
   shift(): QueuedMessage {
-    return this.lanes[this.top]!.shift();
+    return this.lanes[this.peeked]!.shift();
   }
 
   /** Returns the lowest lane that has messages. A length limit drops from it first (behaviour 128). */

@@ -6,8 +6,8 @@
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { MessageHeap } from './message-heap.ts';
 import { byPosition, listFrom, removeFrom } from './ordered-ring.ts';
-import { PositionHeap } from './position-heap.ts';
 
 /** Maximum number of runs. Taking a message compares the heads of all of them. */
 export const RUNS_MAX = 16;
@@ -22,7 +22,7 @@ export class ReturnedRun {
 export class ReturnedItems {
   /** None is empty. */
   readonly runs: ReturnedRun[] = [];
-  private readonly heap = new PositionHeap();
+  private readonly heap = new MessageHeap(byPosition);
   private count = 0;
 
   get length(): number {

@@ -6,32 +6,42 @@
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { SubscribeRequest } from './queue.ts';
+import type { ReturnCause } from './returns.ts';
 
 /** Maximum number of requeues in one turn: about a millisecond of work. */
 export const RETURNS_PER_TURN_MAX = 3_000;
 
+interface Part {
+  readonly items: Iterator<QueuedMessage>;
+  readonly by: SubscribeRequest | null;
+  readonly cause: ReturnCause;
+}
+
 export class Returning {
-  private parts: { readonly items: Iterator<QueuedMessage>; readonly by: SubscribeRequest | null }[] = [];
+  private parts: Part[] = [];
 
   get isBusy(): boolean {
     return this.parts.length > 0;
   }
 
   /** @param by the subscription of the holder, if it has one */
-  add(items: Iterator<QueuedMessage>, by: SubscribeRequest | null): void {
-    this.parts.push({ items, by });
+  add(items: Iterator<QueuedMessage>, by: SubscribeRequest | null, cause: ReturnCause): void {
+    this.parts.push({ items, by, cause });
   }
 
   /** Requeues up to `countMax` messages. Returns true if none is left. */
-  step(countMax: number, giveBack: (item: QueuedMessage, by: SubscribeRequest | null) => void): boolean {
+  step(
+    countMax: number,
+    giveBack: (item: QueuedMessage, by: SubscribeRequest | null, cause: ReturnCause) => void,
+  ): boolean {
     for (let left = countMax; left > 0 && this.parts.length > 0; ) {
-      const { items, by } = this.parts[0]!;
+      const { items, by, cause } = this.parts[0]!;
       const next = items.next();
       if (next.done === true) {
         this.parts.shift();
         continue;
       }
-      giveBack(next.value, by);
+      giveBack(next.value, by, cause);
       left--;
     }
     return this.parts.length === 0;

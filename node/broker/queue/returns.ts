@@ -1,43 +1,80 @@
 /**
- * The differences between classic and quorum queues on their leader.
+ * The differences between classic and quorum queues on their leader, and how long a returned message is delayed.
  *
- * A classic queue requeues a message at its original position (behaviour 118). A quorum queue stores every message,
- * counts and limits its requeues, and appends it at the tail if a client requeues it (behaviours 137 and 138).
+ * A classic queue requeues a message at its original position (behaviour 118). A quorum queue stores every message and
+ * counts its returns. It appends a requeued message at the tail, unless it has a delivery limit, retries or groups
+ * (behaviours 137 and 138). With retries or groups, a classic queue counts returns too.
  */
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueSettings } from './arguments.ts';
 import { IMPLICIT_PREFETCH } from './delivery-budget.ts';
+import type { RetrySettings } from './work-settings.ts';
+
+/**
+ * Why a delivered message comes back. Only `requeued` can move it to the tail, and `restored` is never delayed.
+ * - requeued: the client has asked for it. This is a failure if its `Modification` says so
+ * - abandoned: the holder's channel has ended. This is a failure
+ * - revoked: the ack timeout has passed, or the link to the holder's node is broken
+ * - restored: the delivery did not arrive
+ */
+export type ReturnCause = 'requeued' | 'abandoned' | 'revoked' | 'restored';
 
 export interface ReturnRule {
-  readonly showsDeliveryCount: boolean;
   /** Stores transient messages like persistent ones. */
   readonly persistsAll: boolean;
   /** A replicated queue delivers only committed messages. */
   readonly waitsForCommit: boolean;
-  /** Whether nack, reject and recover requeue a message at the tail, with a new position. */
-  readonly requeuesToTail: boolean;
+  /** Applies drop-head to returned messages before consumers are served. */
+  readonly limitsReturned: boolean;
+  /** Can replace a requeued message by a copy at the tail, which may have the consumer's annotations. */
+  readonly canCopy: boolean;
   /** The prefetch of a consumer that has set none; 0 for no limit. */
   readonly implicitPrefetch: number;
-  /**
-   * Returns whether a message has exceeded the delivery limit.
-   * @param deliveryCount how often the message has been returned, including this time
-   */
-  isOverLimit(deliveryCount: number, settings: QueueSettings): boolean;
+  /** Returns whether the queue stores the counts of returns and failures, and shows them to consumers. */
+  countsReturns(settings: QueueSettings): boolean;
+  /** Returns whether nack, reject and recover requeue a message at the tail, with a new position. */
+  requeuesToTail(settings: QueueSettings): boolean;
+  /** Returns the number that the delivery limit applies to. */
+  attemptsOf(item: QueuedMessage): number;
 }
 
 export const classicReturns: ReturnRule = {
-  showsDeliveryCount: false,
   persistsAll: false,
   waitsForCommit: false,
-  requeuesToTail: false,
+  limitsReturned: true,
+  canCopy: false,
   implicitPrefetch: 0,
-  isOverLimit: () => false,
+  countsReturns: hasRetriesOrGroups,
+  requeuesToTail: () => false,
+  attemptsOf: (item) => item.deliveryCount,
 };
 
 export const quorumReturns: ReturnRule = {
-  showsDeliveryCount: true,
   persistsAll: true,
   waitsForCommit: true,
-  requeuesToTail: true,
+  limitsReturned: false,
+  canCopy: true,
   implicitPrefetch: IMPLICIT_PREFETCH,
-  isOverLimit: (deliveryCount, settings) => settings.deliveryLimit !== null && deliveryCount > settings.deliveryLimit,
+  countsReturns: () => true,
+  requeuesToTail: (settings) => settings.deliveryLimit === null && !hasRetriesOrGroups(settings),
+  attemptsOf: (item) => item.deliveryCount,
 };
+
+/** The largest random addition to an exponential delay. It spreads the retries of messages that failed together. */
+const JITTER_SHARE = 0.2;
+
+/**
+ * Returns the delay of a message whose counts include this return, or 0 if it is not delayed.
+ * @param random a number from 0 to 1
+ */
+export function retryDelayMs(retry: RetrySettings, item: QueuedMessage, isFailure: boolean, random: number): number {
+  const { type, minMs, maxMs, backoff } = retry;
+  if (type === (isFailure ? 'returned' : 'failed')) return 0;
+  const factor =
+    backoff === 'linear' ? Math.max(1, item.failedCount) : 2 ** (item.deliveryCount - 1) * (1 + JITTER_SHARE * random);
+  return Math.min(Math.floor(minMs * factor), maxMs);
+}
+
+function hasRetriesOrGroups({ retry, groups }: QueueSettings): boolean {
+  return retry !== null || groups !== null;
+}

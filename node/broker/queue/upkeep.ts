@@ -51,6 +51,7 @@ export class Upkeep {
     let atMs = Math.min(this.timeoutCheckMs, this.sweepMs, lifetime.deadlineMs(contents.settings.expiresMs));
     const expiresAtMs = contents.eviction.firstDeadlineMs();
     if (expiresAtMs !== 0) atMs = Math.min(atMs, nowMs + Math.max(1, expiresAtMs - timeMs));
+    if (contents.delayed !== null) atMs = Math.min(atMs, nowMs + Math.max(1, contents.delayed.deadlineMs - timeMs));
     const { restsUntilMs } = contents.lanes;
     if (restsUntilMs > nowMs) atMs = Math.min(atMs, restsUntilMs);
     if (contents.flow.isFull) atMs = Math.min(atMs, nowMs + FULL_CHECK_MS);
@@ -91,7 +92,7 @@ export class Upkeep {
     if (this.sweepMs !== NEVER) return;
     const { contents, unsettled } = this.queue;
     if (contents.nextPosition === this.ownedBelow) return;
-    if (contents.lanes.count === 0 && unsettled.count === 0) {
+    if (contents.waitingCount === 0 && unsettled.count === 0) {
       this.ownedBelow = contents.nextPosition;
       return;
     }
@@ -109,6 +110,7 @@ export class Upkeep {
       return;
     }
     unsettled.own(this.sweepUntil, OWNED_PER_SLICE_MAX);
+    contents.aside?.own();
     this.ownedBelow = this.sweepUntil;
     this.sweepMs = NEVER;
   }

@@ -361,7 +361,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   onRelease(queueId: number, holderId: number): void {
     if (this.mustWait(queueId, () => this.onRelease(queueId, holderId))) return;
     const holder = this.holders.get(holderId);
-    if (holder !== undefined) this.drop(holder);
+    if (holder !== undefined) this.drop(holder, false);
     this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe
   }
 
@@ -471,12 +471,12 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return context.nextHolderId();
   }
 
-  private drop(holder: ServedHolder): void {
+  private drop(holder: ServedHolder, isCutOff = true): void {
     const { queue, localId } = holder;
     this.holders.remove(holder);
-    queue.release(localId);
+    queue.release(localId, isCutOff);
     const led = this.ledOf(queue.id);
     if (led === null || led.isOpen || led.claim(localId, [])) return;
-    led.whenOpen(() => queue.release(localId)); // release the messages that the running lookup assigns to the holder
+    led.whenOpen(() => queue.release(localId, isCutOff)); // for the messages that the running lookup assigns to it
   }
 }

@@ -227,7 +227,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a drain waits for messages on disk (rule 47)',
     file: 'node/broker/queue/credit-questions.js',
-    from: 'readyCount > 0 || ',
+    from: 'contents.eviction.expectsReady || ',
     to: '',
     by: { test: 'network/credit-subscription.test.js' },
   },

@@ -5,6 +5,7 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { BrokerMeters } from '../../../node/broker/meters/broker-meters.ts';
+import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
 import type {
   DeadLetterSink,
   DeadLetters,
@@ -215,6 +216,7 @@ export interface BenchOptions {
   readonly arguments?: Readonly<Record<string, number | string | boolean>>;
   readonly policy?: EffectivePolicy;
   readonly limits?: Partial<QueueMemoryLimits>;
+  readonly asideBudget?: AsideBudget;
 }
 
 export class TestBench {
@@ -262,6 +264,7 @@ export class TestBench {
         connections: { all: () => [].values() },
       }),
       deliveries: new DeliveryBudget(),
+      asideBudget: this.options.asideBudget ?? new AsideBudget(),
       limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000, ...this.options.limits },
     };
   }

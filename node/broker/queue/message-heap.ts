@@ -1,11 +1,21 @@
 /**
- * A binary heap of messages, lowest position first. It holds messages that were requeued out of order, where
- * inserting into a sorted ring would take quadratic time.
+ * A binary heap of messages. It holds messages that arrive out of order, where inserting into a sorted ring would take
+ * quadratic time.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-export class PositionHeap {
+export class MessageHeap {
+  private readonly compare: (a: QueuedMessage, b: QueuedMessage) => number;
   private items: QueuedMessage[] = [];
+
+  /** @param compare negative if `a` comes first */
+  constructor(compare: (a: QueuedMessage, b: QueuedMessage) => number) {
+    this.compare = compare;
+  }
+
+  get length(): number {
+    return this.items.length;
+  }
 
   peek(): QueuedMessage | null {
     return this.items.length === 0 ? null : this.items[0]!;
@@ -16,7 +26,7 @@ export class PositionHeap {
     let index = items.push(item) - 1;
     while (index > 0) {
       const parent = (index - 1) >> 1;
-      if (items[parent]!.position <= item.position) break;
+      if (this.compare(items[parent]!, item) <= 0) break;
       items[index] = items[parent]!;
       index = parent;
     }
@@ -28,7 +38,7 @@ export class PositionHeap {
     if (items.length === 0) return null;
     const first = items[0]!;
     const last = items.pop()!;
-    if (items.length > 0) this.sink(last);
+    if (items.length > 0) this.sink(last, 0);
     return first;
   }
 
@@ -44,15 +54,20 @@ export class PositionHeap {
     return items;
   }
 
-  private sink(item: QueuedMessage): void {
+  /** Removes the messages for which `isKept` returns false. */
+  keep(isKept: (item: QueuedMessage) => boolean): void {
+    this.items = this.items.filter(isKept);
+    for (let index = (this.items.length >> 1) - 1; index >= 0; index--) this.sink(this.items[index]!, index);
+  }
+
+  private sink(item: QueuedMessage, index: number): void {
     const items = this.items;
     const count = items.length;
-    let index = 0;
     for (;;) {
       let child = index * 2 + 1;
       if (child >= count) break;
-      if (child + 1 < count && items[child + 1]!.position < items[child]!.position) child++;
-      if (items[child]!.position >= item.position) break;
+      if (child + 1 < count && this.compare(items[child + 1]!, items[child]!) < 0) child++;
+      if (this.compare(items[child]!, item) >= 0) break;
       items[index] = items[child]!;
       index = child;
     }

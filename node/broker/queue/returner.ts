@@ -1,0 +1,104 @@
+/**
+ * Takes back the messages that consumers return. It counts the return, and then dead-letters the message at the
+ * delivery limit, delays it, or makes it ready: at its position, or as a copy at the tail.
+ *
+ * The counts and the due time of a message that stays at its position are recorded in the log. If a leader fails before
+ * that record is committed, the retry comes early.
+ */
+import { SeededRandom } from '../../../proto/base/seeded-random.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { Contents, ContentsOwner } from './contents.ts';
+import type { QueueContext } from './context.ts';
+import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
+import { byPosition } from './ordered-ring.ts';
+import type { Modification, RequeueLoop, SubscribeRequest } from './queue.ts';
+import { type ReturnCause, retryDelayMs } from './returns.ts';
+
+/** The latest due time that a log can store: the year 6429. */
+const DUE_MS_MAX = 2 ** 47;
+
+export class Returner {
+  /** Null unless a message was requeued often, and no such message has left the queue since. */
+  loopDetector: LoopDetector | null = null;
+  private readonly contents: Contents;
+  private readonly context: QueueContext;
+  private readonly random: SeededRandom;
+  /** True once retries were disabled. The due times that are still on disk are older, and do not apply. */
+  private ignoresStored = false;
+
+  constructor(contents: Contents, queue: ContentsOwner, context: QueueContext) {
+    this.contents = contents;
+    this.context = context;
+    this.random = new SeededRandom(queue.id + contents.nextPosition);
+  }
+
+  /** @param by the subscription of the message's holder, if it has one */
+  giveBack(item: QueuedMessage, by: SubscribeRequest | null, cause: ReturnCause, change?: Modification): void {
+    const { contents } = this;
+    const { settings, returns, countsReturns } = contents;
+    const { cluster } = this.context;
+    item.isRedelivered = true;
+    if (++item.deliveryCount >= WATCHED_COUNT) {
+      this.loopDetector ??= new LoopDetector(item.deliveryCount);
+      this.loopDetector.onRequeue(item.deliveryCount, by, contents.timeMs);
+    }
+    const isFailure = cause === 'abandoned' || change?.isFailed === true;
+    if (isFailure && countsReturns && cluster.hasFeature('amqp_1_0')) item.failedCount++;
+    const annotations = returns.canCopy ? (change?.annotations ?? null) : null;
+    if (settings.deliveryLimit !== null && returns.attemptsOf(item) > settings.deliveryLimit) {
+      contents.die(item, 'delivery_limit', annotations);
+      return;
+    }
+    item.dueAtMs = cause === 'restored' ? 0 : this.dueTimeOf(item, isFailure, change?.deliveryTimeMs ?? 0);
+    if (cause === 'requeued' && this.needsCopy(item, annotations)) {
+      contents.moveToTail(item, annotations);
+      return;
+    }
+    if (countsReturns || item.dueAtMs !== 0) contents.log.requeue(item);
+    if (item.dueAtMs === 0) contents.lanes.requeue(item);
+    else contents.delay(item);
+  }
+
+  /** Returns whether a message with a due time from the log must still wait. If not, the due time is removed. */
+  isStillDelayed(item: QueuedMessage): boolean {
+    const isFuture = item.dueAtMs > this.contents.timeMs;
+    if (isFuture && !(this.ignoresStored && item.position < this.contents.log.recovered.nextPosition)) return true;
+    item.dueAtMs = 0;
+    if (isFuture) this.contents.log.requeue(item);
+    return false;
+  }
+
+  /** Makes all delayed messages ready, because retries were disabled. */
+  releaseAll(): void {
+    const { delayed, lanes, log } = this.contents;
+    this.ignoresStored = true;
+    for (const item of delayed?.takeAll().sort(byPosition) ?? []) {
+      item.dueAtMs = 0;
+      log.requeue(item);
+      lanes.requeue(item);
+    }
+  }
+
+  /** Returns the loop of requeues in this queue. Null if there is none, or if delays or a delivery limit tame it. */
+  requeueLoop(nowMs: number): RequeueLoop | null {
+    const { deliveryLimit, retry } = this.contents.settings;
+    return deliveryLimit !== null || retry?.type === 'all' ? null : (this.loopDetector?.loop(nowMs) ?? null);
+  }
+
+  private needsCopy(item: QueuedMessage, annotations: Buffer | null): boolean {
+    const { settings, returns } = this.contents;
+    if (!returns.canCopy || settings.groups !== null) return false;
+    if (annotations !== null || (item.dueAtMs === 0 && returns.requeuesToTail(settings))) return true;
+    return !this.context.cluster.hasFeature('work_queues'); // older logs store the counts only with a message
+  }
+
+  /** Returns 0 if the message is not delayed. @param deliveryTimeMs the Unix time that the client has chosen, or 0 */
+  private dueTimeOf(item: QueuedMessage, isFailure: boolean, deliveryTimeMs: number): number {
+    const { retry } = this.contents.settings;
+    const { clock, cluster, messageTime } = this.context;
+    let delayMs = 0;
+    if (deliveryTimeMs !== 0 && cluster.hasFeature('work_queues')) delayMs = deliveryTimeMs - clock.wallMs();
+    else if (retry !== null) delayMs = retryDelayMs(retry, item, isFailure, this.random.next());
+    return delayMs <= 0 ? 0 : Math.min(messageTime.nowMs() + delayMs, DUE_MS_MAX);
+  }
+}
