@@ -24,7 +24,7 @@ import type { Command, CommandReply } from './commands.ts';
 import type { NodeDefinition } from './definitions.ts';
 import { isOlderCopy, olderCopyText } from './disk-starts.ts';
 import { electAfterNodeDown, electAfterNodeUp, electAfterRegister, removeNodeFromQueues } from './election.ts';
-import { FIRST_FEATURE_LEVEL, featureLevelOf } from './features.ts';
+import { FIRST_FEATURE_LEVEL, featureLevelOf, hasFeature, levelOf } from './features.ts';
 import { CLUSTER_KEY } from './keys.ts';
 import type { MetadataState } from './state.ts';
 import { cleanSessionQueues } from './subscription-queue.ts';
@@ -86,7 +86,10 @@ function rowOf(node: RegisterNode['node'], before: NodeDefinition | null, joined
 export function raiseFeatureLevel(state: MetadataState, level: number): CommandReply {
   const cluster = state.get('cluster', CLUSTER_KEY);
   if (cluster === null) return { type: 'not-found', what: 'cluster' };
-  if (level > featureLevelOf(state)) state.put('cluster', { ...cluster, featureLevel: level });
+  if (level <= featureLevelOf(state)) return { type: 'ok' };
+  const enablesWork = level >= levelOf('work_queues') && !hasFeature(state, 'work_queues');
+  const mark = enablesWork && state.size('queues') > 0 && { lastQueueIdBeforeWork: state.lastQueueId };
+  state.put('cluster', { ...cluster, featureLevel: level, ...mark });
   return { type: 'ok' };
 }
 

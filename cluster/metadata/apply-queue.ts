@@ -11,8 +11,9 @@
 import { exchangeText, removeBindingsTo, removeIfUnused } from './apply-exchange.ts';
 import type { Removal } from './apply-removal.ts';
 import { vhostText } from './apply-vhost.ts';
-import type { CommandReply, Placement } from './commands.ts';
+import type { CommandReply, Placement, QueueRef } from './commands.ts';
 import { groupKey, type QueueDefinition, rowKey } from './definitions.ts';
+import { hasFeature, needsFeature } from './features.ts';
 import { isInternalQueue } from './internal-queue.ts';
 import { needing } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
@@ -74,6 +75,16 @@ function endedOwner(state: MetadataState, queue: QueueDefinition): string | null
   if (node === null || node.incarnation === queue.owner.incarnation) return null;
   const incarnation = `incarnation ${queue.owner.incarnation} of node ${node.name}`;
   return `cannot declare queue '${queue.name}': it belongs to ${incarnation}, which is at ${node.incarnation} now`;
+}
+
+export function pauseQueue(state: MetadataState, { vhost, name, id }: QueueRef, isPaused: boolean): CommandReply {
+  if (!hasFeature(state, 'work_queues'))
+    return { type: 'refused', reason: `pausing a queue ${needsFeature('work_queues')}` };
+  const queue = state.get('queues', rowKey(vhost, name));
+  if (queue?.id !== id) return { type: 'not-found', what: `queue '${name}' in vhost '${vhost}'` };
+  const { isPaused: wasPaused = false, ...running } = queue;
+  if (wasPaused !== isPaused) state.put('queues', isPaused ? { ...running, isPaused } : running);
+  return { type: 'ok' };
 }
 
 /** Deletes a queue. @param id null deletes the queue that has this name now */

@@ -232,6 +232,7 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
   ],
   ['report-damage', { queue: QUEUE_REF, epoch: 'int', version: 'int', nodeId: 'text' }],
   ['dismiss-loss', { queue: QUEUE_REF, epoch: 'int' }],
+  ['pause-queue', { queue: QUEUE_REF, isPaused: 'flag' }],
   ['delete-queue', { vhost: 'text', name: 'text', id: 'int|null' }],
   ['end-connection', { nodeId: 'text', connectionId: 'text' }],
   ['declare-binding', { binding: BINDING }],

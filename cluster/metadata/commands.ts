@@ -206,6 +206,8 @@ export type Command =
     }
   /** Deletes the queue with this id, or the queue that has the name now if `id` is null. */
   | { readonly type: 'delete-queue'; readonly vhost: string; readonly name: string; readonly id: number | null }
+  /** Stops or continues the deliveries of a queue. Needs the feature `work_queues`. */
+  | { readonly type: 'pause-queue'; readonly queue: QueueRef; readonly isPaused: boolean }
   /** Deletes the exclusive queues of a connection that has ended. */
   | { readonly type: 'end-connection'; readonly nodeId: string; readonly connectionId: string }
   | { readonly type: 'declare-binding'; readonly binding: BindingDefinition }

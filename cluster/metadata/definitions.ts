@@ -313,6 +313,8 @@ export interface MetadataTables {
     readonly name: string;
     /** The level that every member supports, see features.ts. Absent: `FIRST_FEATURE_LEVEL`. */
     readonly featureLevel?: number;
+    /** The highest queue id when the feature `work_queues` was enabled. Absent if there was no queue. */
+    readonly lastQueueIdBeforeWork?: number;
   };
 }
 

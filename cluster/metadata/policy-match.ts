@@ -15,6 +15,7 @@ import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import type { PolicyDefinition } from './definitions.ts';
 import { isInternalQueue } from './internal-queue.ts';
 import { keyAgainstStreams } from './policy-rules.ts';
+import { slowerOf, stricterLimit } from './work-keys.ts';
 
 export type PolicySubject =
   | { readonly kind: 'queue'; readonly type: 'classic' | 'quorum' | 'stream'; readonly name: string }
@@ -46,12 +47,21 @@ const LOWER_WINS: ReadonlySet<string> = new Set([
   'max-length-bytes',
   'max-in-memory-length',
   'max-in-memory-bytes',
-  'delivery-limit',
+  'delayed-retry-max',
+  'message-group-concurrency',
+  'max-unacked',
 ]);
 /** Settings for which the higher value applies, because it is the stricter one. */
-const HIGHER_WINS: ReadonlySet<string> = new Set(['target-group-size']);
+const HIGHER_WINS: ReadonlySet<string> = new Set(['target-group-size', 'delayed-retry-min']);
 /** Settings whose values cannot be ranked. The value of the operator policy applies. */
-const OPERATOR_WINS: ReadonlySet<string> = new Set(['overflow', 'queue-version', 'ha-sync-mode']);
+const OPERATOR_WINS: ReadonlySet<string> = new Set([
+  'overflow',
+  'queue-version',
+  'ha-sync-mode',
+  'delayed-retry-type',
+  'delayed-retry-backoff',
+  'message-group-by',
+]);
 /**
  * The mirroring modes, from the most replicas to the fewest. Of two policies, the one with the earlier mode applies,
  * with its own `ha-params`.
@@ -146,6 +156,12 @@ function merged(
     values.set(key, values.has(key) ? mergedValue(key, values.get(key), value) : value);
   }
   if (values.has('ha-mode')) mergeMirroring(values, policy.definition, operatorPolicy.definition);
+  if (values.has('delivery-rate')) {
+    const slower = slowerOf(operatorPolicy.definition, policy.definition);
+    values.set('delivery-rate', slower['delivery-rate']);
+    if ('delivery-rate-period' in slower) values.set('delivery-rate-period', slower['delivery-rate-period']);
+    else values.delete('delivery-rate-period');
+  }
   return Object.fromEntries(values);
 }
 
@@ -172,6 +188,7 @@ function mergedParams(params: unknown, operatorParams: unknown): unknown {
 function mergedValue(key: string, value: unknown, operatorValue: unknown): unknown {
   if (OPERATOR_WINS.has(key)) return operatorValue;
   if (typeof value === 'number' && typeof operatorValue === 'number') {
+    if (key === 'delivery-limit') return stricterLimit(value, operatorValue);
     if (LOWER_WINS.has(key)) return Math.min(value, operatorValue);
     if (HIGHER_WINS.has(key)) return Math.max(value, operatorValue);
   }

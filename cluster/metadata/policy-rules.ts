@@ -5,13 +5,15 @@
  * checked here before it is proposed, whichever interface it came from.
  *
  * Source: tests with RabbitMQ 3.10.8 (messages), 3.13 (keys of operator policies, `apply-to` of single queue
- * types). `ha-min-in-sync` exists only in Warren.
+ * types). `ha-min-in-sync` exists only in Warren. `work-keys.ts` has further keys.
  */
 
 import { isObject } from '../../proto/base/json.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { HIDDEN, hideSecretMembers, isSecretKey } from '../../proto/base/secret-keys.ts';
 import { ageMsOf } from '../../proto/stream/age.ts';
+import { hasFeature, needsFeature, type Tables } from './features.ts';
+import { expectedOf, WORK_KEYS } from './work-keys.ts';
 
 type Definition = Readonly<Record<string, unknown>>;
 /** Returns null for a valid value, otherwise the error message. */
@@ -61,6 +63,13 @@ const greaterThanZero =
   (value) =>
     isInteger(value) && value > 0 ? null : `${key} takes an integer greater than 0, ${termOf(value)} given`;
 
+const workKey =
+  (key: string): Check =>
+  (value, definition) => {
+    const expected = expectedOf(key, definition);
+    return expected === null ? null : `${termOf(value)} is not a valid ${key}: ${expected}`;
+  };
+
 const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'];
 /** The names of leader locators. RabbitMQ accepts only some of them for each key; here all keys accept all names. */
 const LOCATORS = ['client-local', 'balanced', 'random', 'min-masters', 'least-leaders'];
@@ -80,7 +89,13 @@ const KEYS: PolicyKeys = new Map<string, Check>([
   ['queue-mode', oneOf(['default', 'lazy'], 'is not a valid queue-mode value')],
   ['queue-version', oneOf([1, 2], 'is not a valid queue-version value')],
   ['overflow', oneOf(OVERFLOWS, 'is not a valid overflow value')],
-  ['delivery-limit', notNegative('delivery limit')],
+  [
+    'delivery-limit',
+    (value) =>
+      isInteger(value) && value >= -1
+        ? null
+        : `${termOf(value)} is not a valid delivery limit: expected an integer from 0, or -1 for unlimited`,
+  ],
   ['queue-master-locator', oneOf(LOCATORS, 'invalid queue-master-locator value')],
   ['queue-leader-locator', oneOf(LOCATORS, 'is not a valid queue leader locator value')],
   ['initial-cluster-size', notNegative('cluster size')],
@@ -107,6 +122,7 @@ const KEYS: PolicyKeys = new Map<string, Check>([
   ['ha-promote-on-shutdown', syncedOrAlways('ha-promote-on-shutdown')],
   ['ha-promote-on-failure', syncedOrAlways('ha-promote-on-failure')],
   ['ha-min-in-sync', greaterThanZero('ha-min-in-sync')],
+  ...[...WORK_KEYS.keys()].map((key) => [key, workKey(key)] as const),
 ]);
 
 /** Keys that operator policies may have: limits, and the placement of replicas. */
@@ -124,6 +140,7 @@ const OPERATOR_KEYS: ReadonlySet<string> = new Set([
   'ha-mode',
   'ha-params',
   'ha-sync-mode',
+  ...WORK_KEYS.keys(),
 ]);
 
 const STREAM_ONLY_KEYS = ['max-age', 'stream-max-segment-size-bytes', 'stream-filter-size-bytes'];
@@ -139,7 +156,7 @@ const NOT_FOR_STREAMS =
 
 /** Returns the first key that keeps a policy from applying to streams, or null. */
 export function keyAgainstStreams(definition: Definition): string | null {
-  return Object.keys(definition).find((key) => NOT_FOR_STREAMS.test(key)) ?? null;
+  return Object.keys(definition).find((key) => NOT_FOR_STREAMS.test(key) || WORK_KEYS.has(key)) ?? null;
 }
 
 /** Returns false for a key that only streams use if the queue is not one, and for a key that a stream ignores. */
@@ -164,6 +181,14 @@ export function whatIsWrongWithPolicy(
   const { definition } = policy;
   if (!isObject(definition)) return `a policy is an object of settings, ${termOf(definition)} given`;
   return whatIsWrongWithDefinition(definition, isOperator, pluginKeys);
+}
+
+/** Returns why the cluster cannot have this valid policy yet, or null. */
+export function missingPolicyFeature(tables: Tables, definition: Definition): string | null {
+  if (hasFeature(tables, 'work_queues')) return null;
+  const key = Object.keys(definition).find((name) => WORK_KEYS.has(name));
+  const what = key ?? (definition['delivery-limit'] === -1 ? 'delivery-limit -1' : null);
+  return what === null ? null : `${what} ${needsFeature('work_queues')}`;
 }
 
 function whatIsWrongWithDefinition(definition: Definition, isOperator: boolean, pluginKeys: PolicyKeys): string | null {

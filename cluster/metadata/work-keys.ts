@@ -4,6 +4,9 @@
  *
  * Source: RabbitMQ 4.3 for the type, minimum and maximum of retries. The other keys exist only in Warren.
  */
+import type { QueueDefinition } from './definitions.ts';
+import { hasFeature, type Tables } from './features.ts';
+import { CLUSTER_KEY } from './keys.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -64,6 +67,14 @@ export function expectedOf(key: string, values: Values, prefix = ''): string | n
   }
   const isAlone = key === 'delivery-rate-period' && values['delivery-rate'] === undefined;
   return isAlone ? `expected together with ${prefix}delivery-rate` : null;
+}
+
+/**
+ * Returns whether the queue was declared while the feature was enabled. The clients of an older queue may differ in
+ * these arguments, which were unknown and so never compared.
+ */
+export function hasComparedWorkArguments(tables: Tables, { id }: QueueDefinition): boolean {
+  return hasFeature(tables, 'work_queues') && id > (tables.get('cluster', CLUSTER_KEY)?.lastQueueIdBeforeWork ?? 0);
 }
 
 export interface DeliveryRate {

@@ -129,6 +129,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private lastHolder = 0;
   private lastConnection = 0;
   private lastPublisher = 0;
+  private readonly hasWorkQueues = (): boolean => hasFeature(this.parts.metadata.view, 'work_queues');
 
   constructor(parts: BrokerParts) {
     const { clock, turn, metadata, nodeId, incarnation, random } = parts;
@@ -280,7 +281,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
       return queue;
     }
-    return new QueueClient(definition, policy, remote.leader, context.owner);
+    return new QueueClient(definition, policy, remote.leader, context.owner, this.hasWorkQueues);
   }
 
   private successorOf(
@@ -294,7 +295,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (definition.replication === null || remote === null) return null;
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
     this.led?.retire(local);
-    const client = new QueueClient(definition, policy, remote.leader, owner);
+    const client = new QueueClient(definition, policy, remote.leader, owner, this.hasWorkQueues);
     if (!(queue instanceof StreamClient)) return client;
     queue.upstream = client;
     return queue;

@@ -19,6 +19,7 @@ import { hashMistake } from '../access/password-hash.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
 import { checkQueueArguments } from './queue/arguments.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
+import { invalidWorkArguments, isExemptFromWork, workArguments } from './queue/work-settings.ts';
 import { Refusal } from './refusal.ts';
 
 /** Tables whose rows can have a problem, with the check of a row. */
@@ -33,7 +34,7 @@ export const definitionChecks: {
     | 'topicPermissions']: (row: MetadataTables[T], types: ExchangeTypes) => string | null;
 } = {
   exchanges: exchangeProblem,
-  queues: (queue) => queueProblem(queue) ?? ignoredArgument(queue),
+  queues: (queue) => queueProblem(queue) ?? ignoredArgument(queue) ?? ignoredWorkArgument(queue),
   policies: (policy, types) => policyProblem(policy, false, types.policyKeys),
   operatorPolicies: (policy, types) => policyProblem(policy, true, types.policyKeys),
   users: userProblem,
@@ -70,6 +71,15 @@ function ignoredArgument(queue: QueueDefinition): string | null {
   const value = findField(queue.arguments, 'x-message-deduplication');
   if (value === null || (value.t === 't' && !value.v)) return null;
   return 'the argument x-message-deduplication has no effect; use an exchange of that type';
+}
+
+/** The queue works and can be declared again, but without a retry, group or limit that its arguments ask for. */
+function ignoredWorkArgument(queue: QueueDefinition): string | null {
+  const [key] = Object.keys(workArguments(queue.arguments));
+  if (key === undefined) return null;
+  if (isExemptFromWork(queue)) return `the argument x-${key} has no effect on streams and the queues of MQTT clients`;
+  const [invalid] = invalidWorkArguments(queue.arguments);
+  return invalid === undefined ? null : `the argument ${invalid[0]} has no effect: ${invalid[1]}`;
 }
 
 /** Policy keys of RabbitMQ's plugins. They have no effect here, and exports may contain them. */

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { SystemTimers } from '../../node/base/timers.ts';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { CreditSubscription } from '../../node/network/consuming/credit-subscription.ts';
@@ -96,6 +97,17 @@ for (const [node, where] of [
   ['a', "on the leader's node"],
   ['b', 'through another node'],
 ] as const) {
+  test(`a drain ends when the queue may deliver no more, ${where}`, async () => {
+    const { two, client, attach, grant } = await setUp(node, 3, { 'x-max-unacked': 1 });
+    for (const { metadata } of [two.a, two.b]) metadata.view.put('cluster', { clusterId: 'c', name: 'c' });
+    two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
+    const receiver = attach();
+    assert.deepEqual(grant(receiver, 3, 'drain'), ['1', 'available 2, drained 2']);
+    two.apply({ type: 'pause-queue', queue: { vhost: '/', name: 'q', id: client.queue().id }, isPaused: true });
+    receiver.settle(...receiver.last, SettleOutcome.accept);
+    assert.deepEqual(grant(receiver, 3, 'drain'), ['available 2, drained 3']);
+  });
+
   test(`a receiver gets exactly its credit, regardless of settles, ${where}`, async () => {
     const { client, attach, seen, grant } = await setUp(node, 5);
     const receiver = attach();

@@ -15,7 +15,10 @@ export const ATTEMPTS_MAX = 1024;
 export type Row = Readonly<Record<string, unknown>>;
 
 /** Also the payload of a frame `queue`, which adds a queue that was declared during the backup. */
-export type SavedQueue = Pick<QueueDefinition, 'vhost' | 'name' | 'type' | 'isAutoDelete' | 'arguments' | 'exchange'>;
+export type SavedQueue = Pick<
+  QueueDefinition,
+  'vhost' | 'name' | 'type' | 'isAutoDelete' | 'arguments' | 'exchange' | 'isPaused'
+>;
 
 export interface Header {
   /** Random: the first of its publisher ids. */
@@ -38,8 +41,24 @@ export function isSaved({ isDurable, isExclusive, name }: QueueDefinition): bool
   return isDurable && !isExclusive && !name.startsWith(INTERNAL_QUEUE_PREFIX + JOURNAL_PREFIX);
 }
 
-export function savedQueue({ vhost, name, type, isAutoDelete, arguments: table, exchange }: SavedQueue): SavedQueue {
-  return { vhost, name, type, isAutoDelete, arguments: table, ...(exchange !== undefined && { exchange }) };
+export function savedQueue({
+  vhost,
+  name,
+  type,
+  isAutoDelete,
+  arguments: table,
+  exchange,
+  isPaused,
+}: SavedQueue): SavedQueue {
+  return {
+    vhost,
+    name,
+    type,
+    isAutoDelete,
+    arguments: table,
+    ...(exchange !== undefined && { exchange }),
+    ...(isPaused && { isPaused }),
+  };
 }
 
 /** @param only a vhost, or null for the whole cluster */

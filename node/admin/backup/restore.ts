@@ -21,6 +21,7 @@ import { Refusal } from '../../broker/refusal.ts';
 import { piecesOf, raiseTracking } from '../../broker/stream/copying.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
+import { setPaused } from '../objects/queue-pause.ts';
 import { ATTEMPTS_MAX, type Header, type SavedQueue, type SavedTracking } from './header.ts';
 import { type Leaders, unavailable } from './leaders.ts';
 import { Loader, WINDOW_BYTES } from './loader.ts';
@@ -98,8 +99,19 @@ export class Restore {
     if (!hasFeature(parts.metadata.view, 'stream_imports')) {
       throw unavailable(`a restore ${needsFeature('stream_imports')}`);
     }
+    if (header.queues.some(({ isPaused }) => isPaused) && !hasFeature(parts.metadata.view, 'work_queues')) {
+      throw unavailable(`a restore of paused queues ${needsFeature('work_queues')}`);
+    }
     await this.addTargets(header.queues);
     for (const note of await importDefinitions(parts, this.definitions, header)) this.notes.add(note);
+    for (const saved of header.queues) await this.pauseAsSaved(saved);
+  }
+
+  /** Call it before the queue gets its messages. @throws AdminRefusal */
+  private async pauseAsSaved(saved: SavedQueue): Promise<void> {
+    if (saved.isPaused !== true || this.find(saved) === null) return;
+    await setPaused(this.leaders.parts.metadata, saved, true);
+    this.notes.add(`${queueNames([saved])} is paused, as it was during the backup`);
   }
 
   /** @throws AdminRefusal not-empty */
@@ -170,7 +182,10 @@ export class Restore {
       this.loader?.close();
       this.loader = null;
     }
-    if (this.find(saved) === null) await declareQueue(this.leaders.parts, this.definitions, saved);
+    if (this.find(saved) === null) {
+      await declareQueue(this.leaders.parts, this.definitions, saved);
+      await this.pauseAsSaved(saved);
+    }
     const queue = this.find(saved);
     if (queue === null) throw unavailable(`${queueNames([saved])} was deleted during the restore`);
     this.loader ??= new Loader(this.leaders, queue, this.isCancelled);

@@ -3,6 +3,7 @@ import type { Operation } from '../../plugin-api/operation.ts';
 import type { BrokerOperations } from '../operations.ts';
 import { accessOperations } from './access.ts';
 import type { CoreOperation } from './declaration.ts';
+import { queueOperations } from './queues.ts';
 import { dismissMessageLoss, listReplicaMoves } from './replicas.ts';
 import { streamOperations } from './streams.ts';
 import { listTasks } from './tasks.ts';
@@ -25,6 +26,7 @@ export const listOperations: CoreOperation = {
 export const coreOperations: readonly CoreOperation[] = [
   ...accessOperations,
   ...vhostOperations,
+  ...queueOperations,
   ...streamOperations,
   dismissMessageLoss,
   listReplicaMoves,
@@ -35,6 +37,8 @@ export const coreOperations: readonly CoreOperation[] = [
 /** Returns the operations that RunOperation and `/api/operations` offer. */
 export function genericOperations(broker: BrokerOperations): readonly Operation[] {
   const core = coreOperations.filter(({ method }) => method === undefined);
-  const bound = core.map((operation): Operation => ({ ...operation, run: (input) => operation.run(input, broker) }));
+  const bound = core.map(
+    (operation): Operation => ({ ...operation, run: (input, call) => operation.run(input, broker, call) }),
+  );
   return [...bound, ...broker.pluginOperations.values()];
 }

@@ -5,7 +5,7 @@
  * `methods.ts`, `http/operation-routes.ts` and `cli/declared-commands.ts` derive the three transports from it.
  * warrenctl loads the declarations, so they import only types from the rest of the node.
  */
-import type { Operation, OperationFields, OperationInput } from '../../plugin-api/operation.ts';
+import type { Operation, OperationCall, OperationFields, OperationInput } from '../../plugin-api/operation.ts';
 import type { BrokerOperations } from '../operations.ts';
 import type { PreviewableOperations } from '../previews/dry-run.ts';
 import type { Preview } from '../previews/preview.ts';
@@ -27,7 +27,8 @@ export interface CoreOperation<Fields extends OperationFields = OperationFields,
   readonly method?: string;
   /** With `method`: a route whose path has all fields. Without it, the HTTP API has its own route, or none. */
   readonly route?: `DELETE /api/${string}`;
-  run(input: OperationInput<Fields>, broker: Context): unknown;
+  /** @param call absent with `method`, whose route checks only the tag */
+  run(input: OperationInput<Fields>, broker: Context, call?: OperationCall): unknown;
   /** Serves `--dry-run`, and the gRPC method with the prefix `Preview`. */
   preview?(input: OperationInput<Fields>, broker: BrokerOperations): Promise<Preview>;
 }

@@ -4,6 +4,7 @@
  */
 import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
 import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
+import { WORK_KEYS } from '../../../cluster/metadata/work-keys.ts';
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { Secret } from '../../config/secret.ts';
@@ -81,7 +82,10 @@ const POLICY_KEYS: Readonly<Record<string, ValueType<number | string | string[]>
   max_length_bytes: size,
   max_in_memory_length: count,
   max_in_memory_bytes: size,
-  delivery_limit: count,
+  delivery_limit: limit,
+  ...Object.fromEntries(
+    [...WORK_KEYS].map(([key, { kind }]) => [key.replaceAll('-', '_'), kind === 'number' ? count : text]),
+  ),
   'classic_queues.ha_mode': text,
   'classic_queues.ha_params': {
     expected: 'a number or node names',

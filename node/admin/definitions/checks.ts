@@ -12,7 +12,8 @@ import {
   rowKey,
 } from '../../../cluster/metadata/definitions.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
-import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
+import { missingPolicyFeature, type PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
+import { hasComparedWorkArguments } from '../../../cluster/metadata/work-keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
@@ -62,8 +63,10 @@ function argumentProblems(queue: QueueDefinition): Problems {
     refusalOf(() => checkQueueArguments(queue.name, queue.vhost, queue.type, queue, table));
   const first = check(queue.arguments);
   if (first === null) return [];
-  // x-dead-letter-routing-key is valid only together with this argument.
-  const needed = queue.arguments.filter(([name]) => name === 'x-dead-letter-exchange');
+  // Other arguments are valid only together with these.
+  const needed = queue.arguments.filter(([name]) =>
+    /^x-(dead-letter-exchange|delayed-retry-.*|message-group-by)$/.test(name),
+  );
   return [...new Set([first, ...queue.arguments.map((argument) => check([argument, ...needed]))])];
 }
 
@@ -96,7 +99,8 @@ export function settingProblems(command: Command, view: MetadataView, pluginKeys
     case 'put-policy': {
       const { policy, isOperator } = command;
       const stored = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
-      return isDeepStrictEqual(stored, policy) ? [] : [policyProblem(policy, isOperator, pluginKeys)];
+      if (isDeepStrictEqual(stored, policy)) return [];
+      return [policyProblem(policy, isOperator, pluginKeys) ?? missingPolicyFeature(view, policy.definition)];
     }
     case 'put-user': {
       const { user } = command;
@@ -125,13 +129,13 @@ export function exchangeDifference(found: ExchangeDefinition, wanted: ExchangeDe
 }
 
 /** Returns a message about the difference, or null if the queues are equivalent. */
-export function queueDifference(found: QueueDefinition, wanted: QueueDefinition): string | null {
+export function queueDifference(found: QueueDefinition, wanted: QueueDefinition, view: MetadataView): string | null {
   if (found.type !== wanted.type) return `${DIFFERENT}: its type is ${found.type}, not ${wanted.type}`;
   // JSON has fewer types than AMQP, so stored arguments are compared as they would be after an export and an import.
   const exported = fieldTable(plainTable(found.arguments));
   const table =
     canonicalArguments(exported) === canonicalArguments(wanted.arguments) ? found.arguments : wanted.arguments;
-  const refusal = refusalOf(() => checkQueueEquivalent(found, wanted, table));
+  const refusal = refusalOf(() => checkQueueEquivalent(found, wanted, table, hasComparedWorkArguments(view, found)));
   return refusal === null ? null : `${DIFFERENT}: ${refusal}`;
 }
 

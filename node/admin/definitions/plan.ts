@@ -117,7 +117,7 @@ class Planner {
     // The default type does not apply to an existing classic queue, which may have been created before the default was
     // set.
     const queue = item.hasType || found?.type === 'classic' ? command.queue : this.withDefaultType(command.queue);
-    const difference = found === null ? null : queueDifference(found, queue);
+    const difference = found === null ? null : queueDifference(found, queue, this.view);
     if (found !== null && difference === null) return;
     if (found === null) this.queues.set(key, queue);
     this.accept({ ...item, command: { ...command, queue } }, [difference, ...queueProblems(queue, this.view)]);

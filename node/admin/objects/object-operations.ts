@@ -13,6 +13,7 @@ import type { LocalTables, PolicyNames } from '../tables/table-operations.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { byVhostAndName } from './order.ts';
 import type { QueueFinder } from './queue-operations.ts';
+import { pauseWarning, setPaused } from './queue-pause.ts';
 import { type ActingUser, UserDeclarations } from './user-declarations.ts';
 
 export interface ObjectParts {
@@ -64,6 +65,13 @@ export class ObjectOperations {
   /** Begins to read the state of objects from their nodes. Use one survey for each request. */
   survey(): ClusterSurvey {
     return new ClusterSurvey(this.parts);
+  }
+
+  /** Pauses or resumes a queue. Returns a warning for the operator, or null. @throws AdminRefusal */
+  async setPaused(vhost: string, name: string, isPaused: boolean): Promise<string | null> {
+    await setPaused(this.parts.metadata, { vhost, name }, isPaused);
+    const settings = this.parts.broker.topology.vhosts.get(vhost)?.queues.get(name)?.queue.settings;
+    return isPaused && settings !== undefined ? pauseWarning(settings) : null;
   }
 
   asUser(user: ActingUser, vhost: string): UserDeclarations {

@@ -10,6 +10,7 @@ import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../
 import { isRunning } from '../peers/cluster-operations.ts';
 import type { ObjectParts } from './object-operations.ts';
 import { QueueOperations } from './queue-operations.ts';
+import { setPaused } from './queue-pause.ts';
 
 export interface ActingUser {
   readonly name: string;
@@ -51,6 +52,12 @@ export class UserDeclarations {
   async purgeQueue(name: string): Promise<void> {
     await this.inSession((session) => session.queueForReading(name));
     await new QueueOperations(this.parts.finder).purge(this.vhost, name);
+  }
+
+  /** Needs the same permission as a deletion. */
+  async pauseQueue(name: string, isPaused: boolean): Promise<void> {
+    await this.inSession((session) => session.queueForDeleting(name));
+    await setPaused(this.parts.metadata, { vhost: this.vhost, name }, isPaused);
   }
 
   declareExchange(exchange: Omit<DeclareExchange, 'isPassive'>): Promise<void> {

@@ -6,11 +6,13 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
+import { hasComparedWorkArguments } from '../../../cluster/metadata/work-keys.ts';
 import { type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
+  checkWorkArguments,
   type QueueTypeName,
   queueTypeOf,
   RABBIT_TYPE_NAMES,
@@ -158,7 +160,12 @@ function redeclareRefusal(
     // A classic queue may have been declared before the default type was set. Its clients must still be able to declare
     // it, so the default is not applied.
     const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
-    checkQueueEquivalent(definition, propertiesOf(request), table);
+    checkQueueEquivalent(
+      definition,
+      propertiesOf(request),
+      table,
+      hasComparedWorkArguments(context.metadata.view, definition),
+    );
     return null;
   } catch (error) {
     if (error instanceof Refusal) return error;
@@ -244,6 +251,7 @@ function checkNew(
     checkPermission(identity, 'write', 'exchange', deadLetterExchange.v);
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
+  if (hasFeature(context.metadata.view, 'work_queues')) checkWorkArguments(name, vhost.name, definition.arguments);
   if (type === 'stream' && !hasFeature(context.metadata.view, 'stream_queue')) {
     throw preconditionFailed(`cannot declare stream '${name}': it ${needsFeature('stream_queue')}`);
   }

@@ -10,7 +10,7 @@
  * Must not know: exchanges, permissions, the owner of an exclusive queue.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { stricterLimit } from '../../../cluster/metadata/work-keys.ts';
+import { stricterLimit, WORK_KEYS } from '../../../cluster/metadata/work-keys.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
@@ -34,7 +34,13 @@ import {
   queueVersion,
 } from './argument-checks.ts';
 import type { EffectivePolicy } from './live-queue.ts';
-import { NO_WORK_SETTINGS, type WorkSettings, workSettings } from './work-settings.ts';
+import {
+  invalidWorkArguments,
+  NO_WORK_SETTINGS,
+  type WorkSettings,
+  workArguments,
+  workSettings,
+} from './work-settings.ts';
 
 export type QueueTypeName = QueueDefinition['type'];
 export type Overflow = 'drop-head' | 'reject-publish' | 'reject-publish-dlx';
@@ -104,6 +110,9 @@ const FILTER_SIZE = 'x-stream-filter-size-bytes';
 /** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
+/** `checkWorkArguments` checks these, because imports and clusters without their feature accept any value. */
+const WORK_ARGUMENTS = [...WORK_KEYS].map(([key, { kind }]) => argument(`x-${key}`, key, kind, ALL, anything));
+
 /** In RabbitMQ's order, because the client gets the error for the first invalid argument. */
 export const queueArguments: readonly QueueArgument[] = [
   argument('x-expires', 'expires', 'number', BOTH, positive),
@@ -141,6 +150,7 @@ export const queueArguments: readonly QueueArgument[] = [
   argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // not checked, as in RabbitMQ
   argument('x-queue-master-locator', 'queue-master-locator', 'string', CLASSIC, anything),
   argument('x-consumer-timeout', 'consumer-timeout', 'number', BOTH, notNegative),
+  ...WORK_ARGUMENTS,
 ];
 
 /** The arguments that a redeclaration compares, by the type of the existing queue, in RabbitMQ's order. */
@@ -204,6 +214,7 @@ export function checkQueueArguments(
   for (const [key] of table) {
     const rule = queueArguments.find((known) => known.name === key);
     if (rule === undefined || rule.types.includes(type)) continue;
+    if (key === 'x-delivery-limit' && type === 'classic' && declaresRetryOrGroups(table)) continue;
     throw preconditionFailed(
       `invalid arg '${key}' for ${queueText(name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`,
     );
@@ -215,15 +226,34 @@ export function checkQueueArguments(
   if (wrong !== null) throw invalidArgument(FILTER_SIZE, name, vhost, wrong);
 }
 
+/** Checks the arguments of retries, groups and limits of deliveries. @throws Refusal precondition-failed */
+export function checkWorkArguments(name: string, vhost: string, table: FieldTable): void {
+  for (const [argumentName, expected] of invalidWorkArguments(table)) {
+    throw invalidArgument(
+      argumentName,
+      name,
+      vhost,
+      `${expected}, got ${valueAndType(findField(table, argumentName))}`,
+    );
+  }
+}
+
 /**
  * Checks that a redeclaration matches the queue (behaviours 68 and 71). The caller checks exclusive use first.
+ * @param comparesWork see `hasComparedWorkArguments`
  * @throws Refusal precondition-failed with the first difference
  */
-export function checkQueueEquivalent(existing: QueueDefinition, properties: QueueProperties, table: FieldTable): void {
+export function checkQueueEquivalent(
+  existing: QueueDefinition,
+  properties: QueueProperties,
+  table: FieldTable,
+  comparesWork = false,
+): void {
   const where = queueText(existing.name, existing.vhost);
   checkFlag('durable', where, existing.isDurable, properties.isDurable);
   checkFlag('auto_delete', where, existing.isAutoDelete, properties.isAutoDelete);
-  for (const name of comparedArguments[existing.type]) {
+  const names = comparedArguments[existing.type];
+  for (const name of comparesWork ? [...names, ...comparedWorkArguments(existing.arguments, table)] : names) {
     const current = findField(existing.arguments, name);
     const received = findField(table, name);
     if (name === 'x-queue-type' && isClassicType(current) && isClassicType(received)) continue;
@@ -305,7 +335,25 @@ function argument(
 }
 
 function namesFor(type: QueueTypeName): readonly string[] {
-  return queueArguments.filter(({ types }) => types.includes(type)).map(({ name }) => name);
+  return queueArguments
+    .filter((rule) => rule.types.includes(type) && !WORK_ARGUMENTS.includes(rule))
+    .map(({ name }) => name);
+}
+
+/**
+ * Returns only arguments that the redeclaration has, because clients such as those of STOMP cannot repeat them. Returns
+ * none if the queue was imported with invalid values, which an earlier release or RabbitMQ has ignored.
+ */
+function comparedWorkArguments(current: FieldTable, received: FieldTable): readonly string[] {
+  if (invalidWorkArguments(current).size > 0) return [];
+  const names = Object.keys(workArguments(received)).map((key) => `x-${key}`);
+  const hasLimit = declaresRetryOrGroups(current) && findField(received, 'x-delivery-limit') !== null;
+  return hasLimit ? [...names, 'x-delivery-limit'] : names;
+}
+
+function declaresRetryOrGroups(table: FieldTable): boolean {
+  const { 'delayed-retry-type': type = 'disabled', 'message-group-by': by } = workArguments(table);
+  return type !== 'disabled' || by !== undefined;
 }
 
 function checkDurable(name: string, vhost: string, properties: QueueProperties): void {

@@ -1,12 +1,12 @@
 /**
  * The unanswered questions of consumers with credit, see `Queue.setCredit`. Each consumer has at most one.
  *
- * A drain is answered when the consumer has used its credit, or when the queue has no message for it. Messages on disk
- * count, and so do earlier publishes and requeues that are about to become ready.
+ * A drain is answered when the consumer has used its credit, or when the queue may deliver no message to it now.
+ * It waits for messages on disk, and for earlier publishes and requeues that are about to become ready.
  *
  * Source: AMQP 1.0, section 2.6.7 (flow control); replication rule 47.
  */
-import type { DispatchedQueue } from './dispatcher.ts';
+import type { DispatchedQueue, Dispatcher } from './dispatcher.ts';
 import type { CreditQuestion, HolderId } from './queue.ts';
 import type { QueueConsumer } from './scheduler.ts';
 import type { Upkeep } from './upkeep.ts';
@@ -20,11 +20,13 @@ interface Waiting {
 
 export class CreditQuestions {
   private readonly queue: DispatchedQueue;
+  private readonly dispatcher: Dispatcher;
   private readonly upkeep: Upkeep;
   private readonly byHolder = new Map<HolderId, Waiting>();
 
-  constructor(queue: DispatchedQueue, upkeep: Upkeep) {
+  constructor(queue: DispatchedQueue, dispatcher: Dispatcher, upkeep: Upkeep) {
     this.queue = queue;
+    this.dispatcher = dispatcher;
     this.upkeep = upkeep;
   }
 
@@ -57,6 +59,7 @@ export class CreditQuestions {
   private expectsDelivery(consumer: QueueConsumer, waiting: Waiting, nowMs: number): boolean {
     const { scheduler, contents, returning } = this.queue;
     if (consumer.credit === 0 || !scheduler.isActive(consumer)) return false;
+    if (!this.dispatcher.isOpenFor(consumer.request.isAutoAck)) return false;
     if (contents.eviction.expectsReady || returning.isBusy || contents.dying.revivingCount > 0) return true;
     if (!contents.isCommitting) return false;
     waiting.commit ??= { end: contents.nextPosition, untilMs: nowMs + QUESTION_MS_MAX };

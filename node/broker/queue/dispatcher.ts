@@ -2,14 +2,15 @@
  * Delivers the ready messages of a queue to its consumers and to basic.get, and
  * records each delivery as unsettled.
  *
- * The scheduler chooses the consumer, and Contents chooses the message. This is
- * the hot path of consuming: it allocates nothing per delivery.
+ * The gate decides when, the scheduler chooses the consumer, and Contents chooses
+ * the message. This is the hot path of consuming: it allocates nothing per delivery.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Refusal } from '../refusal.ts';
 import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
+import { Gate } from './gate.ts';
 import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
 import type { Returning } from './returning.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';
@@ -39,6 +40,8 @@ export class Dispatcher implements BudgetWaiter {
   private readonly counters: QueueCounters;
   private readonly upkeep: Upkeep;
   private readonly context: QueueContext;
+  /** Null unless the queue is paused, or limits its rate or its unsettled messages. */
+  gate: Gate | null = null;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 
@@ -50,6 +53,22 @@ export class Dispatcher implements BudgetWaiter {
     this.counters = queue.counters;
     this.upkeep = upkeep;
     this.context = context;
+    this.configure();
+    if (queue.definition.epoch > 1) this.gate?.dropTokens();
+  }
+
+  /** Call it after a change of the definition or the settings. */
+  configure(): void {
+    const { definition } = this.queue;
+    const { settings } = this.contents;
+    if (Gate.isNeeded(definition, settings)) this.gate ??= new Gate(this.unsettled, this.upkeep, this.context.clock);
+    else this.gate = null;
+    this.gate?.configure(definition, settings);
+  }
+
+  /** Returns whether the gate lets a delivery pass now. Requests do not wait for a closed gate. */
+  isOpenFor(isAutoAck: boolean): boolean {
+    return this.gate === null || this.gate.allows(isAutoAck);
   }
 
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
@@ -60,9 +79,11 @@ export class Dispatcher implements BudgetWaiter {
       sink.onQueueReply(this.queue, token, { type: 'refused', refusal: new Refusal('precondition-failed', text) });
       return true;
     }
-    const item = this.takeForGet();
+    this.dispatchAndExpire();
+    const isOpen = this.isOpenFor(isAutoAck);
+    const item = isOpen ? this.takeForGet() : null;
     if (item === null) {
-      if (this.contents.eviction.expectsReady) return false;
+      if (isOpen && this.contents.eviction.expectsReady) return false;
       this.counters.getEmpty++;
       sink.onQueueReply(this.queue, token, { type: 'empty' });
       return true;
@@ -70,6 +91,7 @@ export class Dispatcher implements BudgetWaiter {
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
+    this.gate?.onDelivery();
     this.contents.eviction.expire(); // so that `ready` does not count expired messages at the head
     const ready = this.queue.readyCount;
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
@@ -105,25 +127,24 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   private takeForGet(): QueuedMessage | null {
-    this.dispatchAndExpire();
     const item = this.contents.eviction.nextReady();
     return item === null ? null : this.contents.lanes.shift();
   }
 
   /**
-   * Delivers until no consumer can take more, no message is ready, or the limit of the turn is reached.
-   * @returns true if all ready messages were offered to the consumers
+   * Delivers until no consumer can take more, no message is ready, the gate closes, or the limit of the turn is reached.
+   * @returns true if all ready messages were offered to the consumers. A closed gate does not keep them from expiring
    */
   dispatch(): boolean {
     if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.returning.isBusy)
       return false;
-    const { scheduler, contents } = this;
+    const { scheduler, contents, gate } = this;
     if (this.waitsForOtherHolders()) return true;
     this.isDispatching = true; // a sink may call this queue again
     let count = 0;
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
       if (contents.lanes.count === 0) break; // checked first, because `peek` changes the order of consumers
-      const consumer = scheduler.peek();
+      const consumer = gate === null ? scheduler.peek() : this.admitted(gate);
       if (consumer === null) break;
       if (!this.unsettled.budget.allows(consumer.unsettledCount)) {
         this.limit(consumer);
@@ -132,12 +153,21 @@ export class Dispatcher implements BudgetWaiter {
       const item = contents.eviction.nextReady();
       if (item === null) break;
       contents.lanes.shift();
+      gate?.onDelivery();
       this.deliver(consumer, item);
     }
     this.isDispatching = false;
     this.handOverMs = 0;
     if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
     return count < DELIVERIES_PER_TURN_MAX;
+  }
+
+  /** Returns the next consumer if the gate lets a delivery to it pass, otherwise null. */
+  private admitted(gate: Gate): QueueConsumer | null {
+    const { scheduler } = this;
+    if (!gate.isFull) return scheduler.isAnyFree && gate.allows(false) ? scheduler.peek() : null;
+    const consumer = scheduler.nextAutoAck();
+    return consumer !== null && gate.allows(true) ? scheduler.moveToEnd(consumer) : null;
   }
 
   private limit(consumer: QueueConsumer): void {

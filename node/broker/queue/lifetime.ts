@@ -76,7 +76,7 @@ export class Lifetime {
   /** Returns the time by which `advance` must be called. */
   deadlineMs(expiresMs: number | null): number {
     if (this.isAsked) return Number.POSITIVE_INFINITY;
-    if (this.isRetrying || expiresMs === null || this.isInUse) return this.retryAtMs;
+    if (this.isRetrying || expiresMs === null || !this.mayExpire) return this.retryAtMs;
     return this.lastUsedMs + expiresMs;
   }
 
@@ -87,7 +87,7 @@ export class Lifetime {
       this.retryAtMs = Number.POSITIVE_INFINITY;
       if (isAutoDelete && !this.isInUse) this.ask('unused');
     }
-    if (expiresMs !== null && !this.isInUse && nowMs >= this.lastUsedMs + expiresMs) this.ask('expired');
+    if (expiresMs !== null && this.mayExpire && nowMs >= this.lastUsedMs + expiresMs) this.ask('expired');
   }
 
   /**
@@ -123,6 +123,10 @@ export class Lifetime {
       onAnswer(failure);
       this.onDeleted();
     });
+  }
+
+  private get mayExpire(): boolean {
+    return !this.isInUse && this.queue.definition.isPaused !== true;
   }
 
   private get isRetrying(): boolean {

@@ -74,7 +74,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   private readonly capacity = new ConsumerCapacity();
   private readonly context: QueueContext;
   private readonly returns: ReturnRule;
-  private readonly dispatcher: Dispatcher;
+  readonly dispatcher: Dispatcher;
   /** Created when an operator first looks at the messages. */
   private browser: Browser | null = null;
   /** Created for the first question. */
@@ -126,9 +126,11 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
+    if (this.definition.isPaused !== definition.isPaused) this.touch(); // x-expires starts again after a pause
     this.definition = definition;
     const hasWorkQueues = this.context.cluster.hasFeature('work_queues');
     this.contents.configure(effectiveSettings(definition, policy, hasWorkQueues), policy);
+    this.dispatcher.configure();
     this.wake();
   }
 
@@ -261,7 +263,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
     const consumer = this.scheduler.get(holder);
     if (consumer === null) return;
-    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.upkeep);
+    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.upkeep);
     this.creditQuestions?.set(holder, question);
     if (consumer.credit && limit <= consumer.deliveredCount) consumer.hadCreditAtMs = this.context.clock.monotonicMs();
     if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();

@@ -2,6 +2,7 @@
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Contents } from './contents.ts';
+import type { Dispatcher } from './dispatcher.ts';
 import type { ConsumerStatus, QueueStatus, WorkStatus } from './queue.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Unsettled } from './unsettled.ts';
@@ -25,6 +26,7 @@ export interface QueueParts {
   readonly contents: Contents;
   readonly unsettled: Unsettled;
   readonly scheduler: Scheduler;
+  readonly dispatcher: Dispatcher;
   readonly lastActiveMs: number;
   readonly isDeleted: boolean;
   /** Share of time in which consumers could take more. */
@@ -37,7 +39,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
   const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
   const requeueLoop = contents.returner.requeueLoop(messageTimeMs);
-  const work = workOf(contents, wallMs - messageTimeMs);
+  const work = workOf(queue, wallMs - messageTimeMs);
   return {
     ready: contents.waitingCount - (work?.delayed ?? 0),
     unsettled: unsettled.count + contents.dying.count,
@@ -53,7 +55,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
     consumerCapacity: scheduler.count === 0 ? 0 : queue.consumerCapacity,
     headTimestamp: timestampOf(contents.lanes.peek()?.message ?? null),
     oldestReadyMs: oldestReadyMs(contents, messageTimeMs),
-    state: queue.isDeleted ? 'down' : state,
+    state: queue.isDeleted ? 'down' : work?.heldBy === 'paused' ? 'paused' : state,
     idleSinceMs: isIdle ? queue.lastActiveMs : null,
     ...(requeueLoop && { requeueLoop }),
     ...(work && { work }),
@@ -61,8 +63,9 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
 }
 
 /** @param toUnixMs what to add to a `MessageTime` to get Unix time */
-function workOf({ settings, aside, delayed, eviction }: Contents, toUnixMs: number): WorkStatus | null {
-  if (settings.retry === null && aside === null) return null;
+function workOf({ contents, dispatcher: { gate } }: QueueParts, toUnixMs: number): WorkStatus | null {
+  const { settings, aside, delayed, eviction } = contents;
+  if (settings.retry === null && aside === null && gate === null) return null;
   const span = delayed?.span ?? null;
   return {
     ...NO_WORK,
@@ -70,7 +73,7 @@ function workOf({ settings, aside, delayed, eviction }: Contents, toUnixMs: numb
     delayedBytes: delayed?.bytes ?? 0,
     nextDelayedAtMs: span && span.firstMs + toUnixMs,
     lastDelayedAtMs: span && span.lastMs + toUnixMs,
-    heldBy: eviction.isHeldAside ? 'set-aside' : null,
+    heldBy: gate?.heldBy(contents.lanes.count > 0) ?? (eviction.isHeldAside ? 'set-aside' : null),
   };
 }
 

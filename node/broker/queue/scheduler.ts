@@ -170,9 +170,29 @@ export class Scheduler {
     return null;
   }
 
-  /** Moves the consumer that `peek` returned to the end of its ring. */
+  /** Returns the next free consumer without acknowledgements, or null. */
+  nextAutoAck(): QueueConsumer | null {
+    for (const level of this.levels) {
+      for (let consumer = level.first; consumer !== null; ) {
+        if (consumer.isFree && consumer.request.isAutoAck) return consumer;
+        consumer = consumer.next === level.first ? null : consumer.next;
+      }
+    }
+    return null;
+  }
+
+  /** Ends the turn of a consumer that is in its ring. The other consumers keep their order. Returns the consumer. */
+  moveToEnd(consumer: QueueConsumer): QueueConsumer {
+    const level = this.levelOf(consumer.request.priority);
+    level.remove(consumer);
+    level.add(consumer);
+    return consumer;
+  }
+
+  /** Counts a delivery. If `peek` returned the consumer, moves it to the end of its ring. */
   onDelivered(consumer: QueueConsumer): void {
-    this.levels[this.top]!.first = consumer.next;
+    const level = this.levels[this.top]!;
+    if (level.first === consumer) level.first = consumer.next;
     if (consumer.credit !== null) {
       consumer.credit--;
       consumer.deliveredCount++;

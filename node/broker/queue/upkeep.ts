@@ -29,6 +29,7 @@ export class Upkeep {
   private wantedMs = NEVER;
   private timeoutCheckMs = NEVER;
   private sweepMs = NEVER;
+  private wakeMs = NEVER;
   /** Messages below this position have been copied. Messages below `sweepUntil` are copied next. */
   private ownedBelow: number;
   private sweepUntil = 0;
@@ -44,11 +45,21 @@ export class Upkeep {
     if (atMs < this.timeoutCheckMs) this.timeoutCheckMs = atMs;
   }
 
+  /** Schedules a flush of the queue at `atMs` or earlier. Each deadline of the queue ends this request. */
+  wakeAt(atMs: number): void {
+    if (atMs < this.wakeMs) this.wakeMs = atMs;
+  }
+
   /** Sets the next time at which `advance` has work. @param timeMs the current `MessageTime` */
   setDeadline(nowMs: number, timeMs: number): void {
     const { contents, lifetime } = this.queue;
     this.planSweep(nowMs);
-    let atMs = Math.min(this.timeoutCheckMs, this.sweepMs, lifetime.deadlineMs(contents.settings.expiresMs));
+    let atMs = Math.min(
+      this.timeoutCheckMs,
+      this.sweepMs,
+      this.wakeMs,
+      lifetime.deadlineMs(contents.settings.expiresMs),
+    );
     const expiresAtMs = contents.eviction.firstDeadlineMs();
     if (expiresAtMs !== 0) atMs = Math.min(atMs, nowMs + Math.max(1, expiresAtMs - timeMs));
     if (contents.delayed !== null) atMs = Math.min(atMs, nowMs + Math.max(1, contents.delayed.deadlineMs - timeMs));
@@ -64,6 +75,7 @@ export class Upkeep {
 
   advance(nowMs: number): void {
     this.wantedMs = NEVER;
+    this.wakeMs = NEVER;
     if (nowMs >= this.timeoutCheckMs) this.checkTimeouts(nowMs);
     if (nowMs >= this.sweepMs) this.sweep(nowMs);
   }

@@ -9,7 +9,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { type DeliveryRate, expectedOf, rateOf, slowerOf, WORK_KEYS } from '../../../cluster/metadata/work-keys.ts';
-import { type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
+import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { integerOf } from './argument-checks.ts';
 
 type Values = Readonly<Record<string, unknown>>;
@@ -50,18 +50,31 @@ export function isExemptFromWork(queue: Pick<QueueDefinition, 'type' | 'name'>):
 /** Returns the arguments that are in `WORK_KEYS`, by policy key. A value of an unsuitable type is null. */
 export function workArguments(table: FieldTable): Values {
   const values: Record<string, unknown> = {};
-  for (const key of WORK_KEYS.keys()) {
-    const value = findField(table, `x-${key}`);
-    if (value !== null) values[key] = value.t === 'S' ? value.v : integerOf(value);
+  for (const [name, value] of table) {
+    const key = name.startsWith('x-') ? name.slice(2) : '';
+    if (WORK_KEYS.has(key) && !(key in values)) values[key] = value.t === 'S' ? value.v : integerOf(value);
   }
   return values;
+}
+
+/** Returns the name of each invalid argument, with the text that says what is expected. */
+export function invalidWorkArguments(table: FieldTable): ReadonlyMap<string, string> {
+  const values = workArguments(table);
+  const invalid = new Map<string, string>();
+  for (const key of Object.keys(values)) {
+    const expected = expectedOf(key, values, 'x-');
+    if (expected !== null) invalid.set(`x-${key}`, expected);
+  }
+  return invalid;
 }
 
 export function workSettings(queue: QueueDefinition, policy: Values | null): WorkSettings {
   if ((policy === null && queue.arguments.length === 0) || isExemptFromWork(queue)) return NO_WORK_SETTINGS;
   const declared = workArguments(queue.arguments);
   const own = Object.fromEntries(Object.entries(declared).filter(([key]) => expectedOf(key, declared) === null));
-  const set = policy ?? {};
+  const set = Object.fromEntries(
+    Object.entries(policy ?? {}).filter(([key, value]) => WORK_KEYS.get(key)?.isValid(value)),
+  );
   const text = (key: string): unknown => own[key] ?? set[key];
   const number = (key: string): number | null => {
     const given = [own[key], set[key]].filter((value) => typeof value === 'number');

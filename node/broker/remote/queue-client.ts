@@ -52,6 +52,7 @@ export class QueueClient implements LiveQueue {
   led: LiveQueue | null = null;
   private readonly leaderOf: LeaderOf;
   private readonly owner: QueueOwner;
+  private readonly hasWorkQueues: () => boolean;
   leader: RemoteLeader;
   /** Whether the leader has confirmed on the current link that it serves this queue. */
   private isLeading = false;
@@ -66,10 +67,17 @@ export class QueueClient implements LiveQueue {
   readonly holders: RemoteHolders;
   private isDeleted = false;
 
-  constructor(definition: QueueDefinition, policy: EffectivePolicy, leaderOf: LeaderOf, owner: QueueOwner) {
+  constructor(
+    definition: QueueDefinition,
+    policy: EffectivePolicy,
+    leaderOf: LeaderOf,
+    owner: QueueOwner,
+    hasWorkQueues = () => true,
+  ) {
     this.id = definition.id;
     this.definition = definition;
-    this.settings = effectiveSettings(definition, policy);
+    this.hasWorkQueues = hasWorkQueues;
+    this.settings = effectiveSettings(definition, policy, hasWorkQueues());
     this.leaderOf = leaderOf;
     this.owner = owner;
     this.leader = leaderOf(definition.leader);
@@ -125,7 +133,7 @@ export class QueueClient implements LiveQueue {
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
     const isMoved = definition.epoch !== this.definition.epoch || definition.leader !== this.definition.leader;
     this.definition = definition;
-    this.settings = effectiveSettings(definition, policy);
+    this.settings = effectiveSettings(definition, policy, this.hasWorkQueues());
     this.led?.onDefinition(definition, policy);
     if (isMoved && definition.replication !== null) this.move();
   }

@@ -109,9 +109,12 @@ function userEvents(before: UserDefinition | null, after: UserDefinition | null)
   return events;
 }
 
-/** Returns the events of a created or deleted queue. A change of its leader or replicas causes no event. */
+/** Returns the events of a queue. A change of its leader or replicas causes no event. */
 function queueEvents(before: QueueDefinition | null, after: QueueDefinition | null): readonly BrokerEvent[] {
-  if (before?.id === after?.id) return [];
+  if (after !== null && before?.id === after.id) {
+    if (before.isPaused === after.isPaused) return [];
+    return [event(after.isPaused ? 'queue.paused' : 'queue.resumed', { name: after.name, vhost: after.vhost })];
+  }
   const events: BrokerEvent[] = [];
   if (before !== null) {
     const { name, vhost } = before;

@@ -88,6 +88,18 @@ test('backup and restore', async (context) => {
     },
   );
 
+  await context.test('a paused queue is saved with its messages, and is paused after the restore', async () => {
+    const channel = await newVhost('paused');
+    await channel.assertQueue('q');
+    await fill(channel, 'q', ['saved']);
+    await control(source, 'pause_queue', '-p', 'paused', 'q');
+    assert.match(await restored(target, await save('paused')), /queue 'q' in vhost 'paused' is paused/);
+    const copy = await channelOf(target, 'paused');
+    assert.equal(await copy.get('q'), false);
+    await control(target, 'resume_queue', '-p', 'paused', 'q');
+    assert.deepEqual(await drainTexts(copy, 'q'), ['saved']);
+  });
+
   await context.test('a queue with other messages is refused before anything is changed', async () => {
     const channel = await newVhost('taken');
     await channel.assertQueue('q');

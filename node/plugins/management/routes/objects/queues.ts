@@ -83,6 +83,8 @@ export const queueRoutes: readonly Route[] = [
       return NO_CONTENT;
     },
   },
+  pausing('pause', 'Stops the deliveries of a queue.'),
+  pausing('resume', 'Continues the deliveries of a paused queue.'),
   consumerList('/api/consumers', 'Lists the consumers of the user. With the tag monitoring, of all users.'),
   consumerList('/api/consumers/:vhost', 'Lists the consumers that the user may see in a virtual host.'),
 ];
@@ -130,6 +132,21 @@ function queueList(path: string, summary: string, form: QueueForm): Route {
     summary,
     query: READ_PARAMETERS,
     isShared: true,
+    handle,
+  };
+}
+
+function pausing(action: 'pause' | 'resume', summary: string): Route {
+  const handle: Route['handle'] = async (request, operations) => {
+    const { name } = queueOf(request, operations);
+    await changeAsUser(request, operations, (user) => user.pauseQueue(name, action === 'pause'));
+    return NO_CONTENT;
+  };
+  return {
+    method: 'PUT',
+    path: `${QUEUE}/${action}`,
+    tag: 'management',
+    summary: `${summary} Needs the configure permission.`,
     handle,
   };
 }
