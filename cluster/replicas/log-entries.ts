@@ -39,6 +39,9 @@ export function removeWithParts(ranges: PositionSet, messages: PositionSet, part
   }
 }
 
+/** Sees a message with its properties, but possibly without its whole body. */
+export type Inspect = (item: QueuedMessage) => void;
+
 /**
  * Finds the live messages at these positions, without their content.
  * @param isEnded stops the search; `done` is then not called
@@ -49,6 +52,7 @@ export function findMessages(
   positions: PositionSet,
   isEnded: () => boolean,
   done: (items: readonly QueuedMessage[]) => void,
+  inspect?: Inspect,
 ): void {
   const found: QueuedMessage[] = [];
   const runs = joinedRuns(positions);
@@ -62,6 +66,7 @@ export function findMessages(
     const reading = new LaneReading(leader, addresses, Infinity, CLAIM_READ_BYTES, (items, isEnd) => {
       for (const item of items) {
         if (!positions.has(item.position)) continue;
+        inspect?.(item);
         item.message = null;
         found.push(item);
       }

@@ -33,7 +33,7 @@ import type { LeaderLog } from '../replication/leader-log.ts';
 import { DeferredPublishes, type DeferredTarget, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
-import { entryOf, findMessages, removeWithParts, startWithParts } from './log-entries.ts';
+import { entryOf, findMessages, type Inspect, removeWithParts, startWithParts } from './log-entries.ts';
 
 /** Bytes to read per wanted message: the mean size of a body and this much, up to a maximum. The excess is dropped. */
 const READ_BYTES_BESIDE_BODY = 128;
@@ -363,14 +363,14 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /**
    * Looks up messages that clients held under the former leader. The messages that are still live stay with their
    * holders.
-   * @param done receives their positions, without content
+   * @param done receives their positions, without content. Before that, `inspect` sees each one with its properties
    */
-  claim(positions: PositionSet, done: (items: readonly QueuedMessage[]) => void): void {
+  claim(positions: PositionSet, done: (items: readonly QueuedMessage[]) => void, inspect?: Inspect): void {
     const onFound = (found: readonly QueuedMessage[]): void => {
       for (const { position } of found) this.claimed.add(position, position);
       done(found);
     };
-    findMessages(this.leader, this.addresses, positions, () => this.isEnded, onFound);
+    findMessages(this.leader, this.addresses, positions, () => this.isEnded, onFound, inspect);
   }
 
   barrier(barrier: LogBarrier, token: number, isPatient = false): void {

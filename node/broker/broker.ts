@@ -143,6 +143,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const bestEffort = new BestEffortWriter({ clock, turn, deadlines, peerAlarms }, parts.onNote);
     const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort };
     const router = new Router(createFaultLog(clock, parts.onNote));
+    const hashSeed = random(4).readUInt32BE(0);
     const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
     this.topology = new Topology(metadata.view, {
       nodeId,
@@ -151,7 +152,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       replies,
       makeQueue: (definition, policy) => this.makeQueue(definition, policy, queueContext),
       successorOf: (queue, definition, policy) => this.successorOf(queue, definition, policy, queueContext),
-      seed: random(4).readUInt32BE(0),
+      seed: hashSeed,
     });
     const topology = this.topology;
     const ended = new EndedConnections(clock, deadlines, metadata, nodeId);
@@ -172,6 +173,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),
+      hashSeed,
       streamReads: new ReadBudget({ clock, deadlines, connections: this.connections }),
       deliveries: new DeliveryBudget(parts.unsettledMax),
       asideBudget: new AsideBudget((parts.unsettledMax ?? Number.POSITIVE_INFINITY) / 2),

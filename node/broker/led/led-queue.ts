@@ -28,7 +28,7 @@ const CLAIMS_MAX = 200_000;
 
 type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
-  Partial<Pick<LocalQueue, 'claim' | 'startServing'> & Pick<StreamLeader, 'onResumed'>>;
+  Partial<Pick<LocalQueue, 'claim' | 'startServing' | 'contents'> & Pick<StreamLeader, 'onResumed'>>;
 
 interface Claim {
   readonly epoch: number;
@@ -161,8 +161,11 @@ export class LedQueue implements DeadlineItem {
     this.claims.clear();
     const positions = new PositionSet();
     for (const position of [...claims.keys()].sort((a, b) => a - b)) positions.add(position, position);
+    const takeSlot = (item: QueuedMessage): void => {
+      if (claims.get(item.position)?.epoch === item.epoch) this.queue.contents?.groups?.occupy(item);
+    };
     if (positions.isEmpty) this.open([], claims);
-    else this.log?.claim(positions, (items) => this.open(items, claims));
+    else this.log?.claim(positions, (items) => this.open(items, claims), takeSlot);
   }
 
   private open(items: readonly QueuedMessage[], claims: ReadonlyMap<number, Claim>): void {

@@ -22,6 +22,7 @@ import { Delayed } from './delayed.ts';
 import { contentOf, Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
+import { Groups } from './groups.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
@@ -52,7 +53,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   readonly meters: QueueTypeMeters;
   readonly returns: ReturnRule;
   readonly returner: Returner;
-  /** Both are null until they are needed. */
+  /** These three are null until they are needed. */
+  groups: Groups | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
   settings: QueueSettings;
@@ -152,6 +154,11 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   configure(settings: QueueSettings, policy: EffectivePolicy): void {
     if (this.settings.retry !== null && settings.retry === null) this.returner.releaseAll();
+    const former = this.settings.groups;
+    if (this.groups !== null) this.groups.configure(settings.groups, former);
+    else if (settings.groups !== null) {
+      this.groups = new Groups(this, this.queue, settings.groups, this.context.hashSeed, former === null);
+    }
     this.settings = settings;
     this.countsReturns = this.returns.countsReturns(settings);
     this.eviction.limits.take(settings);
@@ -229,7 +236,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
   private mayHandOut({ message, bodyBytes, isPersistent }: QueuedMessage): boolean {
-    if (this.settings.waitsForCommit || message?.isIdempotent === true) return false;
+    if (this.settings.waitsForCommit || this.groups !== null || message?.isIdempotent === true) return false;
     return (
       this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes, isPersistent) === true
     );
@@ -254,6 +261,7 @@ export class Contents implements QueueLogListener, DyingOwner {
       this.persistentCount--;
       this.persistentBytes -= item.bodyBytes;
     }
+    this.groups?.onFinished(item);
     const state = item.storeState;
     if (state === StoreState.none) return;
     this.log.settle(item);
@@ -268,6 +276,7 @@ export class Contents implements QueueLogListener, DyingOwner {
       this.finish(item);
       return;
     }
+    this.groups?.onDeath(item);
     this.queue.counters.deadLettered++;
     if (item.storeState === StoreState.pending) this.positions?.writeKept(); // a dead letter waits for the commit
     this.dying.bury(item, reason, annotations);
@@ -275,6 +284,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Sets a message aside until its `dueAtMs`. It has no content if it was returned after leaving memory. */
   delay(item: QueuedMessage): void {
+    this.groups?.occupy(item);
     this.delayed ??= new Delayed(this.setAside, this.lanes);
     this.delayed.add(item, this.timeMs);
   }
@@ -372,6 +382,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.eviction.expire();
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();
     this.dying.nextTurn();
+    this.groups?.endTurn();
   }
 
   /**
@@ -415,6 +426,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.dying.clear();
     this.lanes.clear();
     this.takeAllAside();
+    this.groups = null;
     this.persistentCount = 0;
     this.persistentBytes = 0;
   }
@@ -426,6 +438,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.awaiting.onStored(position);
     this.queue.onStored(position);
     this.dying.onStored();
+    this.groups?.onStored();
     this.aside?.freeStored();
     this.lanes.freePaged();
     if (this.flow.isFull || this.lanes.isOverWindow) this.queue.wake();

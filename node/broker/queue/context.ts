@@ -101,6 +101,8 @@ export interface QueueContext {
   readonly owner: QueueOwner;
   readonly deadlines: Deadlines;
   readonly firstReads: FirstReads;
+  /** A random number for hashing what clients choose. */
+  readonly hashSeed: number;
   readonly streamReads: ReadBudget;
   readonly deliveries: DeliveryBudget;
   readonly asideBudget: AsideBudget;

@@ -81,7 +81,7 @@ export class Dispatcher implements BudgetWaiter {
     }
     this.dispatchAndExpire();
     const isOpen = this.isOpenFor(isAutoAck);
-    const item = isOpen ? this.takeForGet() : null;
+    const item = isOpen ? this.takeNext() : null;
     if (item === null) {
       if (isOpen && this.contents.eviction.expectsReady) return false;
       this.counters.getEmpty++;
@@ -126,9 +126,10 @@ export class Dispatcher implements BudgetWaiter {
     this.queue.wake();
   }
 
-  private takeForGet(): QueuedMessage | null {
-    const item = this.contents.eviction.nextReady();
-    return item === null ? null : this.contents.lanes.shift();
+  private takeNext(): QueuedMessage | null {
+    const { groups, eviction, lanes } = this.contents;
+    if (groups !== null) return groups.take();
+    return eviction.nextReady() === null ? null : lanes.shift();
   }
 
   /**
@@ -150,9 +151,8 @@ export class Dispatcher implements BudgetWaiter {
         this.limit(consumer);
         continue;
       }
-      const item = contents.eviction.nextReady();
+      const item = this.takeNext();
       if (item === null) break;
-      contents.lanes.shift();
       gate?.onDelivery();
       this.deliver(consumer, item);
     }

@@ -248,6 +248,6 @@ export function contentOf({ message }: QueuedMessage, annotations: Buffer | null
   return annotations === null ? message! : annotated(message!, annotations);
 }
 
-function isUncommitted({ storeState }: QueuedMessage): boolean {
+export function isUncommitted({ storeState }: QueuedMessage): boolean {
   return storeState === StoreState.pending || storeState === StoreState.writing;
 }

@@ -143,19 +143,22 @@ export class Eviction {
   private dropOverLimits(): void {
     if (this.isEnforcing) return;
     this.isEnforcing = true;
+    const { groups } = this.contents;
     for (let count = 0; this.isOverLimits(); count++) {
-      const lane = this.lanes.lowest();
-      if (lane === null || lane.peek() === null || !this.mayDie) break;
+      const lane = groups === null ? this.lanes.lowest() : groups.blocked.lowestLane();
+      if (lane === null || (!lane.isEmpty && lane.peek() === null) || !this.mayDie) break;
       if (count === DEATHS_PER_TURN_MAX) {
         this.queue.wake();
         break;
       }
-      if (this.isDelayed(lane.peek()!)) {
+      const blocked = groups?.blocked.takeIfOldest(lane) ?? null;
+      if (blocked === null && lane.peek()!.position === groups?.uncommittedPosition) break; // a consumer waits for it
+      if (blocked === null && this.isDelayed(lane.peek()!)) {
         this.contents.delayAgain(lane.shift());
         continue;
       }
       this.queue.counters.dropped++;
-      this.contents.die(lane.shift(), 'maxlen');
+      this.contents.die(blocked ?? lane.shift(), 'maxlen');
     }
     this.isEnforcing = false;
   }
@@ -171,9 +174,11 @@ export class Eviction {
     return this.contents.aside?.isFull === true && lanes.count > 0 && !lanes.all().some((lane) => lane.isNextReturned);
   }
 
-  /** True if `nextReady` returns a message, at the latest after a read or in a later turn. */
+  /** True if a message may become deliverable without a settle: after a read, a commit, or in a later turn. */
   get expectsReady(): boolean {
-    return this.lanes.count > 0 && !this.isHeldAside;
+    const { groups } = this.contents;
+    if (groups?.isDraining === true) return false;
+    return (this.lanes.count > 0 && !this.isHeldAside) || groups?.expectsOffer === true;
   }
 
   // Expiry (behaviour 129)
@@ -200,7 +205,8 @@ export class Eviction {
 
   /** Records that all ready messages were offered to the consumers. */
   offered(): void {
-    this.freshFrom = this.contents.readyEnd;
+    const { readyEnd, groups } = this.contents;
+    this.freshFrom = groups === null ? readyEnd : Math.min(readyEnd, groups.uncommittedPosition);
   }
 
   expire(): void {

@@ -362,6 +362,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     contents.timeMs = this.context.messageTime.nowMs();
     if (this.returning.isBusy) this.returnSome(RETURNS_PER_TURN_MAX);
     if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
+    contents.groups?.beginTurn(this.unsettled.count);
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
     contents.endTurn();

@@ -63,9 +63,10 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
 }
 
 /** @param toUnixMs what to add to a `MessageTime` to get Unix time */
-function workOf({ contents, dispatcher: { gate } }: QueueParts, toUnixMs: number): WorkStatus | null {
-  const { settings, aside, delayed, eviction } = contents;
-  if (settings.retry === null && aside === null && gate === null) return null;
+function workOf({ contents, unsettled, dispatcher: { gate } }: QueueParts, toUnixMs: number): WorkStatus | null {
+  const { settings, aside, delayed, groups, eviction } = contents;
+  if (settings.retry === null && aside === null && groups === null && gate === null) return null;
+  const heldBy = groups?.isDraining === true ? 'regrouping' : eviction.isHeldAside ? 'set-aside' : null;
   const span = delayed?.span ?? null;
   return {
     ...NO_WORK,
@@ -73,7 +74,8 @@ function workOf({ contents, dispatcher: { gate } }: QueueParts, toUnixMs: number
     delayedBytes: delayed?.bytes ?? 0,
     nextDelayedAtMs: span && span.firstMs + toUnixMs,
     lastDelayedAtMs: span && span.lastMs + toUnixMs,
-    heldBy: gate?.heldBy(contents.lanes.count > 0) ?? (eviction.isHeldAside ? 'set-aside' : null),
+    ...groups?.status(unsettled),
+    heldBy: gate?.heldBy(contents.lanes.count > 0) ?? heldBy,
   };
 }
 
@@ -99,10 +101,10 @@ export function unknownStatus(isDown: boolean): QueueStatus {
   };
 }
 
-function oldestReadyMs({ lanes }: Contents, messageTimeMs: number): number | null {
+function oldestReadyMs({ lanes, groups }: Contents, messageTimeMs: number): number | null {
   let oldestMs: number | null = null;
   for (const lane of lanes.all()) {
-    const first = lane.peek();
+    const first = groups?.blocked.oldest(lane.lane) ?? lane.peek();
     if (first !== null) oldestMs = Math.max(oldestMs ?? 0, Math.round(messageTimeMs - first.arrivedAtMs));
   }
   return oldestMs;

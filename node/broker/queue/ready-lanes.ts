@@ -74,8 +74,9 @@ export class ReadyLanes {
     this.laneOf(item.lane).push(item);
   }
 
-  requeue(item: QueuedMessage): void {
-    this.laneOf(item.lane).requeue(item, !this.isOverWindow);
+  /** @param isKept see `ReadyLane.requeue` */
+  requeue(item: QueuedMessage, isKept = !this.isOverWindow): void {
+    this.laneOf(item.lane).requeue(item, isKept);
   }
 
   /** Returns the next message for a consumer. Returns null if there is none, or if it must be read from disk first. */

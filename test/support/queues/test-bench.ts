@@ -258,6 +258,7 @@ export class TestBench {
       deadlines: this.deadlines,
       meters: new BrokerMeters(),
       firstReads,
+      hashSeed: 1,
       streamReads: new ReadBudget({
         clock: this.clock,
         deadlines: this.deadlines,

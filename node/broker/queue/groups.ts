@@ -1,0 +1,290 @@
+/**
+ * Message groups: a message is delivered only with one of the slots of its key. With one slot, a group is processed in
+ * order by any number of consumers.
+ *
+ * A message keeps its slot when it is returned or delayed. The slot becomes free when the removal of the message is
+ * committed; otherwise, a new leader could deliver the message again after its successor. Nothing is stored: claims
+ * and stored retries take their slots again, and the other messages follow in the order of their lanes.
+ *
+ * Source: docs/internals/replication.md, message groups.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { LogBarrier } from '../../../storage/messages/message-store.ts';
+import { Blocked, Group } from './blocked.ts';
+import type { Contents, ContentsOwner } from './contents.ts';
+import { isUncommitted } from './dying.ts';
+import { GroupKey, NO_KEY } from './group-key.ts';
+import { byPosition } from './ordered-ring.ts';
+import type { WorkStatus } from './queue.ts';
+import type { Unsettled } from './unsettled.ts';
+import type { GroupSettings } from './work-settings.ts';
+
+/** Maximum number of messages that are blocked, offered or requeued in one turn: a few milliseconds of work. */
+const MOVES_PER_TURN_MAX = 4096;
+
+/**
+ * The steps after a change of the key. Only an open queue delivers.
+ * - unblocking: the blocked messages return to their lanes
+ * - draining: the deliveries of the former key are settled or returned
+ * - undelaying: the delayed messages return to their lanes, where they take a slot before they are delayed again
+ * - committing: earlier settles are committed. A new leader begins here, because it may know uncommitted ones
+ */
+type Step = 'unblocking' | 'draining' | 'undelaying' | 'committing' | 'open';
+
+export class Groups implements LogBarrier {
+  readonly blocked: Blocked;
+  /** The message that would be delivered if it were on disk. Only a queue without replicas has one. */
+  uncommittedPosition = Number.POSITIVE_INFINITY;
+  private readonly contents: Contents;
+  private readonly queue: ContentsOwner;
+  private readonly seed: number;
+  private key: GroupKey;
+  private concurrency: number;
+  private step: Step;
+  private readonly byHash = new Map<number, Group>();
+  /** By the position of the message that has the slot. */
+  private readonly slots = new Map<number, Group>();
+  /** The slots of the messages that were removed since the last barrier. */
+  private ended: Group[] = [];
+  /** The slots that each barrier frees, by its token. */
+  private readonly committing = new Map<number, readonly Group[]>();
+  private lastToken = 0;
+  private isPatient = false;
+  /** Groups that may have both a free slot and a blocked message. */
+  private listed = new RingQueue<Group>();
+  private movesLeft = MOVES_PER_TURN_MAX;
+
+  /** @param isInUse the queue may have delivered messages without slots */
+  constructor(contents: Contents, queue: ContentsOwner, settings: GroupSettings, seed: number, isInUse: boolean) {
+    this.contents = contents;
+    this.queue = queue;
+    this.seed = seed;
+    this.key = new GroupKey(settings, seed);
+    this.concurrency = settings.concurrency;
+    this.blocked = new Blocked(contents);
+    this.step = isInUse ? 'unblocking' : 'undelaying';
+  }
+
+  /** @param settings null ends the groups, when the blocked messages have returned to their lanes */
+  configure(settings: GroupSettings | null, former: GroupSettings | null): void {
+    if (settings === null || former === null || !this.key.isDefinedBy(settings)) {
+      this.step = 'unblocking';
+      this.byHash.clear();
+      this.slots.clear();
+      this.committing.clear();
+      this.ended = [];
+      this.listed = new RingQueue();
+    }
+    if (settings === null) return;
+    const isRaised = settings.concurrency > this.concurrency;
+    this.key = new GroupKey(settings, this.seed);
+    this.concurrency = settings.concurrency;
+    if (isRaised) for (const group of this.byHash.values()) this.review(group);
+  }
+
+  // Delivering
+
+  /** Takes the first message that may be delivered out of its lane, and blocks the messages before it. */
+  take(): QueuedMessage | null {
+    if (this.step !== 'open') return null;
+    for (; this.movesLeft > 0; this.movesLeft--) {
+      this.offerSlots();
+      const item = this.contents.eviction.nextReady();
+      if (item === null) return null;
+      if (item.isPersistent && isUncommitted(item)) {
+        this.uncommittedPosition = item.position;
+        return null;
+      }
+      this.contents.lanes.shift();
+      if (this.admit(item)) return item;
+    }
+    this.queue.wake();
+    return null;
+  }
+
+  private admit(item: QueuedMessage): boolean {
+    // A returned message competes for its slot again. It loses only if the group has too many.
+    const group = this.vacate(item) ?? this.blocked.groupOf(item) ?? this.groupOf(item);
+    if (group === null) return true;
+    const first = group.lineOf(item.lane)?.first ?? null;
+    if (group.takenCount < this.concurrency && (first === null || first.item.position > item.position)) {
+      this.assign(item, group);
+      return true;
+    }
+    group.key ??= this.key.textOf(item.message!);
+    this.blocked.add(item, group);
+    this.review(group);
+    return false;
+  }
+
+  /** Returns the group of a message with content, and creates it at first use. Null if the message has no key. */
+  private groupOf(item: QueuedMessage): Group | null {
+    const hash = this.key.hashOf(item.message!);
+    if (hash === NO_KEY) return null;
+    let group = this.byHash.get(hash);
+    if (group === undefined) {
+      group = new Group(hash);
+      this.byHash.set(hash, group);
+    }
+    return group;
+  }
+
+  private assign(item: QueuedMessage, group: Group): void {
+    this.slots.set(item.position, group);
+    group.takenCount++;
+    group.takerPosition = item.position;
+    if (group.lines === null) return;
+    this.blocked.forget(item);
+    for (const line of group.lines) this.blocked.readAhead(line);
+  }
+
+  private vacate({ position }: QueuedMessage): Group | null {
+    const group = this.slots.get(position);
+    if (group === undefined) return null;
+    this.slots.delete(position);
+    group.takenCount--;
+    return group;
+  }
+
+  /** Gives a slot to a claimed or delayed message, even if none is free. Call it while the content is in memory. */
+  occupy(item: QueuedMessage): void {
+    if (this.step === 'unblocking' || this.isDraining || this.slots.has(item.position)) return;
+    const group = this.blocked.groupOf(item) ?? (item.message === null ? null : this.groupOf(item));
+    if (group !== null) this.assign(item, group);
+  }
+
+  /** True while nothing is delivered until the consumers have settled the deliveries of the former key. */
+  get isDraining(): boolean {
+    return this.step === 'draining';
+  }
+
+  /** True if a blocked message is about to return to its lane, without a further settle. */
+  get expectsOffer(): boolean {
+    if (this.blocked.count === 0) return false;
+    if (this.step !== 'open' || this.listed.length > 0) return true;
+    const hasBlocked = (groups: readonly Group[]): boolean => groups.some(({ blockedCount }) => blockedCount > 0);
+    return hasBlocked(this.ended) || [...this.committing.values()].some(hasBlocked);
+  }
+
+  // Freeing slots
+
+  /** Called when a message is settled in the log. */
+  onFinished(item: QueuedMessage): void {
+    const group = this.slots.get(item.position);
+    if (group === undefined) this.onDeath(item);
+    else {
+      this.slots.delete(item.position);
+      this.ended.push(group);
+      this.queue.wake();
+    }
+  }
+
+  /** Called when a message will never be delivered again. If it has a slot, it keeps it until `onFinished`. */
+  onDeath(item: QueuedMessage): void {
+    const group = this.blocked.forget(item);
+    if (group !== null && this.byHash.get(group.hash) === group) this.review(group);
+  }
+
+  onStored(): void {
+    if (this.uncommittedPosition !== Number.POSITIVE_INFINITY) this.queue.wake();
+    this.uncommittedPosition = Number.POSITIVE_INFINITY;
+  }
+
+  onBarrier(token: number): void {
+    const groups = this.committing.get(token);
+    if (groups === undefined) return;
+    this.committing.delete(token);
+    if (this.step === 'committing') this.step = 'open';
+    for (const group of groups) {
+      group.takenCount--;
+      this.review(group);
+    }
+    this.queue.wake();
+  }
+
+  /** Deletes an empty group, and lists one that has a slot to offer. */
+  private review(group: Group): void {
+    if (group.blockedCount === 0) {
+      if (group.takenCount === 0 && group.offeredCount === 0) this.byHash.delete(group.hash);
+    } else if (group.takenCount < this.concurrency && !group.isListed) {
+      group.isListed = true;
+      this.listed.push(group);
+      this.queue.wake();
+    }
+  }
+
+  private offerSlots(): void {
+    for (let group = this.listed.peek(); group !== null; group = this.listed.peek()) {
+      for (const line of group.lines!) {
+        while (line.first !== null && group.takenCount + line.offeredCount < this.concurrency) {
+          if (this.movesLeft <= 0) return;
+          this.movesLeft--;
+          this.blocked.offer(line.first.item);
+        }
+      }
+      group.isListed = false;
+      this.listed.shift();
+    }
+  }
+
+  // Turns
+
+  /**
+   * Offers the free slots, or continues a change of the key.
+   * @param heldCount the deliveries that are not settled
+   */
+  beginTurn(heldCount: number): void {
+    this.movesLeft = MOVES_PER_TURN_MAX;
+    const { blocked, contents } = this;
+    if (this.step === 'open') this.offerSlots();
+    for (; this.step === 'unblocking' && this.movesLeft > 0; this.movesLeft--) {
+      const item = blocked.any();
+      if (item === null) this.step = 'draining';
+      else {
+        blocked.offer(item);
+        blocked.forget(item);
+      }
+    }
+    if (this.isDraining && contents.settings.groups === null) contents.groups = null;
+    else if (this.isDraining && heldCount + contents.dying.revivingCount === 0) this.step = 'undelaying';
+    if (this.step !== 'undelaying') return;
+    for (const item of contents.delayed?.takeAll().sort(byPosition) ?? []) contents.lanes.requeue(item);
+    if (contents.delayed !== null) contents.eviction.hasDeadlines = true;
+    this.step = 'committing';
+    this.commit(false);
+  }
+
+  /** Requests one commit for the removals of this turn. It may be delayed as usual unless a message waits for it. */
+  endTurn(): void {
+    if (this.movesLeft <= 0) this.queue.wake();
+    const isPatient = this.blocked.count === 0;
+    if (this.ended.length > 0 || (this.isPatient && !isPatient && this.committing.size > 0)) this.commit(isPatient);
+  }
+
+  private commit(isPatient: boolean): void {
+    this.committing.set(++this.lastToken, this.ended);
+    this.ended = [];
+    this.isPatient = isPatient;
+    this.contents.log.barrier(this, this.lastToken, isPatient);
+  }
+
+  /** Cold path. */
+  status(unsettled: Unsettled): Pick<WorkStatus, 'blocked' | 'groups' | 'hotGroup'> {
+    let groups = 0;
+    let hot: Group | null = null;
+    for (const group of this.byHash.values()) {
+      if (group.takenCount > 0) groups++;
+      if (group.blockedCount > (hot?.blockedCount ?? 0)) hot = group;
+    }
+    const position = hot?.takerPosition ?? -1;
+    const holder = [...unsettled.all()].find(({ items }) => items.get(position) !== null);
+    const request = holder?.consumer?.request;
+    const consumer = request ? { tag: request.consumerTag, connection: request.description.connectionName } : null;
+    return {
+      blocked: this.blocked.count,
+      groups,
+      hotGroup: hot && { key: hot.key, blocked: hot.blockedCount, consumer },
+    };
+  }
+}

@@ -1,0 +1,320 @@
+/**
+ * Message groups in one queue. A message is named after its key and its number: `a2` is the second one of the key `a`,
+ * and `2` has no key. The simulator checks changes of leader (test/sim/jobs.test.ts).
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
+import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
+import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
+import { Random } from '../../fuzz/core/random.ts';
+import { caseCount } from '../../support/case-count.ts';
+import { type BenchOptions, bodyOf, type FakeConsumer, TestBench } from '../../support/queues/test-bench.ts';
+import { type MessageOptions, message } from '../support/messages.ts';
+
+const BY_KEY = { 'message-group-by': 'routing-key' };
+const RETRY = { 'delayed-retry-type': 'all', 'delayed-retry-min': 100 };
+const { accept, requeue, reject } = SettleOutcome;
+
+class Scene extends TestBench {
+  consumer!: FakeConsumer;
+  holder = 0;
+  private seenCount = 0;
+
+  constructor(policy: BenchOptions['policy'] = BY_KEY, options: BenchOptions = {}) {
+    super({ ...options, policy });
+  }
+
+  send(names: string, options: MessageOptions = {}): void {
+    for (const body of names.split(' ')) {
+      const content = message('', body.replace(/\d+$/, ''), { deliveryMode: 2, body, ...options });
+      this.queue.publish(content, this.publisher, this.publisher.nextToken++);
+    }
+  }
+
+  consume(request: Partial<SubscribeRequest> = {}): this {
+    ({ consumer: this.consumer, holder: this.holder } = this.subscribe(request));
+    this.seenCount = 0;
+    return this;
+  }
+
+  /** Returns the deliveries since the last call, when the queue is at rest. */
+  got(): string {
+    this.settle();
+    const from = this.seenCount;
+    this.seenCount = this.consumer.deliveries.length;
+    return this.consumer.deliveries
+      .slice(from)
+      .map(({ body }) => body)
+      .join(' ');
+  }
+
+  answer(name: string, outcome: SettleOutcome = accept): this {
+    const { epoch, position } = this.consumer.deliveries.findLast(({ body }) => body === name)!;
+    this.queue.settle(this.holder, epoch, position, outcome);
+    return this;
+  }
+
+  setPolicy(policy: NonNullable<BenchOptions['policy']> | null): this {
+    this.queue.onDefinition(this.queue.definition, policy);
+    return this;
+  }
+}
+
+for (const type of ['classic', 'quorum'] as const) {
+  test(`${type}: a group waits for its message, also a returned one, while the others pass`, () => {
+    const scene = new Scene(BY_KEY, { definition: { type } }).consume();
+    scene.send('a1 a2 b1 1 2 a3 b2');
+    assert.equal(scene.got(), 'a1 b1 1 2');
+    const { ready, readyBytes, work } = scene.queue.status();
+    const hotGroup = { key: 'a', blocked: 2, consumer: { tag: 'tag', connection: 'c' } };
+    assert.deepEqual([ready, readyBytes, work?.blocked, work?.groups, work?.hotGroup], [3, 6, 3, 2, hotGroup]);
+    assert.equal(scene.answer('a1', requeue).got(), 'a1');
+    assert.equal(scene.answer('b1').got(), 'b2');
+    scene.queue.release(scene.holder);
+    assert.equal(scene.consume().got(), 'a1 1 2 b2');
+    assert.equal(scene.answer('a1', reject).got(), 'a2');
+    assert.equal(scene.answer('a2').got(), 'a3');
+    assert.equal(scene.answer('a3').answer('b2').got(), '');
+    assert.deepEqual([scene.queue.status().work?.groups, scene.queue.status().work?.hotGroup], [0, null]);
+  });
+}
+
+test('a message is delivered after its commit, and its successor after the commit of the settle', () => {
+  const scene = new Scene().consume();
+  scene.send('a1 a2');
+  for (const expected of [[], ['a1']]) {
+    for (let i = 0; i < 3; i++) {
+      scene.turn();
+      scene.store.end(); // answers barriers only if nothing is unwritten
+    }
+    assert.deepEqual(scene.consumer.bodies, expected);
+    assert.equal(scene.got(), expected.length === 0 ? 'a1' : '');
+  }
+  scene.answer('a1').turn();
+  scene.turn();
+  assert.deepEqual(scene.consumer.bodies, ['a1']);
+  assert.equal(scene.got(), 'a2');
+});
+
+test('a dead letter keeps its slot until its target has it', () => {
+  const scene = new Scene({ ...BY_KEY, 'dead-letter-exchange': 'x', 'delivery-limit': 1 }).consume();
+  scene.deadLetters.isLate = true;
+  scene.send('a1 a2');
+  assert.equal(scene.got(), 'a1');
+  assert.equal(scene.answer('a1', requeue).got(), 'a1');
+  assert.equal(scene.answer('a1', requeue).got(), '');
+  scene.deadLetters.answerAll();
+  assert.equal(scene.got(), 'a2');
+});
+
+test('a delayed message keeps its slot, also after a restart', () => {
+  const scene = new Scene({ ...BY_KEY, ...RETRY }).consume();
+  scene.send('a1 a2 b1');
+  assert.equal(scene.got(), 'a1 b1');
+  assert.equal(scene.answer('a1', requeue).got(), '');
+  scene.restart();
+  assert.equal(scene.consume().got(), 'b1');
+  scene.advance(100);
+  assert.equal(scene.got(), 'a1');
+  assert.equal(scene.answer('a1').got(), 'a2');
+});
+
+test('a group has as many deliveries as slots, and the number can change at any time', () => {
+  const withSlots = (count: number) => ({ ...BY_KEY, 'message-group-concurrency': count });
+  const scene = new Scene(withSlots(2)).consume();
+  scene.send('a1 a2 a3 a4 a5 b1');
+  assert.equal(scene.got(), 'a1 a2 b1');
+  assert.equal(scene.answer('a2').got(), 'a3');
+  assert.equal(scene.setPolicy(withSlots(3)).got(), 'a4');
+  scene.setPolicy(withSlots(1)).answer('a4', requeue).answer('a3', requeue);
+  assert.equal(scene.got(), '');
+  assert.equal(scene.answer('a1').got(), 'a3');
+  assert.equal(scene.answer('a3').got(), 'a4');
+});
+
+test('slots span all priorities, and a free slot goes to the highest one', () => {
+  const scene = new Scene(BY_KEY, { arguments: { 'x-max-priority': 2 } }).consume({ prefetch: 2 });
+  scene.send('a1 a2 b1');
+  assert.equal(scene.got(), 'a1 b1');
+  scene.send('c1', { priority: 2 });
+  assert.equal(scene.answer('a1').got(), 'c1');
+  scene.send('a3 a4', { priority: 1 });
+  assert.equal(scene.answer('b1').got(), 'a3');
+  assert.equal(scene.answer('c1').answer('a3').got(), 'a4');
+  assert.equal(scene.answer('a4').got(), 'a2');
+});
+
+test('basic.get answers empty if all messages are blocked, but waits for the commit of an acknowledgement', () => {
+  const scene = new Scene();
+  const lastReply = () => [...scene.replies.replies.values()].at(-1)!;
+  scene.send('a1 a2 a3');
+  scene.get(1);
+  scene.settle();
+  const first = lastReply();
+  assert.ok(first.type === 'got');
+  assert.deepEqual(scene.get(1), { type: 'empty' });
+  scene.queue.settle(1, first.epoch, first.position, accept);
+  assert.deepEqual(scene.drain(), ['a2', 'a3']);
+});
+
+test('a drain ends if all messages are blocked', () => {
+  const scene = new Scene().consume({ hasCredit: true });
+  const answers: number[] = [];
+  Object.assign(scene.consumer, { onCreditAnswer: (_: number, token: number) => answers.push(token) });
+  scene.send('a1 a2 b1');
+  scene.queue.setCredit(scene.holder, 5, { token: 9, isDrain: true });
+  assert.deepEqual([scene.got(), answers], ['a1 b1', [9]]);
+});
+
+test('a blocked message expires when it is next in its group, and a TTL of 0 reaches a waiting consumer', () => {
+  const scene = new Scene({ ...BY_KEY, 'dead-letter-exchange': 'x' }).consume();
+  scene.settle();
+  scene.send('a1', { expiration: '0' });
+  scene.send('a2 a3', { expiration: '50' });
+  scene.send('a4');
+  assert.equal(scene.got(), 'a1');
+  scene.advance(60);
+  assert.equal(scene.deadLetters.deaths.length, 0);
+  assert.equal(scene.answer('a1').got(), 'a4');
+  assert.deepEqual(
+    scene.deadLetters.deaths.map(({ body, reason }) => body + reason),
+    ['a2expired', 'a3expired'],
+  );
+});
+
+test('drop-head takes the oldest message, blocked or not, and a purge takes all', () => {
+  const scene = new Scene({ ...BY_KEY, 'max-length': 3, 'dead-letter-exchange': 'x' }).consume({ prefetch: 3 });
+  for (const names of ['a1 b1', 'b2 a2 c1', 'd1', 'e1 a3 a4']) {
+    scene.send(names);
+    scene.settle();
+  }
+  assert.deepEqual(
+    scene.deadLetters.deaths.map(({ body }) => body),
+    ['b2', 'a2', 'd1'],
+  );
+  assert.equal(scene.got(), 'a1 b1 c1');
+  assert.equal(scene.answer('b1').answer('c1').got(), 'e1');
+  scene.advance(70);
+  assert.equal(scene.queue.status().oldestReadyMs, 70);
+  assert.deepEqual(
+    scene.ask((token) => scene.queue.purge(scene.replies, token)),
+    { type: 'purged', count: 2 },
+  );
+  scene.send('a5');
+  assert.equal(scene.got(), '');
+  assert.equal(scene.answer('a1').got(), 'a5');
+});
+
+test('a new or changed key applies to the backlog when the current deliveries are settled or delayed', () => {
+  const scene = new Scene(RETRY).consume({ prefetch: 2 });
+  scene.send('a1 b1 a2 b2 b3', { appId: 'all' });
+  assert.equal(scene.got(), 'a1 b1');
+  assert.equal(
+    scene
+      .setPolicy({ ...RETRY, ...BY_KEY })
+      .answer('a1', requeue)
+      .got(),
+    '',
+  );
+  assert.equal(scene.queue.status().work?.heldBy, 'regrouping');
+  assert.equal(scene.answer('b1').got(), 'b2');
+  scene.send('c1', { appId: 'all' });
+  assert.equal(scene.setPolicy({ ...RETRY, 'message-group-by': 'group-id' }).got(), '');
+  assert.equal(scene.answer('b2').got(), '');
+  scene.advance(100);
+  assert.equal(scene.got(), 'a1');
+  assert.equal(scene.setPolicy(null).got(), 'a2');
+  assert.equal(scene.answer('a1').answer('a2').got(), 'b3 c1');
+  assert.equal((scene.queue as LocalQueue).contents.groups, null);
+});
+
+test('a hot key is set aside up to the limit, without its contents, which are read ahead in batches', () => {
+  const options = { asideBudget: new AsideBudget(1000, 500), limits: { windowBytesMax: 100_000 } };
+  const scene = new Scene(BY_KEY, { ...options, arguments: { 'x-max-priority': 1 } }).consume();
+  scene.send(`${Array.from({ length: 1000 }, (_, i) => `a${i}`).join(' ')} b1`);
+  assert.equal(scene.got(), 'a0');
+  const { ready, inMemory, work } = scene.queue.status();
+  assert.deepEqual([ready, work?.blocked, work?.heldBy], [1000, 500, 'set-aside']);
+  assert.ok(inMemory < 350, `${inMemory} in memory`);
+  assert.deepEqual(scene.get(scene.newHolder()), { type: 'empty' });
+  scene.send('a1000', { priority: 1 });
+  assert.equal(scene.answer('a0', requeue).got(), 'a0'); // although a higher priority is waiting for room
+  const order = ['a0'];
+  while (order.length < 1002)
+    order.push(
+      ...scene
+        .answer(order.findLast((name) => name !== 'b1')!)
+        .got()
+        .split(' '),
+    );
+  assert.deepEqual(
+    order.filter((name) => !['b1', 'a1000'].includes(name)),
+    Array.from({ length: 1000 }, (_, i) => `a${i}`),
+  );
+  const { readCount } = scene.store.logs.get(scene.queue.id)!;
+  assert.ok(readCount < 50, `${readCount} reads`);
+});
+
+test('an operator sees blocked messages, and can remove them', () => {
+  const scene = new Scene().consume();
+  scene.send('a1 a2 a3 a4');
+  assert.equal(scene.got(), 'a1');
+  const seen: string[] = [];
+  (scene.queue as LocalQueue).browse({
+    from: { lane: 0, position: 0 },
+    until: 100,
+    countMax: 10,
+    shouldRemove: (_, content) => seen.push(bodyOf(content)) === 2,
+    done() {},
+  });
+  assert.deepEqual([scene.got(), seen], ['', ['a2', 'a3', 'a4']]);
+  assert.equal(scene.answer('a1').got(), 'a2');
+  assert.equal(scene.answer('a2').got(), 'a4');
+});
+
+test('with random policies, returns and little memory, each message is delivered in order and alone', () => {
+  for (let seed = 1; seed <= caseCount({ short: 20, long: 500 }); seed++) {
+    const random = new Random(seed, 1);
+    const limits = { windowBytesMax: random.pick([1500, 20_000]) };
+    const asideBudget = new AsideBudget(1000, random.pick([3, 1000]));
+    const scene = new Scene(BY_KEY, { limits, asideBudget, arguments: { 'x-max-priority': 1 } });
+    scene.consume({ prefetch: random.pick([1, 3, 0]) });
+    /** By key and priority: the messages that are not accepted yet. */
+    const lines = new Map<string, string[]>();
+    const lineOf = (name: string): string[] => [...lines.values()].find((line) => line.includes(name))!;
+    const held: string[] = [];
+    scene.consumer.deliveries.push = (delivery) => {
+      const { body } = delivery;
+      assert.equal(lineOf(body)[0], body, `seed ${seed}`);
+      assert.ok(!held.some((other) => other[0] === body[0]), `seed ${seed}: ${body} beside ${held}`);
+      held.push(body);
+      return Array.prototype.push.call(scene.consumer.deliveries, delivery);
+    };
+    const answer = (outcome: SettleOutcome): void => {
+      const [name] = held.splice(random.below(held.length), 1);
+      if (outcome === accept) lineOf(name!).shift();
+      scene.answer(name!, outcome);
+    };
+    for (let step = 0; step < 400; step++) {
+      const choice = random.below(20);
+      if (choice < 6) {
+        const [key, priority] = [random.pick(['a', 'a', 'b', 'c']), random.below(2)];
+        lines.set(key + priority, [...(lines.get(key + priority) ?? []), key + step]);
+        scene.send(key + step, { priority, appId: key, deliveryMode: 1 + random.below(2) });
+      } else if (choice < 11 && held.length > 0) answer(random.oneIn(3) ? requeue : accept);
+      else if (choice < 15) scene.turn();
+      else if (choice < 18) scene.commit();
+      else if (choice < 19) scene.advance(60);
+      else if (random.oneIn(3)) {
+        scene.setPolicy({
+          'message-group-by': random.pick(['routing-key', 'group-id']),
+          ...(random.oneIn(2) && RETRY),
+        });
+      }
+    }
+    for (scene.advance(100), scene.settle(); held.length > 0; scene.settle()) answer(accept);
+    const { ready, memoryBytes, work } = scene.queue.status();
+    assert.deepEqual([[...lines.values()].flat(), ready, memoryBytes, work?.groups], [[], 0, 0, 0], `seed ${seed}`);
+  }
+});
