@@ -93,6 +93,15 @@ export function findingsOf(all: Definitions, live: readonly SourceQueue[]): read
     ),
     findingOf(
       'differs',
+      named(
+        live,
+        (queue) => queue.type === 'classic' && (settingOf(queue, 'delayed-retry-type') ?? 'disabled') !== 'disabled',
+      ),
+      'These classic queues delay their retries in Warren, and then also obey a delivery limit. RabbitMQ ignores both.',
+      'Apply the policy to quorum_queues only, if that is not wanted.',
+    ),
+    findingOf(
+      'differs',
       (all.bindings ?? [])
         .filter(({ arguments: table = {} }) =>
           Object.values(table).some((it) => typeof it === 'number' && it % 1 !== 0),

@@ -10,7 +10,7 @@ import {
   itemsOf,
   labelOf,
 } from '../../../node/plugins/migration/items.ts';
-import { dropsUnacknowledged } from '../../../node/plugins/migration/review.ts';
+import { dropsUnacknowledged, findingsOf } from '../../../node/plugins/migration/review.ts';
 import { others } from '../../../node/plugins/migration/usage.ts';
 
 const vhost = '/';
@@ -95,6 +95,17 @@ test('a delivery limit of 0 stands against a cutover only while consumers may ho
   const drops = (limit: number, consumers: number) =>
     dropsUnacknowledged({ vhost, name: 'q', consumers, effective_policy_definition: { 'delivery-limit': limit } });
   assert.deepEqual([drops(0, 1), drops(0, 0), drops(1, 1)], [true, false, false]);
+});
+
+test('the check names the classic queues that begin to delay their retries', () => {
+  const live = ['classic', 'quorum'].map((type) => ({
+    vhost,
+    name: type,
+    type,
+    effective_policy_definition: { 'delayed-retry-type': 'all' },
+  }));
+  const { count, names } = findingsOf({}, live).find(({ text }) => text.includes('delay their retries'))!;
+  assert.deepEqual([count, /classic/.test(names[0]!)], [1, true]);
 });
 
 test('links and the identity of the cluster are not copied, and a policy keeps its keys of federation', () => {
