@@ -6,6 +6,7 @@ import { propose } from '../../admin/metadata-proposer.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import {
   type Agreed,
+  acceptedBy,
   agreedBetween,
   type Definitions,
   type Differences,
@@ -98,7 +99,7 @@ export class Copy {
    * Copies Warren's changes in these virtual hosts to the old broker, with the users of these virtual hosts except `guest`.
    * It deletes no queue, exchange or user there.
    */
-  async toSource(source: Source, vhosts: ReadonlySet<string>, hasMirrors = true): Promise<void> {
+  async toSource(source: Source, vhosts: ReadonlySet<string>, version = ''): Promise<void> {
     const here = this.onWarren();
     const users = new Set(here.filter(({ vhost }) => vhosts.has(vhost!)).map(({ json }) => json['user']));
     const { puts, removals } = differencesOf(
@@ -110,7 +111,7 @@ export class Copy {
       ({ kind }) => !['vhosts', 'users', 'exchanges', 'queues'].includes(kind),
     );
     for (const item of removals) await source.remove(item);
-    const accepted = hasMirrors ? puts : puts.flatMap(withoutMirrors);
+    const accepted = puts.flatMap((item) => acceptedBy(version, item));
     if (accepted.length > 0) await source.send('POST', 'definitions', documentOf(accepted));
     const old = puts.length + removals.length === 0 ? this.old : itemsOf(await source.definitions(this.vhost));
     const there = old.filter((item) => this.isOwn(item));
@@ -186,11 +187,4 @@ function isPlainVhost({ kind, json }: Item): boolean {
     Object.keys(json['limits']!).length === 0 &&
     !('default_queue_type' in Object(json['metadata']))
   );
-}
-
-/** RabbitMQ 4 refuses the keys of mirrored queues, and every version refuses a policy without keys. */
-function withoutMirrors(item: Item): readonly Item[] {
-  if (item.kind !== 'policies') return [item];
-  const rest = Object.entries(item.json['definition'] as object).filter(([key]) => !key.startsWith('ha-'));
-  return rest.length === 0 ? [] : [{ ...item, json: { ...item.json, definition: Object.fromEntries(rest) } }];
 }

@@ -5,6 +5,7 @@
  * still has that content, so a change that was made there is never overwritten.
  */
 import { createHash } from 'node:crypto';
+import { WORK_KEYS } from '../../../cluster/metadata/work-keys.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { namedValues, parameterValue } from '../../admin/definitions/fields.ts';
 import type { SourceExchange, SourceQueue } from './source.ts';
@@ -114,6 +115,20 @@ export function documentOf(items: readonly Item[]): Definitions {
   const document: Partial<Record<Kind, object[]>> = {};
   for (const { kind, json } of items) (document[kind] ??= []).push(json);
   return document as Definitions;
+}
+
+/** Returns a policy or operator policy without the keys that this version of RabbitMQ refuses, unless none is left. */
+export function acceptedBy(version: string, item: Item): readonly Item[] {
+  const { kind, json } = item;
+  const policy = kind === 'policies' ? json : kind === 'parameters' ? json['value'] : null;
+  if (!isObject(policy) || !isObject(policy['definition'])) return [item];
+  const isFrom = (least: string): boolean => version.localeCompare(least, 'en', { numeric: true }) >= 0;
+  const accepted = Object.entries(policy['definition']).filter(([key, value]) => {
+    if (WORK_KEYS.has(key)) return isFrom('4.3') && /^delayed-retry-(type|min|max)$/.test(key);
+    return isFrom('4') ? !key.startsWith('ha-') : key !== 'delivery-limit' || value !== -1;
+  });
+  const changed = { ...policy, definition: Object.fromEntries(accepted) };
+  return accepted.length === 0 ? [] : [{ ...item, json: kind === 'policies' ? changed : { ...json, value: changed } }];
 }
 
 export function labelOf({ kind, json, vhost }: Item): string {

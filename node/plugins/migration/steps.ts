@@ -223,7 +223,7 @@ export class Steps {
       const served = [...turning()].filter((it) => stored(node.metadata.view, 'progress', it)?.phase === 'serving');
       if (served.length === 0) return null;
       const all = await source.definitions();
-      await new Copy(node, null, itemsOf(all)).toSource(source, new Set(served), all.rabbit_version! < '4');
+      await new Copy(node, null, itemsOf(all)).toSource(source, new Set(served), all.rabbit_version);
       return null;
     }
     const checked = await check(node, source, access);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { directionOf, UNUSED_MS } from '../../../node/plugins/migration/bridge.ts';
 import {
+  acceptedBy,
   agreedBetween,
   type Definitions,
   differencesOf,
@@ -106,6 +107,28 @@ test('the check names the classic queues that begin to delay their retries', () 
   }));
   const { count, names } = findingsOf({}, live).find(({ text }) => text.includes('delay their retries'))!;
   assert.deepEqual([count, /classic/.test(names[0]!)], [1, true]);
+});
+
+test('on the way back, policies lose the keys that the old broker would refuse', () => {
+  const definition = { 'ha-mode': 'all', 'delivery-limit': -1, 'delayed-retry-min': 5, 'max-unacked': 1 };
+  const items = itemsOf({
+    parameters: [{ vhost, name: 'o', component: 'operator_policy', value: { pattern: '', definition } } as never],
+    policies: [
+      { vhost, name: 'p', definition },
+      { vhost, name: 'own', definition: { 'delivery-rate': 1 } },
+    ],
+  });
+  for (const [version, expected] of [
+    ['3.13.7', { 'ha-mode': 'all' }],
+    ['4.2.5', { 'delivery-limit': -1 }],
+    ['4.10.0', { 'delivery-limit': -1, 'delayed-retry-min': 5 }],
+  ] as const) {
+    const copies = items.flatMap((item) => acceptedBy(version, item)).map(({ json }) => json['value'] ?? json);
+    assert.deepEqual(
+      copies.map((copy) => (copy as { definition: unknown }).definition),
+      [expected, expected],
+    );
+  }
 });
 
 test('links and the identity of the cluster are not copied, and a policy keeps its keys of federation', () => {
