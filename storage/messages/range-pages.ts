@@ -26,10 +26,10 @@ export class RangePages extends PositionSet {
   gaps(first: number, last: number): number[] {
     const gaps: number[] = [];
     for (let i = this.indexOf(first); first <= last; i++) {
-      const start = i < this.firsts.length ? this.firsts[i]! : Infinity;
+      const start = i < this.rangeCount ? this.first(i) : Infinity;
       if (start > first) gaps.push(first, Math.min(last, start - 1));
       if (start > last) break;
-      first = this.lasts[i]! + 1;
+      first = this.last(i) + 1;
     }
     return gaps;
   }
@@ -40,21 +40,21 @@ export class RangePages extends PositionSet {
 
   /** Marks every page as changed. */
   changeAll(): void {
-    for (const first of this.firsts) this.changed(first);
+    for (let i = 0; i < this.rangeCount; i++) this.changed(this.first(i));
   }
 
   /** Writes a page into `writer`, which it resets first. @returns false if no range begins in the page */
   writePage(writer: VarintWriter, page: number): boolean {
     const start = page * PAGE_POSITIONS;
     let index = this.indexOf(start);
-    if (index < this.firsts.length && this.firsts[index]! < start) index++;
+    if (index < this.rangeCount && this.first(index) < start) index++;
     writer.start();
     let before = start;
     let count = 0;
-    for (; index < this.firsts.length && this.firsts[index]! < start + PAGE_POSITIONS; index++, count++) {
-      writer.number(this.firsts[index]! - before);
-      writer.number(this.lasts[index]! - this.firsts[index]!);
-      before = this.lasts[index]!;
+    for (; index < this.rangeCount && this.first(index) < start + PAGE_POSITIONS; index++, count++) {
+      writer.number(this.first(index) - before);
+      writer.number(this.last(index) - this.first(index));
+      before = this.last(index);
     }
     return count > 0;
   }
