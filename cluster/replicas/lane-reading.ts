@@ -7,6 +7,7 @@ import { RECORD_HEADER_BYTES, RecordReader, writeRecordHeader } from '../../prot
 import { NO_PARTS } from '../../proto/entry/message.ts';
 import { PART_LANE, partBody, partEntryCount } from '../../proto/entry/part-entry.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
+import { applyReturnRow } from '../../proto/entry/return-row.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import type { LogReader } from '../replication/log-reads.ts';
 
@@ -119,10 +120,9 @@ export class LaneReading implements LogReader {
   }
 
   private add(reader: RecordReader, parts: readonly Buffer[]): void {
-    const { deliveryCount } = this.entries[this.index]!;
     const item = reader.decode(this.addresses, parts);
     item.storeState = StoreState.stored;
-    if (deliveryCount > item.deliveryCount) item.deliveryCount = deliveryCount;
+    applyReturnRow(item, this.entries[this.index]!.returned ?? null);
     this.items.push(item);
     this.bytes += item.bodyBytes;
   }

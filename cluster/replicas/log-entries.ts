@@ -2,9 +2,10 @@
  * Converts between the messages of a queue and the entries of its replicated log: encodes a message, finds messages by
  * position, and extends positions to the parts of large bodies.
  */
-import type { PositionSet } from '../../proto/base/position-set.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { entryBytes, writeEntry } from '../../proto/entry/entry-codec.ts';
+import { PART_LANE, partEntryCount } from '../../proto/entry/part-entry.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import { LaneReading } from './lane-reading.ts';
@@ -27,13 +28,56 @@ export function entryOf(leader: LeaderLog, item: QueuedMessage, publisherId: num
   return entry;
 }
 
+/**
+ * Settles body parts at the end of the log that belong to no message. Such parts remain if a former leader failed
+ * while it appended a large message.
+ */
+export function settleOrphans(leader: LeaderLog): void {
+  const { log } = leader.replica;
+  const parts = log.live(leader.startLast, PART_LANE);
+  if (parts.isEmpty) return;
+  const first = parts.first(parts.rangeCount - 1);
+  const end = parts.last(parts.rangeCount - 1) + 1;
+  const isWhole = log.lanes().some(({ lane }) => lane !== PART_LANE && log.live(end, lane).has(end));
+  if (!isWhole) leader.settle(true, [first, end - 1]);
+}
+
+/**
+ * Returns the position of a message's first body part, or of the message itself if it has no parts. Large messages
+ * that were adopted from an ordinary log have none: their bodies are stored outside this log.
+ */
+export function firstPositionOf({ startLast, replica }: LeaderLog, { position, bodyBytes }: QueuedMessage): number {
+  const count = partEntryCount(bodyBytes);
+  if (count === 0 || position > startLast || !replica.log.hasOwnParts) return position - count;
+  return startWithParts(replica.log.live(position, PART_LANE), position);
+}
+
+/** Returns the ranges that settle the messages of a lane from `first` to `last`, except those in `kept`. */
+export function purgedRanges(
+  leader: LeaderLog,
+  lane: number,
+  first: number,
+  last: number,
+  kept: PositionSet,
+): number[] {
+  const { log } = leader.replica;
+  const parts = log.live(last, PART_LANE);
+  const ranges = PositionSet.of([startWithParts(parts, first), last]);
+  for (const other of log.lanes()) {
+    if (other.lane === lane || other.lane === PART_LANE || other.count === 0) continue;
+    removeWithParts(ranges, log.live(last, other.lane), parts);
+  }
+  removeWithParts(ranges, kept, parts);
+  return ranges.toRanges();
+}
+
 /** Returns the first position of a message with its parts, which are directly before `position`. */
-export function startWithParts(parts: PositionSet, position: number): number {
+function startWithParts(parts: PositionSet, position: number): number {
   const first = parts.startOf(position - 1);
   return first < 0 ? position : first;
 }
 
-export function removeWithParts(ranges: PositionSet, messages: PositionSet, parts: PositionSet): void {
+function removeWithParts(ranges: PositionSet, messages: PositionSet, parts: PositionSet): void {
   for (let i = 0; i < messages.rangeCount; i++) {
     ranges.remove(startWithParts(parts, messages.first(i)), messages.last(i));
   }

@@ -6,6 +6,7 @@
  *   keep      -> without followers, a transient message is deferred for a short time, and needs no commit
  *   settle    -> collected, and sent with the next publish or when `piggyback` releases it, because every operation
  *                costs each replica a sync
+ *   requeue   -> the same
  *   read      -> the live messages of one lane, with complete bodies
  *
  * Other operations also take positions in the leader's log, so the positions of messages have gaps. The log contains
@@ -29,11 +30,13 @@ import type {
   QueueLogListener,
   RecoveredQueue,
 } from '../../storage/messages/message-store.ts';
+import { delayedPart } from '../../storage/messages/return-table.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import { DeferredPublishes, type DeferredTarget, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
-import { entryOf, findMessages, type Inspect, removeWithParts, startWithParts } from './log-entries.ts';
+import { entryOf, findMessages, firstPositionOf, type Inspect, purgedRanges, settleOrphans } from './log-entries.ts';
+import { UncommittedReturns } from './uncommitted-returns.ts';
 
 /** Bytes to read per wanted message: the mean size of a body and this much, up to a maximum. The excess is dropped. */
 const READ_BYTES_BESIDE_BODY = 128;
@@ -70,11 +73,14 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private readonly leader: LeaderLog;
   private readonly turn: TurnQueue;
   private readonly addresses: AddressCache;
+  private readonly mayRequeue: () => boolean;
   private listener: QueueLogListener | null = null;
   private readonly uncommitted = new RingQueue<QueuedMessage>();
   /** Settled ranges that are not in the log yet, as pairs of first and last position. */
   private settling: number[] = [];
-  /** Position of the last settle in the log. */
+  /** Null until a message is requeued. */
+  private returns: UncommittedReturns | null = null;
+  /** Position of the last settle or requeue in the log. */
   private settledAt = -1;
   /** True if messages were appended in this turn. Settles are then sent with them. */
   private hasPublished = false;
@@ -107,12 +113,15 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private claimed = new PositionSet();
   private isEnded = false;
 
-  constructor(leader: LeaderLog, turn: TurnQueue, addresses: AddressCache) {
+  /** @param mayRequeue returns whether every node can read a requeue */
+  constructor(leader: LeaderLog, turn: TurnQueue, addresses: AddressCache, mayRequeue: () => boolean) {
     this.leader = leader;
     this.turn = turn;
     this.addresses = addresses;
-    this.settleOrphans();
+    this.mayRequeue = mayRequeue;
+    settleOrphans(leader);
     const lanes = leader.replica.log.lanes().filter(({ lane, count }) => lane !== PART_LANE && count > 0);
+    const delayed = delayedPart(leader.replica.log.counts(leader.nextPosition));
     this.recovered = {
       nextPosition: leader.nextPosition,
       lastEpoch: leader.epoch,
@@ -121,22 +130,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
         count,
         bodyBytes,
         handedOutBelow: leader.nextPosition,
+        ...delayed,
       })),
     };
-  }
-
-  /**
-   * Settles body parts at the end of the log that belong to no message. Such parts remain if a former leader failed
-   * while it appended a large message.
-   */
-  private settleOrphans(): void {
-    const { log } = this.leader.replica;
-    const parts = log.live(this.leader.startLast, PART_LANE);
-    if (parts.isEmpty) return;
-    const first = parts.first(parts.rangeCount - 1);
-    const end = parts.last(parts.rangeCount - 1) + 1;
-    const isWhole = log.lanes().some(({ lane }) => lane !== PART_LANE && log.live(end, lane).has(end));
-    if (!isWhole) this.leader.settle(true, [first, end - 1]);
   }
 
   /** Sets the listener. */
@@ -306,14 +302,26 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     if (item.storeState === StoreState.settled || this.isEnded) return;
     const isDeferred = item.storeState === StoreState.pending;
     item.storeState = StoreState.settled;
+    this.returns?.forget(item.position);
     if (!isDeferred) this.addSettling(item);
   }
 
-  requeue(): void {}
+  requeue(item: QueuedMessage): void {
+    if (item.storeState === StoreState.settled || this.isEnded) return;
+    if (this.returns === null && !this.mayRequeue()) return;
+    this.returns ??= new UncommittedReturns();
+    this.returns.add(item);
+    this.turn.markDirty(this);
+  }
+
+  /** True if settles or requeues are not in the log yet. */
+  private get hasUnsent(): boolean {
+    return this.settling.length > 0 || this.returns?.hasUnsent === true;
+  }
 
   private addSettling(item: QueuedMessage): void {
     const { position } = item;
-    const first = this.firstOf(item);
+    const first = firstPositionOf(this.leader, item);
     if (item.isPersistent) this.isSettlingPersistent = true;
     const { settling } = this;
     const end = settling.length - 1;
@@ -322,30 +330,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.turn.markDirty(this);
   }
 
-  /**
-   * Returns the position of a message's first body part, or of the message itself if it has no parts. Large messages
-   * that were adopted from an ordinary log have none: their bodies are stored outside this log.
-   */
-  private firstOf({ position, bodyBytes }: QueuedMessage): number {
-    const count = partEntryCount(bodyBytes);
-    const { startLast, replica } = this.leader;
-    if (count === 0 || position > startLast || !replica.log.hasOwnParts) return position - count;
-    return startWithParts(replica.log.live(position, PART_LANE), position);
-  }
-
   /** Settles all messages of a lane in a range that are only on disk, except those that clients hold. */
   settleRange(lane: number, first: number, last: number, count: number): void {
     if (count === 0 || this.isEnded) return;
     this.endDeferring();
-    const { log } = this.leader.replica;
-    const parts = log.live(last, PART_LANE);
-    const ranges = PositionSet.of([startWithParts(parts, first), last]);
-    for (const other of log.lanes()) {
-      if (other.lane === lane || other.lane === PART_LANE || other.count === 0) continue;
-      removeWithParts(ranges, log.live(last, other.lane), parts);
-    }
-    removeWithParts(ranges, this.claimed, parts);
-    for (const number of ranges.toRanges()) this.purging.push(number);
+    for (const number of purgedRanges(this.leader, lane, first, last, this.claimed)) this.purging.push(number);
     this.turn.markDirty(this);
   }
 
@@ -355,6 +344,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     const bytes = sums === undefined ? 0 : Math.ceil(sums.bodyBytes / sums.count);
     const bytesMax = Math.min(maxBytes, maxCount * Math.min(bytes + READ_BYTES_BESIDE_BODY, READ_BYTES_PER_MESSAGE));
     const reading = new LaneReading(this.leader, this.addresses, maxCount, bytesMax, (items, isEnd) => {
+      this.returns?.applyTo(items);
       if (!this.isEnded) this.listener?.onRead(lane, items, isEnd);
     });
     reading.start(lane, from, until - 1);
@@ -383,7 +373,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   flush(): void {
     if (this.isEnded) return;
     const isUrgent = this.isBarrierAwaited || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
-    if (this.isKeeping && !isUrgent && !this.isSettlingPersistent) {
+    if (this.isKeeping && !isUrgent && !this.isSettlingPersistent && this.returns?.isPersistent !== true) {
       this.deferred.trim();
       if (this.settling.length === 0) this.placeBarriers(); // a restart loses the deferred messages in any case
       this.leader.wake(); // so that `advance` is called
@@ -394,7 +384,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     // The next positions are reserved for these messages, so no other operation can be appended yet.
     if (this.waiting.length > 0 || this.deferred.length > 0) return;
     // A single replica does not write a message whose settle is in the log already.
-    const isHeld = this.settling.length > 0 && !isUrgent && !this.hasPublished && !this.leader.isAlone;
+    const isHeld = this.hasUnsent && !isUrgent && !this.hasPublished && !this.leader.isAlone;
     this.hasPublished = false;
     this.isBarrierAwaited = false;
     if (isUrgent) this.leader.hurry();
@@ -405,13 +395,18 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** False while an earlier settle is in progress, so that settles alone cause one commit at a time. */
   get hasHeldSettles(): boolean {
     const isReserved = this.waiting.length > 0 || this.deferred.length > 0;
-    return this.settling.length > 0 && this.settledAt <= this.leader.watermark && !isReserved && !this.isEnded;
+    return this.hasUnsent && this.settledAt <= this.leader.watermark && !isReserved && !this.isEnded;
   }
 
   releaseSettles(): void {
-    this.appendSettles();
-    this.appendPurges();
+    this.appendChanges();
     this.placeBarriers();
+  }
+
+  private appendChanges(): void {
+    this.appendSettles();
+    if (this.returns?.hasUnsent === true) this.settledAt = this.returns.appendTo(this.leader);
+    this.appendPurges();
   }
 
   private placeBarriers(): void {
@@ -447,8 +442,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       this.uncommittedBytes -= MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
       if (item.storeState === StoreState.writing) item.storeState = StoreState.stored;
     }
+    this.returns?.onCommitted(watermark);
     if (watermark >= this.sliceEnd) this.slicedBytes = 0;
-    if (this.waiting.length > 0 || this.deferred.length > 0 || this.settling.length > 0) this.turn.markDirty(this);
+    if (this.waiting.length > 0 || this.deferred.length > 0 || this.hasUnsent) this.turn.markDirty(this);
     this.listener?.onStored(watermark);
     this.tellBarriers();
   }
@@ -468,7 +464,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * a message that a quorum queue has moved to its end, by an append and a settle, is not there twice.
    */
   onEnding(): void {
-    if (this.deferred.length > 0 || this.hasPublished || this.settling.length > 0) this.end();
+    if (this.deferred.length > 0 || this.hasPublished || this.hasUnsent) this.end();
   }
 
   /** The queue was deleted. The other replicas learn this from the metadata. */
@@ -483,8 +479,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   end(): void {
     if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) {
       this.endDeferring();
-      this.appendSettles();
-      this.appendPurges();
+      this.appendChanges();
     }
     this.isEnded = true;
     this.uncommitted.clear();

@@ -80,8 +80,7 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
   const live = liveAt(replica, position);
   const ranges = live.toRanges();
   const publishers = replica.publishers.all(position);
-  const counts: number[] = [];
-  for (const { position: at, count } of replica.log.counts(position)) counts.push(at, count);
+  const counts = replica.log.counts(position);
   const { queueId, epoch, session } = join;
   const pairsMax = 2 * LIST_ITEMS_MAX;
   const parts = Math.max(

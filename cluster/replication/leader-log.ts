@@ -201,12 +201,9 @@ export class LeaderLog implements ReplicaOwner {
     return this.append(OperationKind.purge, isPersistent, ranges);
   }
 
-  /**
-   * Appends a requeue and returns its position.
-   * @param counts pairs of position and delivery count
-   */
-  requeue(isPersistent: boolean, counts: readonly number[]): number {
-    return this.append(OperationKind.requeue, isPersistent, counts);
+  /** Appends a requeue and returns its position. @param rows see return-row */
+  requeue(isPersistent: boolean, rows: readonly number[]): number {
+    return this.append(OperationKind.requeue, isPersistent, rows);
   }
 
   /** Forgets publishers that will not return. @param ids ranges, as pairs of first and last id */

@@ -23,8 +23,8 @@ import {
   operationBytes,
   type PublisherRow,
 } from '../../proto/entry/operation.ts';
+import { RETURN_ROW_LENGTH, returnRowAt } from '../../proto/entry/return-row.ts';
 import type {
-  DeliveryCount,
   DropRequest,
   ReplicaEntry,
   ReplicaLog,
@@ -58,7 +58,7 @@ export interface SyncAnswer {
   readonly history: readonly EpochStart[];
   readonly live: PositionSet;
   readonly publishers: readonly PublisherRow[];
-  readonly counts: readonly DeliveryCount[];
+  readonly counts: readonly number[];
 }
 
 export class Replica implements ReplicaLogListener {
@@ -218,12 +218,9 @@ export class Replica implements ReplicaLogListener {
   }
 
   private apply({ kind, numbers }: Operation): void {
-    for (let i = 0; i < numbers.length; i += 2) {
-      const first = numbers[i]!;
-      const second = numbers[i + 1]!;
-      if (kind === OperationKind.requeue) this.log.countDeliveries(first, second);
-      else this.settle(first, second);
-    }
+    if (kind === OperationKind.requeue) {
+      for (let i = 0; i < numbers.length; i += RETURN_ROW_LENGTH) this.log.requeue(returnRowAt(numbers, i));
+    } else for (let i = 0; i < numbers.length; i += 2) this.settle(numbers[i]!, numbers[i + 1]!);
   }
 
   private settle(first: number, last: number): void {

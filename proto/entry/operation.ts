@@ -5,7 +5,7 @@
  *   publish   a message: its entry (see entry-codec) and its publisher
  *   settle    ranges of positions that are finished; positions without a message are skipped
  *   purge     the same, for all messages that were ready at the time of a purge
- *   requeue   delivery counts of messages that were returned
+ *   requeue   rows of messages that have returned to their positions (see return-row). Needs the feature `work_queues`
  *   forget    publishers that will never publish again: a range of their ids
  *   absent    the position of a transient message that was lost before its leader could send it
  *
@@ -22,13 +22,15 @@
  */
 import { ByteWriter } from '../base/byte-writer.ts';
 import { readU32BE, readU48BE, writeU32BE, writeU48BE } from '../base/integers.ts';
+import { RETURN_ROW_LENGTH } from './return-row.ts';
 
-export const OperationKind = { publish: 1, settle: 2, purge: 3, requeue: 4, forget: 5, absent: 6 } as const;
+/** No release has written the kind 4, which earlier releases would accept as a requeue of another format. */
+export const OperationKind = { publish: 1, settle: 2, purge: 3, forget: 5, absent: 6, requeue: 7 } as const;
 export type OperationKind = (typeof OperationKind)[keyof typeof OperationKind];
 
 /** Maximum size of one operation, as given by `bytes`. A larger body is stored and sent in separate parts. */
 export const OPERATION_BYTES_MAX = 1024 * 1024;
-/** Maximum number of ranges in a settle, or pairs in a requeue. If there are more, append another operation. */
+/** Maximum number of pairs of numbers in an operation. If there are more, append another operation. */
 export const OPERATION_PAIRS_MAX = 65_536;
 
 const HEAD_BYTES = 6;
@@ -70,7 +72,7 @@ export class Operation {
   readonly sequence: number;
   /** The entry of a publish. It may be a view into a larger buffer, so copy it before keeping it for long. */
   readonly entry: Buffer;
-  /** Pairs: first and last position (settle, purge), position and count (requeue), first and last id (forget). */
+  /** Pairs of first and last position (settle, purge) or id (forget), or the rows of a requeue. */
   readonly numbers: readonly number[];
 
   constructor(
@@ -221,12 +223,17 @@ function readOperation(bytes: Buffer, at: number, end: number, epoch: number, po
 function readNumbers(bytes: Buffer, at: number, end: number, kind: OperationKind): number[] {
   if (at + 4 > end) throw new RangeError('operation without a count');
   const count = readU32BE(bytes, at);
-  if (count % 2 !== 0 || count > 2 * OPERATION_PAIRS_MAX || at + 4 + 6 * count !== end) {
+  const isRequeue = kind === OperationKind.requeue;
+  if (
+    count % (isRequeue ? RETURN_ROW_LENGTH : 2) !== 0 ||
+    count > 2 * OPERATION_PAIRS_MAX ||
+    at + 4 + 6 * count !== end
+  ) {
     throw new RangeError(`operation with ${count} numbers in ${end - at} bytes`);
   }
   const numbers = new Array<number>(count);
   for (let i = 0; i < count; i++) numbers[i] = readU48BE(bytes, at + 4 + 6 * i);
-  if (kind === OperationKind.requeue) return numbers;
+  if (isRequeue) return numbers;
   for (let i = 0; i < count; i += 2) {
     if (numbers[i]! > numbers[i + 1]!) throw new RangeError(`range ${numbers[i]} to ${numbers[i + 1]}`);
   }

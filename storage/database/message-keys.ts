@@ -4,13 +4,14 @@
  *
  *   a | queue                              counters and settled ranges of one queue
  *   c | number                             commits: see commit-record
+ *   d | queue | page                       counts and due times of returned messages: see stored-returns
  *   i                                      generation, raised at every start; state of the last stop: see clean-stop;
  *                                          stamp of the journal: see journaled-database
  *   k | queue | publisher                  last sequence of an idempotent publisher: see stored-sequences
  *   m | queue | lane | first position      record of persistent messages
  *   p | queue | lane | position | part     part of a large persistent body
  *   s | queue | lane | page                settled ranges that begin in that page of positions
- *   r, o, b, w, x, d | queue | ...         data of a replica besides its messages: see replica-rows
+ *   r, o, b, w, x | queue | ...            data of a replica besides its messages: see replica-rows
  *   u | queue | lane | position            a large persistent body that is only partly written: see body-parts
  *   t q | generation | queue | lane | chain | ...   like m and p, for transient messages; with the generation of the start
  *                                          that wrote them
@@ -25,7 +26,7 @@ import { DamageError } from './key-value.ts';
 export const Prefix = {
   queue: 0x61,
   publishers: 0x62,
-  deliveryCounts: 0x64,
+  returns: 0x64,
   info: 0x69,
   sequences: 0x6b,
   records: 0x6d,
@@ -127,6 +128,18 @@ export function persistentHead(prefix: Prefix, queueId: number): Buffer {
   return head;
 }
 
+/** Returns a key with one number (a position, page or publisher id) after the queue. */
+export function rowKey(prefix: Prefix, queueId: number, number: number): Buffer {
+  const key = Buffer.allocUnsafe(13);
+  key[0] = prefix;
+  writeU48BE(key, writeU48BE(key, 1, queueId), number);
+  return key;
+}
+
+export function rowNumber(key: Buffer): number {
+  return key.readUIntBE(7, 6);
+}
+
 export function transientHead(prefix: Prefix, generation: number, queueId: number): Buffer {
   const head = Buffer.alloc(11);
   head[0] = prefix;
@@ -147,7 +160,6 @@ export function queueIdOf(key: Buffer): number {
 const REPLICA_PREFIXES: readonly Prefix[] = [
   Prefix.operations,
   Prefix.publishers,
-  Prefix.deliveryCounts,
   Prefix.replicaRanges,
   Prefix.uncollected,
 ];
@@ -163,6 +175,7 @@ export function queueRanges(queueId: number, generation: number): (readonly [Buf
     persistentHead(Prefix.settled, queueId),
     persistentHead(Prefix.unfinished, queueId),
     persistentHead(Prefix.sequences, queueId),
+    persistentHead(Prefix.returns, queueId),
     transientHead(Prefix.transientRecords, generation, queueId),
     transientHead(Prefix.transientParts, generation, queueId),
     ...REPLICA_PREFIXES.map((prefix) => persistentHead(prefix, queueId)),

@@ -21,7 +21,6 @@ const HEAD_KEY_BYTES = 7;
 const ROWS: readonly (readonly [Prefix, keyBytes: number, what: string])[] = [
   [Prefix.operations, 13, 'a settle may be lost: its messages come again'],
   [Prefix.publishers, 13, 'a publisher is forgotten: what it repeats comes twice'],
-  [Prefix.deliveryCounts, 13, 'a delivery count is lost'],
   [Prefix.replicaRanges, 14, 'what it lacks is not known'],
 ];
 

@@ -31,6 +31,7 @@ import type { MessageStore, MessageStoreEvents, QueueLog, QueueLogListener } fro
 import { QueueCensus } from './queue-census.ts';
 import { type QueueState, readPage, readQueueState } from './queue-record.ts';
 import { RecentBudget } from './recent-records.ts';
+import { readReturns, StoredReturns } from './stored-returns.ts';
 import { readSequences, type StoredSequences } from './stored-sequences.ts';
 import { Sweeper, type SweepTask } from './sweeper.ts';
 import { findUnknownQueues, gapsBetween } from './unknown-queues.ts';
@@ -56,6 +57,8 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   /** State of each queue at the start, until the queue is opened. */
   private readonly states: Map<number, QueueState>;
   private sequences = new Map<number, StoredSequences>();
+  /** The tables of all queues, from their first use. A queue keeps its table when its log becomes that of a replica. */
+  private returns = new Map<number, StoredReturns>();
   private readonly incarnation: number;
   /** What the previous run recorded at its stop. */
   private readonly handedOut: HandedOut;
@@ -114,6 +117,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     database.census = census;
     const handedOut = await readCleanStop(kv, incarnation, options);
     const sequences = await readSequences(kv, options);
+    const returns = await readReturns(kv, options);
     const reclaimer = new Reclaimer(database, space, options.writeBufferBytes);
     for (const [queueId, state] of states) addConsumed(reclaimer, queueId, state);
     // The previous run may have ended between the deletion of a queue and the compaction that frees its space.
@@ -122,7 +126,8 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     const store = new LevelMessageStore(database, reclaimer, turn, events, before + 1, states, incarnation, handedOut);
     database.markDirty(new GenerationWrite(before + 1));
     store.sequences = sequences.byQueue;
-    for (const key of sequences.damagedKeys) store.sweepAway([[key, keyAfter(key)]], 0);
+    store.returns = returns.byQueue;
+    for (const key of [...sequences.damagedKeys, ...returns.damagedKeys]) store.sweepAway([[key, keyAfter(key)]], 0);
     store.clearTransient(before + 1);
     store.clearUnfinished(await readAll(kv, Buffer.from([Prefix.unfinished]), Buffer.from([Prefix.unfinished + 1])));
     return store;
@@ -191,6 +196,16 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     return this.states.get(queueId) ?? null;
   }
 
+  findReturns(queueId: number): StoredReturns | null {
+    return this.returns.get(queueId) ?? null;
+  }
+
+  returnsOf(queueId: number): StoredReturns {
+    const returns = this.findReturns(queueId) ?? new StoredReturns(queueId);
+    this.returns.set(queueId, returns);
+    return returns;
+  }
+
   /** Ends the log of a queue. After `done`, `stateOf` returns the state on disk, as after a start. */
   endLog(queueId: number, done: () => void): void {
     const log = this.logs.get(queueId);
@@ -252,6 +267,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   }
 
   private leaves(queueId: number): void {
+    this.returns.delete(queueId);
     const leaving = this.leaving.get(queueId);
     if (leaving === undefined) this.leaving.set(queueId, { count: 1, waiting: [] });
     else leaving.count++;
@@ -291,14 +307,13 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
 
   removeUnknown(known: ReadonlySet<number>): void {
     for (const queueId of [...this.states.keys()]) if (!known.has(queueId)) this.removeFound(queueId);
-    findUnknownQueues(this.database, known).then(
-      (queueIds) => {
-        for (const queueId of queueIds) {
-          if (!this.logs.has(queueId) && !this.replicas.has(queueId)) this.removeFound(queueId);
-        }
-      },
-      (error: unknown) => this.fault(0, error),
-    );
+    const removeUnused = (queueIds: Iterable<number>): void => {
+      for (const queueId of queueIds) {
+        if (!known.has(queueId) && !this.logs.has(queueId) && !this.replicas.has(queueId)) this.removeFound(queueId);
+      }
+    };
+    removeUnused([...this.returns.keys()]); // a queue with only transient messages has no state
+    findUnknownQueues(this.database, known).then(removeUnused, (error: unknown) => this.fault(0, error));
   }
 
   fault(queueId: number, error: unknown): void {

@@ -1,6 +1,7 @@
 /**
  * The log of one queue on a key-value database. It passes messages and settles to the chains of the queue's
- * lanes. Every commit also writes the queue's other durable state: next position, exact counts, settled ranges.
+ * lanes. Every commit also writes the queue's other durable state: next position, exact counts, settled ranges,
+ * returns.
  *
  * A commit with persistent changes is synced. The store's sweeper does the background work: deleting settled
  * ranges and rewriting old records.
@@ -10,8 +11,10 @@ import { invariant } from '../../proto/base/invariant.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import { MESSAGE_OVERHEAD_BYTES, NO_PARTS } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
+import { applyReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
+import { POSITION_MAX } from '../database/message-keys.ts';
 import { Chain } from './chain.ts';
 import { LaneRead } from './lane-read.ts';
 import type { LogStore } from './log-store.ts';
@@ -20,6 +23,8 @@ import { QueueLane } from './queue-lane.ts';
 import type { PositionRange, QueueState } from './queue-record.ts';
 import { putQueueState } from './queue-state-writer.ts';
 import { settleRange } from './range-settler.ts';
+import { delayedPart } from './return-table.ts';
+import { RETURNS_VERSION, type StoredReturns } from './stored-returns.ts';
 import { StoredSequences } from './stored-sequences.ts';
 
 /**
@@ -49,6 +54,8 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   private readonly sweeping = new LazySet<PositionRange>();
   /** Null if the queue has never had an idempotent publisher. */
   private sequences: StoredSequences | null;
+  /** Null until a message is requeued. */
+  private returns: StoredReturns | null;
   private dirtyChains: Chain[] = [];
   private runningChains: Chain[] = [];
   private barriers: WaitingBarrier[] = [];
@@ -91,18 +98,21 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.appended = this.nextPositionStored - 1;
     this.runningAppended = this.appended;
     this.lastEpoch = state === null ? 0 : state.lastEpoch;
-    this.isOnDisk = state !== null;
+    this.returns = store.findReturns(queueId);
+    this.isOnDisk = state !== null || this.returns !== null;
     for (const lane of state?.lanes ?? []) this.setLane(new QueueLane(queueId, store.generation, lane));
+    this.dropReturns(0, POSITION_MAX);
     this.recovered = this.describe(handedOut);
     this.resumeSweeps();
   }
 
   private describe(handedOut: ReadonlyMap<number, number> | null): RecoveredQueue {
+    const delayed = delayedPart(this.returns?.upTo(POSITION_MAX) ?? []);
     const lanes = this.lanes.flatMap((lane) => {
       if (lane === null || lane.persistent.count === 0) return [];
       const { count, bodyBytes } = lane.persistent;
       const handedOutBelow = handedOut?.get(lane.lane) ?? this.nextPositionStored;
-      return [{ lane: lane.lane, count, bodyBytes, handedOutBelow }];
+      return [{ lane: lane.lane, count, bodyBytes, handedOutBelow, ...delayed }];
     });
     return { nextPosition: this.nextPositionStored, lastEpoch: this.lastEpoch, lanes };
   }
@@ -153,7 +163,9 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   page(item: QueuedMessage): void {
     invariant(!item.isPersistent, 'only transient messages are paged');
     const chain = this.laneOf(item.lane).page(item);
-    if (chain !== null) this.account(item, chain);
+    if (chain === null) return;
+    this.account(item, chain);
+    if (item.dueAtMs !== 0) this.requeue(item); // an entry has only the counts
   }
 
   private account(item: QueuedMessage, chain: Chain): void {
@@ -179,6 +191,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     if (state === StoreState.settled) return;
     item.storeState = StoreState.settled;
     if (state === StoreState.none) return;
+    if (this.returns?.drop(item.position, item.position) === true) this.store.database.gather(this);
     if (state === StoreState.pending) {
       const bytes = MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
       this.pendingBytes -= bytes;
@@ -188,10 +201,27 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     const chain = this.laneOf(item.lane).chainOf(item);
     invariant(chain !== null, 'a stored message is on one of its lane’s chains');
     chain.settle(item);
+    if (item.previousGap > 1) this.dropReturns(item.position - item.previousGap + 1, item.position);
     this.afterSettle(chain);
   }
 
-  requeue(): void {}
+  requeue(item: QueuedMessage): void {
+    const isInLog = item.storeState !== StoreState.none && item.storeState !== StoreState.settled;
+    if (!isInLog || this.store.dataVersion < RETURNS_VERSION) return;
+    this.returns ??= this.store.returnsOf(this.queueId);
+    this.returns.put(returnRowOf(item));
+    if (item.isPersistent) this.isRecordChanged = true; // so that the commit is synced
+    this.store.database.gather(this);
+  }
+
+  /**
+   * Drops the rows of a range whose messages are gone. A row does not name its lane. It stays while any chain may have its
+   * position, which is until the next message of that chain is settled (see settled-set).
+   */
+  private dropReturns(first: number, last: number): void {
+    if (this.returns === null || this.returns.size === 0) return;
+    this.returns.drop(first, last, (position) => this.lanes.some((lane) => lane?.mayHave(position) === true));
+  }
 
   private afterSettle(chain: Chain): void {
     if (chain.isPersistent) {
@@ -213,6 +243,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       only.bodyBytes = 0;
       only.dead.settledMany(count, bodyBytes);
       only.settleAll();
+      this.dropReturns(0, only.last);
       this.afterSettle(only);
       this.sweep(only);
     } else this.settleInside(chains, { first, last }, count, bodyBytes);
@@ -225,6 +256,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       () => {
         this.rangesInWork--;
         this.store.rangeEnds();
+        this.dropReturns(range.first, range.last);
         for (const chain of chains) {
           this.afterSettle(chain);
           this.sweep(chain);
@@ -295,6 +327,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       (error, items, isEnd) => {
         queueLane.isReading = false;
         if (this.isRemoved || this.isEnded) return;
+        if (this.returns !== null) for (const item of items) applyReturnRow(item, this.returns.get(item.position));
         if (error !== null) this.store.fault(this.queueId, error);
         else this.listener.onRead(lane, items, isEnd);
       },
@@ -356,6 +389,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       if (chain.isPersistent) this.isRecordChanged = true;
     }
     this.pendingBytes -= this.runningBytes;
+    this.returns?.writeInto(batch);
     if (this.sequences?.writeInto(batch) === true) this.isRecordChanged = true;
     if (this.isRecordChanged || this.appended >= this.nextPositionStored) this.writeState(batch);
   }

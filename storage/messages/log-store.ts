@@ -5,6 +5,7 @@ import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import type { CommitSource, Database } from '../database/database.ts';
 import type { Reclaimer } from '../reclaim/reclaimer.ts';
 import type { RecentBudget } from './recent-records.ts';
+import type { StoredReturns } from './stored-returns.ts';
 import type { Sweeper } from './sweeper.ts';
 
 export interface Step {
@@ -23,6 +24,10 @@ export interface LogStore {
   unwrittenBytes: number;
   /** Memory limit that the `RecentRecords` of all replicas share. */
   readonly recent: RecentBudget;
+  /** Returns the queue's table of returns, or null if it has none. */
+  findReturns(queueId: number): StoredReturns | null;
+  /** The same, but creates a missing table. */
+  returnsOf(queueId: number): StoredReturns;
   /** Calls `step` in the stores stage of a turn, never inside this call. */
   defer(step: Step): void;
   /** Notes that a range is being settled. The store waits for its end before it closes. */

@@ -84,7 +84,7 @@ export class MemoryMessageStore implements MessageStore, Flushable {
 }
 
 interface Kept {
-  readonly item: QueuedMessage;
+  item: QueuedMessage;
   readonly message: Message;
   isLive: boolean;
 }
@@ -107,6 +107,12 @@ class MemoryLane {
     kept.isLive = false;
     this.gaps++;
     if (this.gaps > GAPS_MAX && this.gaps * 2 > this.kept.length) this.pack();
+  }
+
+  /** Replaces the stored message, because a read has given the queue a copy. */
+  requeue(item: QueuedMessage): void {
+    const kept = this.kept[this.indexOf(item.position)];
+    if (kept?.item.position === item.position) kept.item = item;
   }
 
   private pack(): void {
@@ -222,7 +228,9 @@ class MemoryQueueLog implements QueueLog {
     this.store.changed(this);
   }
 
-  requeue(): void {}
+  requeue(item: QueuedMessage): void {
+    if (item.storeState === StoreState.stored) this.laneOf(item.lane).requeue(item);
+  }
 
   settleRange(lane: number, first: number, last: number, _count: number, _bodyBytes: number): void {
     this.laneOf(lane).settleRange(first, last);

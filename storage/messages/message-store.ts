@@ -51,6 +51,8 @@ export interface RecoveredLane {
    * every position, because the deliveries are unknown.
    */
   readonly handedOutBelow: number;
+  /** No message at or above this position has a due time. Absent if no message of the queue has one. */
+  readonly delayedBelow?: number;
 }
 
 export interface RecoveredQueue {

@@ -42,6 +42,12 @@ export class QueueLane {
     return null;
   }
 
+  /** Returns false if the lane has certainly no live message at this position. */
+  mayHave(position: number): boolean {
+    const mayHave = (chain: Chain): boolean => position <= chain.lastHanded && !chain.isSettled(position);
+    return mayHave(this.persistent) || this.transient.some(mayHave);
+  }
+
   /** Adds a transient message, or returns null if it must stay in memory. */
   page(item: QueuedMessage): Chain | null {
     for (let i = 0; i < this.transient.length; i++) {

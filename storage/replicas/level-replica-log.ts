@@ -12,6 +12,7 @@
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { type EpochStart, type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
+import type { ReturnRow } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { POSITION_MAX } from '../database/message-keys.ts';
@@ -27,13 +28,12 @@ import { putHead, putRemoved } from './replica-rows.ts';
 import type { ReplicaStart } from './replica-start.ts';
 import { writeState } from './replica-state.ts';
 import type {
-  DeliveryCount,
   DropRequest,
   RecoveredReplica,
+  ReplicaEntry,
   ReplicaLane,
   ReplicaLog,
   ReplicaLogListener,
-  StoredEntry,
   SyncStart,
 } from './replica-store.ts';
 import { ReplicaTables } from './replica-tables.ts';
@@ -109,7 +109,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.isOnDisk = start.isOnDisk;
     this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, (isSyncDue) => this.changed(isSyncDue), listener);
     this.isStateChanged = start.isAdopted;
-    this.isSyncDue = start.isAdopted;
+    const hadStaleRows = this.tables.returns?.drop(0, POSITION_MAX, (position) => this.isLive(position)) === true;
+    this.isSyncDue = start.isAdopted || hadStaleRows;
     this.changed(); // causes the first call of `onStored`
   }
 
@@ -213,7 +214,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     let isSyncDue = false;
     for (const chain of this.chains) if (chain.settle(first, last) && chain.isPersistent) isSyncDue = true;
     this.lossy.remove(first, last);
-    isSyncDue = this.tables.dropCounts(first, last) || isSyncDue;
+    if (this.tables.returns?.drop(first, last) === true) isSyncDue = true;
     this.changedByWatermark(isSyncDue);
   }
 
@@ -223,10 +224,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     return !isWaiting && !this.isRunning && !this.upkeep.isReading;
   }
 
-  countDeliveries(position: number, count: number): void {
-    if (!this.isLive(position)) return;
-    this.tables.putCount(position, count);
-    this.changed(true);
+  requeue(row: ReturnRow): void {
+    if (!this.isLive(row[0])) return;
+    this.tables.openReturns().put(row);
+    this.changedByWatermark(true);
   }
 
   trimHistory(first: number): void {
@@ -241,7 +242,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   truncate(last: number): void {
     for (const chain of this.chains) chain.truncate(last);
     this.lossy.remove(last + 1, POSITION_MAX);
-    this.tables.dropCounts(last + 1, POSITION_MAX);
+    this.tables.returns?.drop(last + 1, POSITION_MAX);
     this.tables.dropOperations(last + 1, POSITION_MAX);
     this.history = this.history.filter((start) => start.first <= last);
     this.last = Math.min(this.last, last);
@@ -252,7 +253,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   }
 
   startSync(sync: SyncStart): void {
-    const { position: until, live, wanted } = sync;
+    const { position: until, live, wanted, counts } = sync;
     const kept = live.copy();
     for (let i = 0; i < wanted.rangeCount; i++) kept.remove(wanted.first(i), wanted.last(i));
     let from = 0;
@@ -263,8 +264,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.settleAll(from, until);
     this.lossy.remove(0, until);
     for (const chain of this.chains) if (!chain.isPersistent) this.addLive(this.lossy, chain, until);
-    this.tables.dropCounts(0, until);
-    for (const { position, count } of sync.counts) this.tables.putCount(position, count);
+    this.tables.returns?.drop(0, until);
+    if (counts.length > 0) this.tables.openReturns().putAll(counts);
     this.history = [...sync.history];
     for (const publisherId of [...this.tables.publisherIds])
       this.tables.putRow({ publisherId, sequence: -1, position: -1 });
@@ -290,14 +291,11 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     for (let i = 0; i < live.length; i += 2) target.add(live[i]!, live[i + 1]!);
   }
 
-  insert(stored: StoredEntry): void {
-    const { position, isPersistent, entry } = stored;
+  insert({ position, isPersistent, entry }: ReplicaEntry): void {
     const epoch = entry.readUInt32LE(7);
     this.chainOf(laneOf(entry), isPersistent).insert(this.taken(position, epoch, entry));
     if (isPersistent) this.lossy.remove(position, position);
     else this.lossy.add(position, position);
-    const count = Math.max(stored.deliveryCount, this.tables.deliveries.get(position) ?? 0);
-    if (count > 0) this.tables.putCount(position, count);
     this.wanted.remove(position, position);
     this.changed(true);
   }
@@ -368,8 +366,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.upkeep.whenCounted(done);
   }
 
-  counts(until: number): readonly DeliveryCount[] {
-    return this.tables.counts(until);
+  counts(until: number): readonly number[] {
+    return this.tables.returns?.upTo(until) ?? [];
   }
 
   writeInto(batch: WriteBatch): void {

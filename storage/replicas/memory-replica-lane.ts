@@ -4,9 +4,11 @@
  * They are in a sorted list. A settled message leaves an empty place, and the list is compacted when half of
  * its places are empty. So it costs the same to settle messages at the ends and in the middle.
  */
+
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import { NO_PARTS } from '../../proto/entry/message.ts';
+import type { ReturnTable } from '../messages/return-table.ts';
 import type { LaneSums } from './lane-sums.ts';
 import type { StoredEntry } from './replica-store.ts';
 
@@ -104,13 +106,7 @@ export class MemoryReplicaLane {
    * Adds the live messages from `first` to `last` to `answer`.
    * @returns the position up to which the answer is complete
    */
-  read(
-    first: number,
-    last: number,
-    bytesMax: number,
-    deliveries: ReadonlyMap<number, number>,
-    answer: StoredEntry[],
-  ): number {
+  read(first: number, last: number, bytesMax: number, returns: ReturnTable, answer: StoredEntry[]): number {
     let bytes = 0;
     for (let i = this.indexOf(first); i < this.places.length; i++) {
       const { position, isPersistent, entry, tail } = this.places[i]!;
@@ -118,7 +114,7 @@ export class MemoryReplicaLane {
       if (entry.length === 0) continue;
       if (bytes > bytesMax) return position - 1;
       bytes += entry.length;
-      answer.push({ position, isPersistent, entry, tail, deliveryCount: deliveries.get(position) ?? 0 });
+      answer.push({ position, isPersistent, entry, tail, returned: returns.get(position) });
     }
     return last;
   }

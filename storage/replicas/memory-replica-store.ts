@@ -12,12 +12,14 @@ import { entryBytes, hasParts, writeEntry } from '../../proto/entry/entry-codec.
 import { NO_PARTS } from '../../proto/entry/message.ts';
 import { type Operation, OperationKind } from '../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
+import { type ReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { LeftMessages, MemoryMessageStore } from '../messages/memory-message-store.ts';
+import { ReturnTable } from '../messages/return-table.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
 import { MemoryReplicaLane } from './memory-replica-lane.ts';
 import type {
-  DeliveryCount,
   RecoveredReplica,
+  ReplicaEntry,
   ReplicaLane,
   ReplicaLog,
   ReplicaLogListener,
@@ -82,7 +84,7 @@ class MemoryReplicaLog implements ReplicaLog {
   /** One for each lane that has ever had a message. */
   private readonly lists: MemoryReplicaLane[] = [];
   private readonly holes = new PositionSet();
-  private readonly deliveries = new Map<number, number>();
+  private returns = new ReturnTable();
   private wanted: PositionSet | null = null;
   private last = -1;
   private isChanged = false;
@@ -111,6 +113,7 @@ class MemoryReplicaLog implements ReplicaLog {
     writeEntry(entry, 0, item, message, 0);
     const body = message.bodyParts();
     this.listOf(lane).add(position, true, entry, hasParts(message.bodyBytes) ? body : NO_PARTS);
+    if (item.dueAtMs !== 0) this.returns.put(returnRowOf(item)); // an entry has only the counts
   }
 
   get hasOwnParts(): boolean {
@@ -157,19 +160,12 @@ class MemoryReplicaLog implements ReplicaLog {
   settle(first: number, last: number): void {
     for (const list of this.lists) list.settle(first, last);
     if (!this.holes.isEmpty) this.holes.remove(first, last);
-    this.dropCounts(first, last);
+    this.returns.drop(first, last);
     this.stores();
   }
 
-  private dropCounts(first: number, last: number): void {
-    const { deliveries } = this;
-    if (deliveries.size === 0) return;
-    if (last - first < deliveries.size) for (let at = first; at <= last; at++) deliveries.delete(at);
-    else for (const at of deliveries.keys()) if (at >= first && at <= last) deliveries.delete(at);
-  }
-
-  countDeliveries(position: number, count: number): void {
-    if (this.isLive(position)) this.deliveries.set(position, count);
+  requeue(row: ReturnRow): void {
+    if (this.isLive(row[0])) this.returns.put(row);
     this.stores();
   }
 
@@ -192,18 +188,16 @@ class MemoryReplicaLog implements ReplicaLog {
     }
     for (const list of this.lists) list.settle(from, until);
     this.holes.remove(0, until);
-    this.dropCounts(0, until);
-    for (const { position, count } of counts) this.deliveries.set(position, count);
+    this.returns.drop(0, until);
+    this.returns.putAll(counts);
     this.last = Math.max(this.last, until);
     this.wanted = wanted.copy();
     this.stores();
   }
 
-  insert({ position, isPersistent, deliveryCount, entry }: StoredEntry): void {
+  insert({ position, isPersistent, entry }: ReplicaEntry): void {
     this.listOf(laneOf(entry)).add(position, isPersistent, entry);
     this.holes.remove(position, position);
-    const count = Math.max(deliveryCount, this.deliveries.get(position) ?? 0);
-    if (count > 0) this.deliveries.set(position, count);
     this.dropWanted(position, position);
   }
 
@@ -244,10 +238,8 @@ class MemoryReplicaLog implements ReplicaLog {
     return sums.lanes;
   }
 
-  counts(until: number): readonly DeliveryCount[] {
-    const counts: DeliveryCount[] = [];
-    for (const [position, count] of this.deliveries) if (position <= until) counts.push({ position, count });
-    return counts;
+  counts(until: number): readonly number[] {
+    return this.returns.upTo(until);
   }
 
   read(first: number, last: number, bytesMax: number, lane: number | null): void {
@@ -269,7 +261,7 @@ class MemoryReplicaLog implements ReplicaLog {
     const answer: StoredEntry[] = [];
     let until = last;
     for (const list of this.lists) {
-      if (lane === null || list.lane === lane) until = list.read(first, until, bytesMax, this.deliveries, answer);
+      if (lane === null || list.lane === lane) until = list.read(first, until, bytesMax, this.returns, answer);
     }
     const entries = answer.filter(({ position }) => position <= until).sort((a, b) => a.position - b.position);
     this.listener.onRead(first, until, entries);
@@ -278,6 +270,6 @@ class MemoryReplicaLog implements ReplicaLog {
   remove(): void {
     this.isRemoved = true;
     this.lists.length = 0;
-    this.deliveries.clear();
+    this.returns = new ReturnTable();
   }
 }

@@ -90,8 +90,8 @@ export class ReplicaReadQueue {
     for (const { position, chain, entry, tail } of found) {
       if (position > until || !chain.isLive(position)) continue;
       entry.writeUIntLE(0, GAP_AT, 6);
-      const deliveryCount = this.tables.deliveries.get(position) ?? 0;
-      answer.push({ position, isPersistent: chain.isPersistent, entry, tail, deliveryCount });
+      const returned = this.tables.returns?.get(position) ?? null;
+      answer.push({ position, isPersistent: chain.isPersistent, entry, tail, returned });
     }
     return answer.sort((a, b) => a.position - b.position);
   }

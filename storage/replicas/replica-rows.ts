@@ -6,7 +6,6 @@
  *                           Empty: the replica was removed, and its other rows are being deleted
  *   o | queue | position    an operation that is not a publish, as in a batch. Deleted when the watermark has passed it
  *   b | queue | publisher   sequence, position
- *   d | queue | position    delivery count
  *   w | queue | kind | page ranges: possible holes (transient messages and holes), and messages that a diff sync needs
  *   x | queue | lane | page ranges: settled, but still counted in the size of the bodies
  *
@@ -14,11 +13,10 @@
  */
 import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { copyBytes } from '../../proto/base/copy-bytes.ts';
-import { writeU48BE } from '../../proto/base/integers.ts';
 import { type EpochStart, type Operation, readOperations, writeOperation } from '../../proto/entry/operation.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
-import { KeySpace, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
+import { KeySpace, Prefix, persistentHead, queueIdOf, rowKey, rowNumber } from '../database/message-keys.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
 import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import type { RangePages } from '../messages/range-pages.ts';
@@ -43,7 +41,6 @@ export class ReplicaRows {
   readonly head: ReplicaHead;
   readonly operations: KeyValue[] = [];
   readonly publishers: KeyValue[] = [];
-  readonly counts: KeyValue[] = [];
   readonly ranges: KeyValue[] = [];
   readonly uncollected: KeyValue[] = [];
 
@@ -102,18 +99,6 @@ export function epochOf(history: readonly EpochStart[], position: number): numbe
   return epoch;
 }
 
-/** Returns a key with one number (a position or publisher id) after the queue. */
-export function rowKey(prefix: Prefix, queueId: number, number: number): Buffer {
-  const key = Buffer.allocUnsafe(13);
-  key[0] = prefix;
-  writeU48BE(key, writeU48BE(key, 1, queueId), number);
-  return key;
-}
-
-export function rowNumber(key: Buffer): number {
-  return key.readUIntBE(7, 6);
-}
-
 export function putOperation(batch: WriteBatch, queueId: number, operation: Operation): void {
   operationWriter.at = 0;
   writeOperation(operationWriter, operation);
@@ -127,10 +112,10 @@ export function readOperationRow(pair: KeyValue, epoch: number): Operation {
   return readOperations(pair.value, VALUE_HEADER_BYTES, pair.value.length, epoch, rowNumber(pair.key), 1)[0]!;
 }
 
-export function putNumbers(batch: WriteBatch, key: Buffer, first: number, second: number | null = null): void {
+export function putNumbers(batch: WriteBatch, key: Buffer, first: number, second: number): void {
   writer.start();
   writer.number(first);
-  if (second !== null) writer.number(second);
+  writer.number(second);
   batch.put(key, writtenValue(batch, writer));
 }
 
@@ -188,18 +173,13 @@ export async function loadReplicas(kv: Pick<KeyValueDatabase, 'read'>): Promise<
     else replicas.set(queueIdOf(key), new ReplicaRows(readHead(value)));
   });
   if (replicas.size === 0) return { replicas, removed };
-  const add = (
-    prefix: Prefix,
-    keyBytes: number,
-    list: 'operations' | 'publishers' | 'counts' | 'ranges' | 'uncollected',
-  ) =>
+  const add = (prefix: Prefix, keyBytes: number, list: 'operations' | 'publishers' | 'ranges' | 'uncollected') =>
     eachRow(kv, prefix, keyBytes, (pair) => {
       // Rows of an unknown replica belong to a queue that is being removed.
       replicas.get(queueIdOf(pair.key))?.[list].push(pair);
     });
   await add(Prefix.operations, 13, 'operations');
   await add(Prefix.publishers, 13, 'publishers');
-  await add(Prefix.deliveryCounts, 13, 'counts');
   await add(Prefix.replicaRanges, 14, 'ranges');
   await add(Prefix.uncollected, 14, 'uncollected');
   return { replicas, removed };

@@ -7,22 +7,14 @@ import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import { Operation, type PublisherRow } from '../../proto/entry/operation.ts';
 import { isSealed } from '../database/checksum.ts';
 import { DamageError, type KeyValueDatabase } from '../database/key-value.ts';
-import { POSITION_MAX } from '../database/message-keys.ts';
+import { POSITION_MAX, rowNumber } from '../database/message-keys.ts';
 import { lastKey, readAll } from '../database/read-all.ts';
 import { entryOf, GAP_AT } from '../messages/chain-entry.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
 import { RangePages } from '../messages/range-pages.ts';
 import { HeadRows } from './head-rows.ts';
 import type { ReplicaChain } from './replica-chain.ts';
-import {
-  epochOf,
-  RangeKind,
-  type ReplicaRows,
-  readNumbers,
-  readOperationRow,
-  readPages,
-  rowNumber,
-} from './replica-rows.ts';
+import { epochOf, RangeKind, type ReplicaRows, readNumbers, readOperationRow, readPages } from './replica-rows.ts';
 import { restoredChain } from './replica-state.ts';
 import type { RecoveredReplica } from './replica-store.ts';
 
@@ -32,7 +24,6 @@ export interface ReplicaStart {
   readonly chains: readonly ReplicaChain[];
   readonly lossy: RangePages;
   readonly wanted: RangePages;
-  readonly counts: ReadonlyMap<number, number>;
   /** Positions of the operations that have their own rows. */
   readonly operations: readonly number[];
   readonly headRows: HeadRows;
@@ -52,7 +43,7 @@ export function emptyStart(): ReplicaStart {
     sync: null,
   };
   const [lossy, wanted] = [new RangePages(), new RangePages()];
-  const tables = { lossy, wanted, counts: new Map(), operations: [], headRows: new HeadRows() };
+  const tables = { lossy, wanted, operations: [], headRows: new HeadRows() };
   return { recovered, chains: [], ...tables, isOnDisk: false, isAdopted: false };
 }
 
@@ -74,7 +65,6 @@ export async function startOf(
   const [lossy, wanted] = [new RangePages(), new RangePages()];
   readPages(rows.ranges, RangeKind.lossy, lossy);
   readPages(rows.ranges, RangeKind.wanted, wanted);
-  const counts = new Map(rows.counts.map(({ key, value }) => [rowNumber(key), readNumbers(value).number()] as const));
   const operations = new Map<number, Operation>();
   for (const pair of rows.operations) {
     const position = rowNumber(pair.key);
@@ -93,7 +83,7 @@ export async function startOf(
   const sync = syncPosition < 0 ? null : { position: syncPosition, wanted: wanted.within(0, POSITION_MAX) };
   const holes = lossy.within(0, POSITION_MAX);
   const recovered = { last, history, watermark, operations: all, publishers: publishersOf(rows), holes, sync };
-  return { recovered, chains, lossy, wanted, counts, operations: stored, headRows, isOnDisk: true, isAdopted: false };
+  return { recovered, chains, lossy, wanted, operations: stored, headRows, isOnDisk: true, isAdopted: false };
 }
 
 function publishersOf(rows: ReplicaRows): PublisherRow[] {

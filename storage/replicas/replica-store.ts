@@ -12,13 +12,12 @@
  */
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart, Operation, PublisherRow } from '../../proto/entry/operation.ts';
+import type { ReturnRow } from '../../proto/entry/return-row.ts';
 
 /** A message that one replica sends to another. */
 export interface ReplicaEntry {
   readonly position: number;
   readonly isPersistent: boolean;
-  /** Number of failed deliveries, according to the log up to the watermark. */
-  readonly deliveryCount: number;
   /**
    * The message as in a publish, with `previousGap` 0 because each store sets that field itself. The entry contains the
    * body unless it is marked "in parts". Each part is then a separate publish, which the store treats as an independent
@@ -31,6 +30,8 @@ export interface ReplicaEntry {
 export interface StoredEntry extends ReplicaEntry {
   /** The body, if it is "in parts" and was written while the queue had an ordinary log. Otherwise empty. */
   readonly tail: readonly Buffer[];
+  /** Its last requeue up to the watermark, if it has one. */
+  readonly returned?: ReturnRow | null;
 }
 
 /** The live messages of one lane that this replica has, without holes and wanted messages. */
@@ -42,11 +43,6 @@ export interface ReplicaLane {
   /** Number of persistent messages in the lane. */
   readonly persistentCount: number;
   readonly persistentBytes: number;
-}
-
-export interface DeliveryCount {
-  readonly position: number;
-  readonly count: number;
 }
 
 /** A diff sync that is incomplete (rule 26). */
@@ -88,7 +84,8 @@ export interface SyncStart {
    * message is deleted.
    */
   readonly wanted: PositionSet;
-  readonly counts: readonly DeliveryCount[];
+  /** The result of the leader's `ReplicaLog.counts`. */
+  readonly counts: readonly number[];
 }
 
 export interface ReplicaLogListener {
@@ -148,7 +145,7 @@ export interface ReplicaLog {
   /** Writes all delayed operations. */
   write(): void;
   /**
-   * Sets the watermark. Calls of `settle` and `countDeliveries` in the same turn are in the same commit. A
+   * Sets the watermark. Calls of `settle` and `requeue` in the same turn are in the same commit. A
    * start does not return operations at or below the watermark.
    *
    * @param rows the publishers that have changed
@@ -159,8 +156,8 @@ export interface ReplicaLog {
    * ignored (rule 4).
    */
   settle(first: number, last: number): void;
-  /** Sets the delivery count of a message, which may also be wanted or a hole. */
-  countDeliveries(position: number, count: number): void;
+  /** Records the return of a message, which may also be wanted or a hole. A settled one is ignored. */
+  requeue(row: ReturnRow): void;
   /**
    * Deletes epochs that end below `first`. They are not needed, because no older position will be requested
    * (rule 1).
@@ -172,10 +169,7 @@ export interface ReplicaLog {
    */
   truncate(last: number): void;
   startSync(sync: SyncStart): void;
-  /**
-   * Adds a message that was wanted or a hole. Afterwards the message is no longer wanted. If the log already has a
-   * delivery count for it, the higher count is kept.
-   */
+  /** Adds a message that was wanted or a hole. Afterwards the message is no longer wanted. */
   insert(entry: ReplicaEntry): void;
   /**
    * Calls `done` when the inserted messages are written and the store can take more, possibly before it returns. Not
@@ -207,8 +201,8 @@ export interface ReplicaLog {
    * include messages that were settled by position.
    */
   lanes(): readonly ReplicaLane[];
-  /** Returns the delivery counts of live messages at or below `until`. */
-  counts(until: number): readonly DeliveryCount[];
+  /** Returns the rows of returned messages at or below `until`, one after the other and in order (see return-row). */
+  counts(until: number): readonly number[];
   /**
    * Reads messages. Reads are answered in order.
    * @param bytesMax approximate limit

@@ -1,6 +1,6 @@
 /**
- * The rows of a replica's log besides its messages: operations above the watermark, publishers, delivery
- * counts, possible holes and wanted messages.
+ * The rows of a replica's log besides its messages: operations above the watermark, publishers, returns,
+ * possible holes and wanted messages.
  *
  * Calls only record changes, and `writeRows` adds them to a batch. After a commit without a sync, the next
  * synced commit writes the same operations, publishers and pages again.
@@ -8,24 +8,26 @@
 import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import type { Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
-import { Prefix } from '../database/message-keys.ts';
+import { Prefix, rowKey } from '../database/message-keys.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
+import type { StoredReturns } from '../messages/stored-returns.ts';
 import { HEAD_ROWS_VERSION, type HeadRows } from './head-rows.ts';
-import { putNumbers, putOperation, putPages, RangeKind, rowKey } from './replica-rows.ts';
+import { putNumbers, putOperation, putPages, RangeKind } from './replica-rows.ts';
 import type { ReplicaStart } from './replica-start.ts';
-import type { DeliveryCount } from './replica-store.ts';
+
+type TableStore = Pick<LogStore, 'dataVersion' | 'findReturns' | 'returnsOf'>;
 
 export class ReplicaTables {
-  private readonly store: Pick<LogStore, 'dataVersion'>;
+  private readonly store: TableStore;
   private readonly queueId: number;
   /** The caller of `writeRows` writes them with the head. */
   readonly headRows: HeadRows;
   /** Live transient messages, and holes. */
   readonly lossy: RangePages;
   readonly wanted: RangePages;
-  readonly deliveries: Map<number, number>;
-  private readonly changedCounts = new Set<number>();
+  /** Null until a message is requeued. */
+  returns: StoredReturns | null;
   readonly publisherIds = new Set<number>();
   private readonly changedRows = new Map<number, PublisherRow | null>();
   /** Publishers that were written without a sync. */
@@ -37,12 +39,12 @@ export class ReplicaTables {
   /** Operations that were written without a sync. */
   private unsynced: Operation[] = [];
 
-  constructor(store: Pick<LogStore, 'dataVersion'>, queueId: number, start: ReplicaStart) {
+  constructor(store: TableStore, queueId: number, start: ReplicaStart) {
     this.store = store;
     this.queueId = queueId;
     this.lossy = start.lossy;
     this.wanted = start.wanted;
-    this.deliveries = new Map(start.counts);
+    this.returns = store.findReturns(queueId);
     this.operationsAt = [...start.operations];
     this.headRows = start.headRows;
     for (const { publisherId } of start.recovered.publishers) this.publisherIds.add(publisherId);
@@ -82,30 +84,9 @@ export class ReplicaTables {
     this.unsynced = this.unsynced.filter(({ position }) => isKept(position));
   }
 
-  /** Drops the delivery counts of a range. Returns whether there were any. */
-  dropCounts(first: number, last: number): boolean {
-    const counts = this.deliveries;
-    if (counts.size === 0) return false;
-    const before = counts.size;
-    const isShort = last - first < counts.size;
-    for (let at = first; isShort && at <= last; at++) if (counts.delete(at)) this.changedCounts.add(at);
-    for (const at of isShort ? [] : counts.keys()) {
-      if (at < first || at > last) continue;
-      counts.delete(at);
-      this.changedCounts.add(at);
-    }
-    return counts.size < before;
-  }
-
-  putCount(position: number, count: number): void {
-    this.deliveries.set(position, count);
-    this.changedCounts.add(position);
-  }
-
-  counts(until: number): readonly DeliveryCount[] {
-    const counts: DeliveryCount[] = [];
-    for (const [position, count] of this.deliveries) if (position <= until) counts.push({ position, count });
-    return counts;
+  openReturns(): StoredReturns {
+    this.returns ??= this.store.returnsOf(this.queueId);
+    return this.returns;
   }
 
   private writePublishers(batch: WriteBatch, isSync: boolean): void {
@@ -141,21 +122,10 @@ export class ReplicaTables {
     this.newOperations = [];
   }
 
-  private writeCounts(batch: WriteBatch): void {
-    if (this.changedCounts.size === 0) return;
-    for (const position of this.changedCounts) {
-      const key = rowKey(Prefix.deliveryCounts, this.queueId, position);
-      const count = this.deliveries.get(position);
-      if (count === undefined) batch.delete(key);
-      else putNumbers(batch, key, count);
-    }
-    this.changedCounts.clear();
-  }
-
   writeRows(batch: WriteBatch, isSync: boolean): void {
     this.writeOperations(batch, isSync);
     this.writePublishers(batch, isSync);
-    this.writeCounts(batch);
+    this.returns?.writeInto(batch);
     putPages(batch, Prefix.replicaRanges, this.queueId, RangeKind.lossy, this.lossy, isSync);
     putPages(batch, Prefix.replicaRanges, this.queueId, RangeKind.wanted, this.wanted, isSync);
   }

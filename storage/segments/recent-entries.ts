@@ -12,7 +12,7 @@ export const RECENT_BYTES_MAX = 1024 * 1024;
 export const ENTRY_OVERHEAD_BYTES = 256;
 
 export function storedEntry(position: number, entry: Buffer): StoredEntry {
-  return { position, isPersistent: true, deliveryCount: 0, entry, tail: NO_PARTS };
+  return { position, isPersistent: true, entry, tail: NO_PARTS };
 }
 
 export class RecentEntries {

@@ -11,7 +11,6 @@ import { PositionSet } from '../../proto/base/position-set.ts';
 import { Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
 import type { EntryKey } from '../../proto/stream/entry.ts';
 import type {
-  DeliveryCount,
   DropRequest,
   RecoveredReplica,
   ReplicaEntry,
@@ -136,7 +135,7 @@ export class SegmentLog implements StreamLog {
     else this.host.saveLater(this.writer);
   }
 
-  countDeliveries(): void {} // a stream has no delivery counts
+  requeue(): void {} // a stream has no delivery counts
 
   trimHistory(first: number): void {
     const { history } = this.state;
@@ -226,7 +225,7 @@ export class SegmentLog implements StreamLog {
     return count === 0 ? [] : [{ lane: 0, count, bodyBytes, persistentCount: count, persistentBytes: bodyBytes }];
   }
 
-  counts(): readonly DeliveryCount[] {
+  counts(): readonly number[] {
     return [];
   }
 

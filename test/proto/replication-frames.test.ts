@@ -71,7 +71,7 @@ function frameOf(random: Random): ReplicationFrame {
     case ReplicationKind.sync: {
       const row = () => ({ publisherId: number(random), sequence: number(random), position: number(random) });
       const publishers = Array.from({ length: random.below(3) }, row);
-      const counts = Array.from({ length: 2 * random.below(3) }, () => number(random));
+      const counts = Array.from({ length: 4 * random.below(3) }, () => number(random));
       const rest = { history: history(random), live: ranges(random), publishers, counts };
       return { kind: ReplicationKind.sync, ...head, isLast: random.chance(0.5), cut: position, position, ...rest };
     }
@@ -93,7 +93,6 @@ function frameOf(random: Random): ReplicationFrame {
       const entries = Array.from({ length: random.below(4) }, (_, i) => ({
         position: first + 3 * i,
         isPersistent: random.chance(0.5),
-        deliveryCount: random.below(9),
         entry: bytes(random),
       }));
       return { kind: ReplicationKind.bodies, ...head, first, last: first + 12, entries };

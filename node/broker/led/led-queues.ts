@@ -87,7 +87,8 @@ export class LedQueues implements LeadershipListener {
       this.begin(client, new LedQueue(stream, leader, null, queues.deadlines, []), null);
       return stream;
     }
-    const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses);
+    const mayRequeue = (): boolean => queues.cluster.hasFeature('work_queues');
+    const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses, mayRequeue);
     const store: QueueContext['store'] = {
       open: (_queueId, _epoch, listener) => log.open(listener),
       get unwrittenBytes() {

@@ -57,7 +57,7 @@ class OneCopy {
 
   private host(): CopyHost {
     const onLeading = (_id: number, leader: LeaderLog): ReplicatedQueueLog =>
-      (this.log = new ReplicatedQueueLog(leader, this.bench.context.turn, new AddressCache()));
+      (this.log = new ReplicatedQueueLog(leader, this.bench.context.turn, new AddressCache(), () => true));
     return {
       nodeId: 'a',
       leaderOptions: { replicaLagMaxMs: 1000, pace: new SyncPace() },

@@ -13,11 +13,13 @@ import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
+import { OPERATION_PAIRS_MAX } from '../../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { returnRowOf } from '../../../proto/entry/return-row.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import { MemoryReplicaStore } from '../../../storage/replicas/memory-replica-store.ts';
 import { turns } from '../../storage/replicas/replica-support.ts';
-import { type ItemOptions, Listener, queued, turnQueue, until } from '../../storage/support.ts';
+import { type ItemOptions, Listener, queued, readWhole, turnQueue, until } from '../../storage/support.ts';
 
 const QUEUE = 7;
 const LARGE = 700_000;
@@ -35,6 +37,7 @@ class Bench implements LeaderOutput, Flushable {
   listener = new Listener();
   epoch = 0;
   isLeased = true;
+  mayRequeue = true;
 
   /** Does what the replication driver would do. */
   beginEpoch(): LeaderLog {
@@ -64,7 +67,7 @@ class Bench implements LeaderOutput, Flushable {
     const leader = this.beginEpoch();
     await until(() => leader.watermark >= leader.syncTarget, 'what was there is committed');
     this.listener = new Listener();
-    this.log = new ReplicatedQueueLog(leader, this.turn, new AddressCache()).open(this.listener);
+    this.log = new ReplicatedQueueLog(leader, this.turn, new AddressCache(), () => this.mayRequeue).open(this.listener);
     return this.log;
   }
 
@@ -325,4 +328,79 @@ test('a barrier ends the delay of a commit, unless no client waits for it', asyn
   bench.append('a');
   await bench.committed();
   assert.deepEqual(bench.listener.barriers, [1, 2]);
+});
+
+function giveBack(bench: Bench, item: QueuedMessage, dueAtMs: number): void {
+  item.deliveryCount += 2;
+  item.failedCount++;
+  item.dueAtMs = dueAtMs;
+  bench.log!.requeue(item);
+}
+
+async function rowsOf({ log, listener }: Bench): Promise<unknown[]> {
+  return (await readWhole(log!, listener)).map(returnRowOf);
+}
+
+test('the reads and claims of the next leader have the counts and due times', async () => {
+  const bench = new Bench();
+  await bench.lead();
+  const items = ['a', 'b', 'c'].map((text) => bench.append(text));
+  giveBack(bench, items[0]!, 5000.5);
+  await bench.committed();
+  giveBack(bench, items[1]!, 0); // in the turn of a hand-over
+  bench.log!.onEnding();
+  const log = await bench.lead();
+  const rows = [
+    [0, 2, 1, 5001],
+    [1, 2, 1, 0],
+    [2, 0, 0, 0],
+  ];
+  assert.deepEqual(await rowsOf(bench), rows);
+  assert.equal(log.recovered.lanes[0]!.delayedBelow, 1);
+  const claimed = await new Promise<readonly QueuedMessage[]>((done) => log.claim(PositionSet.of([0, 2]), done));
+  assert.deepEqual(claimed.map(returnRowOf), rows);
+  log.settle(claimed[0]!);
+  log.settle(claimed[1]!);
+  await bench.committed();
+  assert.deepEqual(bench.replica!.log.counts(99), []);
+});
+
+test('a read has the last requeue before that is committed', async () => {
+  const bench = new Bench();
+  await bench.lead();
+  const item = bench.append('a');
+  await bench.committed();
+  bench.isLeased = false;
+  giveBack(bench, item, 1000);
+  await turns(3);
+  giveBack(bench, item, 2000);
+  assert.deepEqual(await rowsOf(bench), [[0, 4, 2, 2000]]);
+  assert.deepEqual(bench.replica!.log.counts(99), []);
+});
+
+test('the requeues of a turn share operations of a limited size, and a settled message needs none', async () => {
+  const bench = new Bench();
+  const log = await bench.lead();
+  const items = Array.from({ length: OPERATION_PAIRS_MAX / 2 + 2 }, () => bench.append('a'));
+  await bench.committed();
+  const before = log.next;
+  for (const item of items) giveBack(bench, item, 0);
+  log.settle(items[0]!);
+  await bench.committed();
+  assert.equal(log.next - before, 3);
+  assert.equal(bench.replica!.log.counts(log.next).length, 4 * (items.length - 1));
+});
+
+test('a requeue is not in the log while a node could not read it', async () => {
+  const bench = new Bench();
+  bench.mayRequeue = false;
+  const log = await bench.lead();
+  const item = bench.append('a');
+  giveBack(bench, item, 1000);
+  await bench.committed();
+  assert.equal(log.next, 1);
+  bench.mayRequeue = true;
+  giveBack(bench, item, 1000);
+  await bench.committed();
+  assert.deepEqual(bench.replica!.log.counts(99), [0, 4, 2, 1000]);
 });

@@ -24,7 +24,7 @@ const COUNT = 200;
 const BODY_BYTES = 64 * 1024;
 const ENTRIES = Array.from({ length: COUNT }, (_, position) => {
   const entry = entryOf(position, true, 1, 0, BODY_BYTES);
-  return { position, isPersistent: true, entry, tail: NO_PARTS, deliveryCount: 0 };
+  return { position, isPersistent: true, entry, tail: NO_PARTS };
 });
 
 /** A sender, and a follower that lacks `ENTRIES`. The follower's disk writes only in `finish`. */

@@ -28,7 +28,7 @@ const history = [
 const operations = [
   Operation.publish(5, 40, true, 9, 1, Buffer.from('entry')),
   Operation.of(OperationKind.settle, 5, 41, true, [3, 5, 9, 9]),
-  Operation.of(OperationKind.requeue, 5, 42, false, [7, 2]),
+  Operation.of(OperationKind.requeue, 5, 42, false, [7, 2, 1, 9000]),
   Operation.absent(5, 43),
 ];
 
@@ -38,7 +38,7 @@ function batch(): Buffer {
   return writer.finish();
 }
 
-const body = { position: 5, isPersistent: true, deliveryCount: 1, entry: Buffer.from('entry') };
+const body = { position: 5, isPersistent: true, entry: Buffer.from('entry') };
 const publishers = [{ publisherId: 9, sequence: 1, position: 40 }];
 const frames: readonly ReplicationFrame[] = [
   {
@@ -49,7 +49,7 @@ const frames: readonly ReplicationFrame[] = [
   { kind: ReplicationKind.cut, ...head, cut: -1 },
   {
     ...{ kind: ReplicationKind.sync, ...head, isLast: true, cut: 30, position: 44, history },
-    ...{ live: [3, 9, 20, 20], publishers, counts: [5, 1] },
+    ...{ live: [3, 9, 20, 20], publishers, counts: [5, 1, 0, 9000] },
   },
   {
     ...{ kind: ReplicationKind.batch, ...head, watermark: 39, batchEpoch: 5, first: 40 },

@@ -79,9 +79,9 @@ for (const [name, open] of DISKS) {
     await disk.written();
     const [live, wanted] = [PositionSet.of([1, 2, 4, 4, 7, 8]), PositionSet.of([2, 2, 7, 8])];
     const history = [{ epoch: 1, first: 0 }];
-    disk.log.startSync({ position: 9, history, publishers: [], live, wanted, counts: [{ position: 4, count: 2 }] });
+    disk.log.startSync({ position: 9, history, publishers: [], live, wanted, counts: [4, 2, 1, 0, 7, 3, 0, 900] });
     const told = disk.listener.stored.length;
-    disk.log.insert({ position: 7, isPersistent: true, deliveryCount: 3, entry: entryOf(7, true, 1, 0, 5) });
+    disk.log.insert({ position: 7, isPersistent: true, entry: entryOf(7, true, 1, 0, 5) });
     disk.log.dropWanted(2, 2);
     await disk.written();
     assert.equal(disk.listener.stored.length, told);
@@ -91,12 +91,8 @@ for (const [name, open] of DISKS) {
     assert.equal(disk.listener.stored.at(-1), 9);
     assert.ok(disk.log.isLive(8), 'a hole');
     const { entries } = await disk.read(0, 99, 1000);
-    const found = entries.map(({ position, deliveryCount }) => [position, deliveryCount]);
-    assert.deepEqual(found, [
-      [1, 0],
-      [4, 2],
-      [7, 3],
-    ]);
+    const found = entries.map(({ position, returned }) => returned ?? [position]);
+    assert.deepEqual(found, [[1], [4, 2, 1, 0], [7, 3, 0, 900]]);
     disk.log.endSync(NOTHING);
     disk.log.settle(0, 9);
     assert.deepEqual([disk.log.live(99).toRanges(), disk.log.counts(99), disk.log.lanes()], [[], [], []]);
@@ -145,7 +141,7 @@ test('database: inserted messages are reported as written after their commit, an
   await disk.written();
   for (const position of positions) {
     const entry = entryOf(position, true, 1, 0, 50_000);
-    log.insert({ position, isPersistent: true, deliveryCount: 0, entry, tail: [] });
+    log.insert({ position, isPersistent: true, entry, tail: [] });
   }
   const bytes = await new Promise<number>((resolve) => log.whenWritten(() => resolve(kv.bytesOf(Prefix.records))));
   assert.ok(bytes > 50 * 50_000);

@@ -134,7 +134,7 @@ for (const [name, open] of DISKS) {
       disk = await disk.crash(isPowerLost);
       assert.deepEqual(disk.log.recovered.holes.toRanges(), [0, 0, 2, 2, 4, 4]);
       assert.equal(disk.log.recovered.operations[2]!.kind, OperationKind.absent);
-      disk.log.insert({ position: 2, isPersistent: false, deliveryCount: 0, entry: entryOf(2, false) });
+      disk.log.insert({ position: 2, isPersistent: false, entry: entryOf(2, false) });
       const answer = await disk.read(0, 9, 1_000_000);
       assert.deepEqual(
         answer.entries.map(({ position }) => position),
@@ -148,17 +148,17 @@ for (const [name, open] of DISKS) {
       await disk.written();
       disk.log.truncate(3);
       const [live, wanted] = [PositionSet.of([1, 2, 6, 9]), PositionSet.of([2, 2, 6, 9])];
-      const counts = [{ position: 1, count: 4 }];
+      const counts = [1, 4, 0, 0];
       const history = [{ epoch: 3, first: 0 }];
       disk.log.startSync({ position: 9, history, publishers: [], live, wanted, counts });
-      disk.log.insert({ position: 7, isPersistent: true, deliveryCount: 0, entry: entryOf(7, true, 3) });
+      disk.log.insert({ position: 7, isPersistent: true, entry: entryOf(7, true, 3) });
       const told = disk.listener.stored.length;
       await disk.written();
       assert.equal(disk.listener.stored.length, told);
       disk = await disk.crash(isPowerLost);
       assert.deepEqual(disk.log.recovered.sync?.wanted.toRanges(), [2, 2, 6, 6, 8, 9]);
       for (const at of [2, 6, 8]) {
-        disk.log.insert({ position: at, isPersistent: true, deliveryCount: 0, entry: entryOf(at, true, 3) });
+        disk.log.insert({ position: at, isPersistent: true, entry: entryOf(at, true, 3) });
       }
       disk.log.dropWanted(9, 9);
       disk.log.endSync(NOTHING);
@@ -168,7 +168,7 @@ for (const [name, open] of DISKS) {
       assert.equal(disk.log.recovered.sync, null);
       const answer = await disk.read(0, 99, 1_000_000);
       assert.deepEqual(
-        answer.entries.map(({ position, deliveryCount }) => [position, deliveryCount]),
+        answer.entries.map(({ position, returned }) => [position, returned?.[1] ?? 0]),
         [
           [1, 4],
           [2, 0],
@@ -225,7 +225,7 @@ test('after a power failure at any point of a sync, each message is either store
       disk.log.append(publish(140 + index));
       there.add(140 + index, 140 + index);
       for (let at = first; at <= last; at++) {
-        disk.log.insert({ position: at, isPersistent: true, deliveryCount: 0, entry: entryOf(at), tail: NO_PARTS });
+        disk.log.insert({ position: at, isPersistent: true, entry: entryOf(at), tail: NO_PARTS });
       }
       wanted.remove(first, last);
       there.add(first, last);
@@ -273,7 +273,7 @@ test('a removed replica leaves no keys of its queue', async () => {
   for (let at = 0; at < 700; at++) disk.log.append(publish(at, at % 3 !== 0, 1, at % 2));
   disk.log.append(settleOf(700, [0, 1]));
   disk.log.commit(690, [{ publisherId: 5, sequence: 5, position: 4 }]);
-  disk.log.countDeliveries(5, 2);
+  disk.log.requeue([5, 2, 0, 0]);
   await disk.written();
   disk.log.remove();
   const prefixes = Object.values(Prefix).filter((prefix) => prefix !== Prefix.info);

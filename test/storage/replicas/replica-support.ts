@@ -167,6 +167,7 @@ export class LevelReplicaDisk implements ReplicaDisk {
     });
     const events = new Events();
     const store = await LevelMessageStore.open(kv, turnQueue(), events, new Space(), DATABASE_OPTIONS);
+    store.dataVersion = FEATURE_LEVEL;
     const replicas = await LevelReplicaStore.open(kv, store, soon);
     const listener = new Listener();
     await use(store.open(QUEUE, 1, listener), listener);
@@ -268,7 +269,7 @@ export interface Seen {
   readonly holes: readonly number[];
   readonly sync: string;
   readonly live: readonly number[];
-  readonly counts: readonly string[];
+  readonly counts: readonly number[];
 }
 
 /** Returns what a start has found, as one comparable value. */
@@ -285,15 +286,12 @@ export function seen(log: ReplicaLog): Seen {
     holes: holes.toRanges(),
     sync: sync === null ? '' : `${sync.position}: ${sync.wanted.toRanges()}`,
     live: log.live(1_000_000).toRanges(),
-    counts: log
-      .counts(1_000_000)
-      .map(({ position, count }) => `${position} ${count}`)
-      .sort(),
+    counts: log.counts(1_000_000),
   };
 }
 
 export function texts(entries: readonly StoredEntry[]): string[] {
-  return entries.map((e) => `${e.position} ${e.isPersistent} ${e.deliveryCount} ${e.entry.toString('hex')}`);
+  return entries.map((e) => `${e.position} ${e.isPersistent} ${e.returned} ${e.entry.toString('hex')}`);
 }
 
 export const NOTHING = new PositionSet();

@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { Operation, OperationKind } from '../../../proto/entry/operation.ts';
 import { HEAD_ROWS_VERSION } from '../../../storage/replicas/head-rows.ts';
-import type { DeliveryCount, ReplicaLog } from '../../../storage/replicas/replica-store.ts';
+import type { ReplicaLog } from '../../../storage/replicas/replica-store.ts';
 import { SimReplicaLog, type SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 import {
   entryOf,
@@ -70,10 +70,6 @@ export const replicaCall = fc.oneof(
 );
 type Call = typeof replicaCall extends fc.Arbitrary<infer T> ? T : never;
 
-function sorted(counts: readonly DeliveryCount[]): readonly DeliveryCount[] {
-  return [...counts].sort((a, b) => a.position - b.position);
-}
-
 export class ReplicaWorld {
   disk!: LevelReplicaDisk | MemoryReplicaDisk;
   model!: SimReplicaLog;
@@ -127,7 +123,7 @@ export class ReplicaWorld {
         return;
       case 'requeue':
         await surveyed(this.disk.log); // this position may have no message, which only the survey can tell
-        if (step.at <= now.watermark) this.both(false, (log) => log.countDeliveries(step.at, step.at + 1));
+        if (step.at <= now.watermark) this.both(false, (log) => log.requeue([step.at, step.at + 1, 1, 2 ** 40]));
         return;
       case 'truncate': {
         const last = now.last - step.back;
@@ -195,7 +191,7 @@ export class ReplicaWorld {
     }
     const history = [{ epoch: this.epoch, first: 0 }];
     const publishers = [{ publisherId: 9, sequence: 4, position: 2 }];
-    const counts = live.isEmpty ? [] : [{ position: live.first(0), count: 3 }];
+    const counts = live.isEmpty ? [] : [live.first(0), 3, 2, 0];
     const start = { position, history, publishers, live, wanted, counts };
     this.both(true, (log) => {
       log.truncate(last);
@@ -218,7 +214,7 @@ export class ReplicaWorld {
       }
       const isPersistent = isSyncing && position % 4 !== 0;
       const entry = entryOf(position, isPersistent, this.epoch, position % 2, position % 3 === 0 ? 30_000 : 20);
-      this.both(isPersistent, (log) => log.insert({ position, isPersistent, deliveryCount: position % 3, entry }));
+      this.both(isPersistent, (log) => log.insert({ position, isPersistent, entry }));
     }
   }
 
@@ -229,7 +225,7 @@ export class ReplicaWorld {
     if (!this.disk.log.hasOwnParts) assert.deepEqual(counts(laneNumbers(this.disk.log)), counts(expected));
     assert.deepEqual(await this.disk.lanes(), expected);
     assert.deepEqual(this.disk.log.live(100_000).toRanges(), this.model.live(100_000).toRanges());
-    assert.deepEqual(sorted(this.disk.log.counts(30)), sorted(this.model.counts(30)));
+    assert.deepEqual(this.disk.log.counts(30), this.model.counts(30));
     for (const lane of [0, 1, 2]) {
       assert.deepEqual(this.disk.log.live(30, lane).toRanges(), this.model.live(30, lane).toRanges());
     }

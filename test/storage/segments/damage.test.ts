@@ -156,7 +156,7 @@ test('a replica drops only its damaged records, and is whole when it has fetched
   const { holes, sync } = new Bench({ after: files }).log.recovered;
   assert.deepEqual([holes.toRanges(), sync !== null], [[4, 4, 10, 19], true]);
   for (const position of [4, ...range(10, 19)]) {
-    log.insert({ position, entry: entryAt(position), isPersistent: true, deliveryCount: 0 });
+    log.insert({ position, entry: entryAt(position), isPersistent: true });
   }
   assert.deepEqual([await findings[0]!.isPresent(), await scrubbed(bench.drain())], [false, []]);
   assert.equal(new Bench({ after: bench.tick().files }).readAll().size, 30);

@@ -251,7 +251,7 @@ class World {
         const entry = random.oneIn(6) ? Buffer.alloc(0) : entryAt(position, { beginsSegment: random.oneIn(8) });
         model.entries.set(position, entry);
         model.holes.remove(position, position);
-        bench.log.insert({ position, entry, isPersistent: true, deliveryCount: 0 });
+        bench.log.insert({ position, entry, isPersistent: true });
       }
       model.wanted?.remove(position, position);
       this.note();

@@ -249,7 +249,7 @@ test('a follower learns that inserted entries are written only after their sync'
   const bench = new Bench().drain();
   const wanted = PositionSet.of([0, 1]);
   bench.log.startSync({ position: 1, history: [], publishers: [], live: wanted, wanted, counts: [] });
-  bench.log.insert({ position: 0, entry: entryAt(0), isPersistent: true, deliveryCount: 0 });
+  bench.log.insert({ position: 0, entry: entryAt(0), isPersistent: true });
   const unwritten: number[] = [bench.store.unwrittenBytes];
   bench.log.whenWritten(() => unwritten.push(bench.store.unwrittenBytes));
   bench.drain();

@@ -6,14 +6,15 @@
  * listener. After a crash in between, the commit may be written or not. Each change is applied to the state that the
  * queue sees, and later to the synced state. The log does exactly what `replica-store.ts` says and nothing more.
  */
+
 import { invariant } from '../../../proto/base/invariant.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { RecordReader } from '../../../proto/entry/entry-codec.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { type EpochStart, Operation, OperationKind, type PublisherRow } from '../../../proto/entry/operation.ts';
+import { RETURN_ROW_LENGTH, type ReturnRow, returnRowAt } from '../../../proto/entry/return-row.ts';
 import { LaneSums, laneOf } from '../../../storage/replicas/lane-sums.ts';
 import type {
-  DeliveryCount,
   RecoveredReplica,
   ReplicaLane,
   ReplicaLog,
@@ -37,7 +38,7 @@ export class SimReplicaState {
   messages = new Map<number, Message>();
   /** Live messages that may be missing in `messages`: transient ones, and those that a diff sync did not get. */
   lossy = new Set<number>();
-  counts = new Map<number, number>();
+  counts = new Map<number, ReturnRow>();
   /** Operations above the watermark, including publishes. */
   operations: Operation[] = [];
   publishers = new Map<number, PublisherRow>();
@@ -121,7 +122,7 @@ export class SimReplicaState {
       if (position <= until && !this.messages.has(position)) this.lossy.delete(position);
     }
     for (const position of [...this.counts.keys()]) if (position <= until) this.counts.delete(position);
-    for (const { position, count } of counts) this.counts.set(position, count);
+    for (let at = 0; at < counts.length; at += RETURN_ROW_LENGTH) this.counts.set(counts[at]!, returnRowAt(counts, at));
     this.history = [...history];
     this.publishers = new Map(publishers.map((row) => [row.publisherId, row]));
     this.operations = this.operations.filter((operation) => operation.position > until);
@@ -131,12 +132,10 @@ export class SimReplicaState {
     this.wanted = wanted.copy();
   }
 
-  insert(position: number, message: Message, deliveryCount: number): void {
+  insert(position: number, message: Message): void {
     this.messages.set(position, message);
     if (message.isPersistent) this.lossy.delete(position);
     else this.lossy.add(position);
-    const count = Math.max(deliveryCount, this.counts.get(position) ?? 0);
-    if (count > 0) this.counts.set(position, count);
     this.wanted?.remove(position, position);
   }
 
@@ -285,8 +284,8 @@ export class SimReplicaLog implements ReplicaLog {
     this.change((state) => state.settle(first, last), false);
   }
 
-  countDeliveries(position: number, count: number): void {
-    if (this.isLive(position)) this.change(({ counts }) => counts.set(position, count), false);
+  requeue(row: ReturnRow): void {
+    if (this.isLive(row[0])) this.change(({ counts }) => counts.set(row[0], row), false);
   }
 
   trimHistory(first: number): void {
@@ -306,9 +305,9 @@ export class SimReplicaLog implements ReplicaLog {
     this.change((state) => state.startSync(kept), true);
   }
 
-  insert({ position, isPersistent, entry, deliveryCount }: StoredEntry): void {
+  insert({ position, isPersistent, entry }: StoredEntry): void {
     const message = { isPersistent, entry: Buffer.from(entry) };
-    this.change((state) => state.insert(position, message, deliveryCount), isPersistent);
+    this.change((state) => state.insert(position, message), isPersistent);
   }
 
   whenWritten(done: () => void): void {
@@ -357,10 +356,9 @@ export class SimReplicaLog implements ReplicaLog {
     return set;
   }
 
-  counts(until: number): readonly DeliveryCount[] {
-    const counts: DeliveryCount[] = [];
-    for (const [position, count] of this.state.counts) if (position <= until) counts.push({ position, count });
-    return counts;
+  counts(until: number): readonly number[] {
+    const rows = [...this.state.counts.values()].filter(([position]) => position <= until);
+    return rows.sort((a, b) => a[0] - b[0]).flat();
   }
 
   /**
@@ -383,7 +381,7 @@ export class SimReplicaLog implements ReplicaLog {
         isPersistent,
         entry,
         tail: NO_PARTS,
-        deliveryCount: this.state.counts.get(position) ?? 0,
+        returned: this.state.counts.get(position) ?? null,
       });
     }
     const until = entries.length < positions.length ? entries[entries.length - 1]!.position : last;

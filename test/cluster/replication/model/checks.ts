@@ -143,8 +143,8 @@ function describe(node: ModelNode): string {
   const { history } = node.replica!;
   const live = [...messages].sort((a, b) => a[0] - b[0]);
   const texts = live.map(([position, { entry }]) => {
-    const times = counts.get(position) ?? 0;
-    return `${history.epochAt(position)}:${position}=${entry.toString('hex')}${times > 0 ? `*${times}` : ''}`;
+    const times = counts.get(position) ?? '';
+    return `${history.epochAt(position)}:${position}=${entry.toString('hex')}${times !== '' ? `*${times}` : ''}`;
   });
   return `${texts.join(' ')} | ${watermark} of ${last}${wanted === null ? '' : ' syncing'}`;
 }

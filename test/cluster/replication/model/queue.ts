@@ -138,8 +138,8 @@ export class ModelQueue {
   private requeue(epoch: number, position: number): void {
     const message = this.log.now.messages.get(position);
     if (!this.isOurs(epoch, position) || message === undefined || this.settling.has(position)) return;
-    const count = this.log.counts(position).find((row) => row.position === position)?.count ?? 0;
-    this.leader.requeue(message.isPersistent, [position, count + 1]);
+    const count = this.log.now.counts.get(position)?.[1] ?? 0;
+    this.leader.requeue(message.isPersistent, [position, count + 1, count, position]);
     this.held.delete(position);
   }
 

@@ -1,0 +1,28 @@
+/**
+ * What a log records about a message that has returned to its position: a row of four numbers. Operations, frames and
+ * tables keep their rows one after the other in one list. Needs the feature `work_queues`. Pure.
+ */
+import type { QueuedMessage } from './queued-message.ts';
+
+export type ReturnRow = readonly [position: number, deliveryCount: number, failedCount: number, dueAtMs: number];
+export const RETURN_ROW_LENGTH = 4;
+
+/** The highest number in an operation. A client may ask for any time. */
+const DUE_AT_MS_MAX = 2 ** 48 - 1;
+
+export function returnRowOf({ position, deliveryCount, failedCount, dueAtMs }: QueuedMessage): ReturnRow {
+  return [position, deliveryCount, failedCount, Math.max(0, Math.min(Math.ceil(dueAtMs), DUE_AT_MS_MAX))];
+}
+
+/** Returns the row that begins at index `at` of a list. */
+export function returnRowAt(rows: readonly number[], at: number): ReturnRow {
+  return [rows[at]!, rows[at + 1]!, rows[at + 2]!, rows[at + 3]!];
+}
+
+/** Updates a message that was read. Its entry is newer than the row if it was written after a later return. */
+export function applyReturnRow(item: QueuedMessage, row: ReturnRow | null): void {
+  if (row === null || row[1] < item.deliveryCount) return;
+  item.deliveryCount = row[1];
+  item.failedCount = row[2];
+  item.dueAtMs = row[3];
+}

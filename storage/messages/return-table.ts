@@ -1,0 +1,99 @@
+/**
+ * The rows of the live messages of one queue that have returned to their positions (see return-row). They are grouped
+ * in pages of 64 positions, so that a row needs no object in memory and no key on disk. Pure.
+ */
+import { RETURN_ROW_LENGTH, type ReturnRow, returnRowAt } from '../../proto/entry/return-row.ts';
+
+export const RETURN_PAGE_POSITIONS = 64;
+/**
+ * Maximum number of rows. It is well above the number of messages that a queue may set aside. The returns of further
+ * messages are counted only in the memory of the queue.
+ */
+export const RETURN_ROWS_MAX = 250_000;
+
+export class ReturnTable {
+  size = 0;
+  /** By page: its rows in order of position. No page is empty. */
+  protected readonly pages = new Map<number, number[]>();
+
+  /** Called for each page that was changed. For subclasses. */
+  protected changed(_page: number): void {}
+
+  get(position: number): ReturnRow | null {
+    const rows = this.size === 0 ? undefined : this.pages.get(pageOf(position));
+    if (rows === undefined) return null;
+    const at = indexOf(rows, position);
+    return rows[at] === position ? returnRowAt(rows, at) : null;
+  }
+
+  put(row: ReturnRow): void {
+    const page = pageOf(row[0]);
+    const rows = this.pages.get(page) ?? [];
+    const at = indexOf(rows, row[0]);
+    const isNew = rows[at] !== row[0];
+    if (isNew && this.size >= RETURN_ROWS_MAX) return;
+    if (isNew) this.size++;
+    if (rows.length === 0) this.pages.set(page, rows);
+    rows.splice(at, isNew ? 0 : RETURN_ROW_LENGTH, ...row);
+    this.changed(page);
+  }
+
+  /** @param rows one row after the other */
+  putAll(rows: readonly number[]): void {
+    for (let at = 0; at < rows.length; at += RETURN_ROW_LENGTH) this.put(returnRowAt(rows, at));
+  }
+
+  /** Drops the rows from `first` to `last`, except those that `isKept` accepts. Returns whether it has dropped any. */
+  drop(first: number, last: number, isKept?: (position: number) => boolean): boolean {
+    const { size, pages } = this;
+    if (size === 0) return false;
+    const from = pageOf(first);
+    const until = pageOf(last);
+    if (until - from < pages.size) for (let page = from; page <= until; page++) this.dropIn(page, first, last, isKept);
+    else for (const page of pages.keys()) if (page >= from && page <= until) this.dropIn(page, first, last, isKept);
+    return this.size < size;
+  }
+
+  private dropIn(page: number, first: number, last: number, isKept?: (position: number) => boolean): void {
+    const rows = this.pages.get(page);
+    if (rows === undefined) return;
+    for (let at = indexOf(rows, last + 1) - RETURN_ROW_LENGTH; at >= 0 && rows[at]! >= first; at -= RETURN_ROW_LENGTH) {
+      if (isKept?.(rows[at]!) === true) continue;
+      rows.splice(at, RETURN_ROW_LENGTH);
+      this.size--;
+      this.changed(page);
+    }
+    if (rows.length === 0) this.pages.delete(page);
+  }
+
+  /** Returns the rows up to a position, one after the other and in order. */
+  upTo(last: number): number[] {
+    const all: number[] = [];
+    for (const page of Float64Array.from(this.pages.keys()).sort()) {
+      const rows = this.pages.get(page)!;
+      const end = indexOf(rows, last + 1);
+      for (let at = 0; at < end; at++) all.push(rows[at]!);
+    }
+    return all;
+  }
+}
+
+/** Returns the field `delayedBelow` of a RecoveredLane, if any of these rows has a due time. */
+export function delayedPart(rows: readonly number[]): { readonly delayedBelow?: number } {
+  for (let at = rows.length - RETURN_ROW_LENGTH; at >= 0; at -= RETURN_ROW_LENGTH) {
+    const [position, , , dueAtMs] = returnRowAt(rows, at);
+    if (dueAtMs !== 0) return { delayedBelow: position + 1 };
+  }
+  return {};
+}
+
+function pageOf(position: number): number {
+  return Math.floor(position / RETURN_PAGE_POSITIONS);
+}
+
+/** Returns the index of the first row at or after `position`. */
+function indexOf(rows: readonly number[], position: number): number {
+  let at = 0;
+  while (at < rows.length && rows[at]! < position) at += RETURN_ROW_LENGTH;
+  return at;
+}
