@@ -7,7 +7,7 @@
  */
 
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../cluster/metadata/features.ts';
+import { type FeatureName, hasFeature } from '../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
@@ -129,7 +129,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private lastHolder = 0;
   private lastConnection = 0;
   private lastPublisher = 0;
-  private readonly hasWorkQueues = (): boolean => hasFeature(this.parts.metadata.view, 'work_queues');
+  private readonly hasFeature = (name: FeatureName): boolean => hasFeature(this.parts.metadata.view, name);
 
   constructor(parts: BrokerParts) {
     const { clock, turn, metadata, nodeId, incarnation, random } = parts;
@@ -159,7 +159,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const queueContext: QueueContext = {
       cluster: {
         nodeTimeoutMs: parts.nodeTimeoutMs,
-        hasFeature: (name) => hasFeature(metadata.view, name),
+        hasFeature: this.hasFeature,
         isLeaseCurrent: parts.isLeaseCurrent,
         nodeIds: () => Array.from(metadata.view.rows('nodes'), (node) => node.nodeId),
       },
@@ -250,7 +250,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       onReply: (message) => this.session.replies.deliver(message),
       nameOf: (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId,
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
-      hasFeature: (name) => hasFeature(metadata.view, name),
+      hasFeature: this.hasFeature,
     });
   }
 
@@ -283,7 +283,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
       return queue;
     }
-    return new QueueClient(definition, policy, remote.leader, context.owner, this.hasWorkQueues);
+    return new QueueClient(definition, policy, remote.leader, context.owner, this.hasFeature);
   }
 
   private successorOf(
@@ -297,7 +297,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (definition.replication === null || remote === null) return null;
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
     this.led?.retire(local);
-    const client = new QueueClient(definition, policy, remote.leader, owner, this.hasWorkQueues);
+    const client = new QueueClient(definition, policy, remote.leader, owner, this.hasFeature);
     if (!(queue instanceof StreamClient)) return client;
     queue.upstream = client;
     return queue;

@@ -15,6 +15,8 @@ import {
   HELD_MAX,
   type HeldMessage,
   type Modification,
+  ModificationFlag,
+  DELIVERY_TIME_MS_MAX,
   type QueueQuestion,
   RequestType,
   type SubscribeFields,
@@ -385,10 +387,16 @@ function longText(out: ByteWriter, value: string): void {
   out.bytes.writeUInt32BE(bytes, at);
 }
 
-function writeModification(out: ByteWriter, { isFailed, annotations }: Modification): void {
-  out.u8(isFailed ? 1 : 0);
+function writeModification(out: ByteWriter, change: Modification): void {
+  const { isFailed, annotations, deliveryTimeMs = 0, deliveryCount } = change;
+  let flags = isFailed ? ModificationFlag.failed : 0;
+  if (deliveryTimeMs !== 0) flags |= ModificationFlag.deliveryTime;
+  if (deliveryCount !== undefined) flags |= ModificationFlag.deliveryCount;
+  out.u8(flags);
   out.u32(annotations?.length ?? 0);
   if (annotations !== null) out.raw(annotations, 0, annotations.length);
+  if (deliveryTimeMs !== 0) out.u64(Math.max(1, Math.min(Math.ceil(deliveryTimeMs), DELIVERY_TIME_MS_MAX)));
+  if (deliveryCount !== undefined) out.u32(deliveryCount);
 }
 
 function writeHeld(out: ByteWriter, held: readonly HeldMessage[]): void {

@@ -8,7 +8,8 @@
  *              consecutive deliveries to one holder
  *   part       a part of the last entry's body, if that is stored outside (see `hasParts`). Parts follow directly,
  *              in frames of their own, until the body is complete
- *   modify     the fields of a settle, followed by a Modification
+ *   modify     the fields of a settle, and a Modification: [flags u8][bytes u32] annotations, then those of
+ *              [deliveryTimeMs u64][deliveryCount u32] that its flags name. These two need `work_queues`
  *   mark       a number among the deliveries to a holder, which the other node returns. Needs `delivery_windows`
  *   copy       a publish of the link's last published message to another queue, without the content
  *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
@@ -105,7 +106,13 @@ export interface Modification {
   readonly annotations: Buffer | null;
   /** The annotation `x-opt-delivery-time`, in Unix milliseconds; 0 or absent for none. */
   readonly deliveryTimeMs?: number;
+  /** Only in a repeated settle: the count of the delivery that it answers (rule 33). */
+  readonly deliveryCount?: number;
 }
+
+export const ModificationFlag = { failed: 1, deliveryTime: 2, deliveryCount: 4 } as const;
+/** Later delivery times are sent as this one. */
+export const DELIVERY_TIME_MS_MAX = 2 ** 48 - 1;
 
 /** The fields of a subscription. The broker defines their meaning. */
 export interface SubscribeFields {

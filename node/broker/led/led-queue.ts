@@ -54,6 +54,8 @@ export class LedQueue implements DeadlineItem {
   private readonly awaited: Set<string>;
   /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
+  /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
+  private readonly returned = new Map<HolderId, PositionSet>();
   private claimCount = 0;
   private deferred: (() => void)[] = [];
   private isEnded = false;
@@ -111,10 +113,19 @@ export class LedQueue implements DeadlineItem {
     if (this.state !== 'gathering') return false;
     this.claimCount -= this.claims.get(holder)?.length ?? 0;
     this.claims.delete(holder);
+    this.returned.delete(holder);
     const claimed = held.slice(0, CLAIMS_MAX - this.claimCount);
     this.claimCount += claimed.length;
     this.claims.set(holder, claimed);
     return true;
+  }
+
+  /** Records that a holder claims `count` messages only to requeue them. Any other claim takes precedence. */
+  onReturned(holder: HolderId, position: number, count: number): void {
+    if (this.state !== 'gathering') return;
+    const returned = this.returned.get(holder) ?? new PositionSet();
+    returned.add(position, position + count - 1);
+    this.returned.set(holder, returned);
   }
 
   /** Chooses between two epochs that used one position. Returns false if the log has the message of `other`. */
@@ -155,10 +166,12 @@ export class LedQueue implements DeadlineItem {
       for (const { epoch, position } of held) {
         if (epoch !== claim.epoch) claim = { epoch, holder };
         const other = claims.get(position);
+        if (other?.epoch === epoch && this.returned.get(holder)?.has(position) === true) continue;
         if (other === undefined || this.isNewer(epoch, other.epoch, position)) claims.set(position, claim);
       }
     }
     this.claims.clear();
+    this.returned.clear();
     const positions = new PositionSet();
     for (const position of [...claims.keys()].sort((a, b) => a - b)) positions.add(position, position);
     const takeSlot = (item: QueuedMessage): void => {

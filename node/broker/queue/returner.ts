@@ -38,6 +38,10 @@ export class Returner {
     const { settings, returns, countsReturns } = contents;
     const { cluster } = this.context;
     item.isRedelivered = true;
+    if (change?.deliveryCount !== undefined && change.deliveryCount < item.deliveryCount) {
+      contents.lanes.requeue(item); // a repetition of a return that was counted; its due time stays (rule 33)
+      return;
+    }
     if (++item.deliveryCount >= WATCHED_COUNT) {
       this.loopDetector ??= new LoopDetector(item.deliveryCount);
       this.loopDetector.onRequeue(item.deliveryCount, by, contents.timeMs);

@@ -12,6 +12,7 @@
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
@@ -52,7 +53,7 @@ export class QueueClient implements LiveQueue {
   led: LiveQueue | null = null;
   private readonly leaderOf: LeaderOf;
   private readonly owner: QueueOwner;
-  private readonly hasWorkQueues: () => boolean;
+  readonly hasFeature: (name: FeatureName) => boolean;
   leader: RemoteLeader;
   /** Whether the leader has confirmed on the current link that it serves this queue. */
   private isLeading = false;
@@ -72,12 +73,12 @@ export class QueueClient implements LiveQueue {
     policy: EffectivePolicy,
     leaderOf: LeaderOf,
     owner: QueueOwner,
-    hasWorkQueues = () => true,
+    hasFeature: (name: FeatureName) => boolean = () => true,
   ) {
     this.id = definition.id;
     this.definition = definition;
-    this.hasWorkQueues = hasWorkQueues;
-    this.settings = effectiveSettings(definition, policy, hasWorkQueues());
+    this.hasFeature = hasFeature;
+    this.settings = effectiveSettings(definition, policy, hasFeature('work_queues'));
     this.leaderOf = leaderOf;
     this.owner = owner;
     this.leader = leaderOf(definition.leader);
@@ -133,7 +134,7 @@ export class QueueClient implements LiveQueue {
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
     const isMoved = definition.epoch !== this.definition.epoch || definition.leader !== this.definition.leader;
     this.definition = definition;
-    this.settings = effectiveSettings(definition, policy, this.hasWorkQueues());
+    this.settings = effectiveSettings(definition, policy, this.hasFeature('work_queues'));
     this.led?.onDefinition(definition, policy);
     if (isMoved && definition.replication !== null) this.move();
   }
@@ -271,7 +272,7 @@ export class QueueClient implements LiveQueue {
     if (!this.canAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token)) || session === null) return;
     const known = this.holders.open(holder);
     const asker = this.asker(sink, token, (reply) => {
-      if (reply.type === 'got' && !isAutoAck) known.held.set(reply.position, reply.epoch);
+      if (reply.type === 'got' && !isAutoAck) known.hold(reply.epoch, reply.position, reply.deliveryCount);
       else if (known.held.size === 0 && known.request === null) this.holders.drop(holder);
     });
     session.requests.get(this.leader.ask(this, asker), this.id, holder, isAutoAck);

@@ -79,7 +79,7 @@ export class RemoteHolders {
     if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
       return;
     const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
-    if (!request.isAutoAck) holder.held.set(position, epoch);
+    if (!request.isAutoAck) holder.hold(epoch, position, deliveryCount);
     sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 
@@ -94,15 +94,24 @@ export class RemoteHolders {
   /** Called when the leader has requeued all messages of this holder. */
   onAckTimeout(id: HolderId, timeoutMs: number): void {
     const holder = this.holders.get(id);
-    holder?.held.clear();
+    holder?.clear();
     holder?.sink?.onAckTimeout(id, timeoutMs);
   }
 
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
     const known = this.holders.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
-    known.held.delete(position);
-    this.settles.add(holder, epoch, position, outcome, this.queue.session?.requests ?? null, change);
+    const deliveryCount = known.take(position);
+    const requests = this.queue.session?.requests ?? null;
+    this.settles.add(holder, epoch, position, outcome, requests, change && this.readable(change), deliveryCount);
+  }
+
+  /** Returns the part of a change that every leader can read, and can apply again after a repetition. */
+  private readable(change: Modification): Modification | undefined {
+    const { queue } = this;
+    if (queue.hasFeature('work_queues')) return change;
+    if (queue.definition.type !== 'quorum' || !queue.hasFeature('amqp_1_0')) return undefined;
+    return { isFailed: change.isFailed, annotations: change.annotations };
   }
 
   onSettled(through: number): void {
@@ -142,13 +151,13 @@ export class RemoteHolders {
 
   /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
   repeat(requests: QueueRequests): void {
-    this.settles.forgetReturned();
+    this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
     for (const [id, holder] of this.holders) {
       holder.sink?.onResubscribing?.(id);
       if (holder.request === null) requests.attach(this.queue.id, id, holder.list(this.settles.of(id)));
       else this.sendSubscribe(id, holder, this.resubscriber(id));
     }
-    this.settles.repeat(requests, (id) => this.holders.has(id));
+    this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));
   }
 
   private resubscriber(id: HolderId): RemoteAsker {

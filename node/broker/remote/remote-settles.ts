@@ -18,6 +18,8 @@ class SettleRun {
   readonly outcome: SettleOutcome;
   /** A run with a change has one settle. */
   readonly change: Modification | undefined;
+  /** The count of the delivery that a change answers. */
+  readonly deliveryCount: number;
   count = 1;
 
   constructor(
@@ -26,7 +28,8 @@ class SettleRun {
     epoch: number,
     position: number,
     outcome: SettleOutcome,
-    change?: Modification,
+    change: Modification | undefined,
+    deliveryCount: number,
   ) {
     this.number = number;
     this.holder = holder;
@@ -34,6 +37,7 @@ class SettleRun {
     this.position = position;
     this.outcome = outcome;
     this.change = change;
+    this.deliveryCount = deliveryCount;
   }
 
   /** Adds the next settle if it continues this run. */
@@ -73,11 +77,12 @@ export class RemoteSettles {
     outcome: SettleOutcome,
     writer: QueueRequests | null,
     change?: Modification,
+    deliveryCount = 0,
   ): void {
     const number = ++this.lastNumber;
     const kept = change === undefined ? change : this.withinLimit(change);
     if (kept !== undefined || this.runs.peekLast()?.extend(number, holder, epoch, position, outcome) !== true) {
-      this.runs.push(new SettleRun(number, holder, epoch, position, outcome, kept));
+      this.runs.push(new SettleRun(number, holder, epoch, position, outcome, kept, deliveryCount));
     }
     this.count++;
     writer?.settle(this.queueId, number, holder, epoch, position, outcome, 1, kept);
@@ -117,24 +122,47 @@ export class RemoteSettles {
 
   /**
    * Drops the settles that return a message. Call it before `repeat`. The leader requeues unclaimed messages
-   * anyway, and may already have delivered them again. Settles with a change stay: their messages get new positions,
-   * so a repetition cannot affect a later delivery.
+   * anyway, and may already have delivered them again. A requeue with a change stays, unless its holder has received the
+   * message again, which shows that the leader has applied it.
+   * @param heldEpoch returns the epoch of a holder's unsettled delivery, if there is one at this position
    */
-  forgetReturned(): void {
+  forgetReturned(heldEpoch: (holder: HolderId, position: number) => number | undefined): void {
+    const applied = this.applied(heldEpoch);
     for (let left = this.runs.length; left > 0; left--) {
       const run = this.runs.shift()!;
       const isReturn = run.outcome === SettleOutcome.requeue || run.outcome === SettleOutcome.unsent;
-      if (isReturn && run.change === undefined) this.count -= run.count;
-      else this.runs.push(run);
+      if (isReturn && (run.change === undefined || applied.has(run))) {
+        this.count -= run.count;
+        this.annotationsBytes -= run.change?.annotations?.length ?? 0;
+      } else this.runs.push(run);
     }
+  }
+
+  /** Returns the runs with a change whose messages were delivered again: they are held, or were settled later. */
+  private applied(heldEpoch: (holder: HolderId, position: number) => number | undefined): Set<SettleRun> {
+    const applied = new Set<SettleRun>();
+    const changes = new Map<number, SettleRun>();
+    for (let i = 0; i < this.runs.length; i++) {
+      const run = this.runs.at(i);
+      for (let j = 0; j < run.count && changes.size > 0; j++) {
+        const earlier = changes.get(run.position + j);
+        if (earlier?.epoch === run.epoch) applied.add(earlier);
+      }
+      if (run.change === undefined) continue;
+      changes.set(run.position, run);
+      if (heldEpoch(run.holder, run.position) === run.epoch) applied.add(run);
+    }
+    return applied;
   }
 
   /**
    * Sends all settles again, in order. A new leader accepts a settle only from the message's holder. A released holder
    * is therefore attached before the settles, and released again after them.
    * @param isHolder returns whether a holder is attached already
+   * @param namesCounts false if the leader may be unable to read a delivery count. It then copies a changed message to a
+   * new position, so a repetition finds no later delivery
    */
-  repeat(writer: QueueRequests, isHolder: (holder: HolderId) => boolean): void {
+  repeat(writer: QueueRequests, isHolder: (holder: HolderId) => boolean, namesCounts: boolean): void {
     const released = new Set<HolderId>();
     for (let i = 0; i < this.runs.length; i++) {
       const { holder } = this.runs.at(i);
@@ -142,8 +170,9 @@ export class RemoteSettles {
     }
     for (const holder of released) writer.attach(this.queueId, holder, this.of(holder));
     for (let i = 0; i < this.runs.length; i++) {
-      const { number, holder, epoch, position, outcome, count, change } = this.runs.at(i);
-      writer.settle(this.queueId, number, holder, epoch, position, outcome, count, change);
+      const { number, holder, epoch, position, outcome, count, change, deliveryCount } = this.runs.at(i);
+      const repeated = change !== undefined && namesCounts ? { ...change, deliveryCount } : change;
+      writer.settle(this.queueId, number, holder, epoch, position, outcome, count, repeated);
     }
     for (const holder of released) writer.release(this.queueId, holder);
   }

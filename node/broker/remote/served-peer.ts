@@ -31,6 +31,7 @@ import {
   type Queue,
   type QueueReply,
   type QueueReplySink,
+  SettleOutcome,
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
 import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
@@ -339,6 +340,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   ): void {
     const led = this.ledOf(queueId);
     if (led !== null && !led.isOpen) {
+      const holder = this.holders.get(holderId);
+      if (holder !== undefined && outcome === SettleOutcome.requeue) led.onReturned(holder.localId, position, count);
       this.whenOpen(led, () => this.onSettle(queueId, number, holderId, epoch, position, outcome, count, change));
       return;
     }
@@ -346,7 +349,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
     if (led === null && this.find(queueId) !== 'moved')
       this.session?.laneOf(queueId).answers.settled(queueId, number + count - 1);
-    else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1, change !== undefined);
+    else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1, Boolean(change?.annotations));
   }
 
   private settleAnswers(queue: Queue): SettleAnswers {

@@ -33,7 +33,7 @@ test('a closed channel is attached at the next leader only to resend its settles
     settle: (_queueId: number, number: number, holder: number) => said.push(['settle', number, holder]),
     release: (...what: unknown[]) => said.push(['release', ...what]),
   } as unknown as QueueRequests;
-  settles.repeat(requests, (holder) => holder === 4);
+  settles.repeat(requests, (holder) => holder === 4, true);
   assert.deepEqual(said, [
     ['attach', 1, 3, [{ epoch: 1, position: 10 }]],
     ['settle', 1, 3],
@@ -48,7 +48,7 @@ test('requeues are not resent, because the messages may have been delivered agai
   settles.add(3, 1, 11, SettleOutcome.requeue, null);
   settles.add(3, 1, 12, SettleOutcome.requeue, null);
   settles.add(3, 1, 11, SettleOutcome.reject, null);
-  settles.forgetReturned();
+  settles.forgetReturned(() => undefined);
   assert.deepEqual(
     settles.of(3).map(({ position }) => position),
     [10, 11],
@@ -62,7 +62,7 @@ test('a settle keeps its number if it follows a forgotten requeue', () => {
   const settles = new RemoteSettles(1);
   settles.add(3, 1, 10, SettleOutcome.accept, null);
   settles.add(3, 1, 11, SettleOutcome.requeue, null);
-  settles.forgetReturned();
+  settles.forgetReturned(() => undefined);
   for (const position of [11, 12]) settles.add(3, 1, position, SettleOutcome.accept, null);
   settles.answer(3);
   assert.deepEqual(settles.of(3), [{ epoch: 1, position: 12 }]);
@@ -80,3 +80,18 @@ test('a settle is sent without its annotations while too many wait for the leade
   add(4);
   assert.deepEqual(kept, [true, true, false, true]);
 });
+
+for (const namesCounts of [true, false]) {
+  test(`a changed requeue is repeated ${namesCounts ? 'with' : 'without'} its count, unless the message came again`, () => {
+    const settles = new RemoteSettles(1);
+    const change = { isFailed: true, annotations: null };
+    for (const position of [10, 11, 12]) settles.add(3, 1, position, SettleOutcome.requeue, null, change, 2);
+    settles.add(3, 1, 11, SettleOutcome.requeue, null);
+    settles.forgetReturned((_holder, position) => (position === 12 ? 1 : undefined));
+    const said: unknown[] = [];
+    const settle: QueueRequests['settle'] = (...fields) => said.push([fields[4], fields[7]]);
+    settles.repeat({ settle } as QueueRequests, () => true, namesCounts);
+    assert.deepEqual(said, [[10, namesCounts ? { ...change, deliveryCount: 2 } : change]]);
+    assert.equal(settles.count, 1);
+  });
+}

@@ -429,3 +429,23 @@ test('alternating answers of queues share one record per queue, and no other ans
   const runs = queueIds.map((queueId) => ['onPublished', queueId, 1, 1, 3]);
   assert.deepEqual(calls, [...runs, ['onFlow', 1, false], ['onPublished', 1, 1, 4, 1]]);
 });
+
+test('a modification carries its delivery time, within the limits of a frame, and its delivery count', () => {
+  const plain = { isFailed: true, annotations: null };
+  const full = { isFailed: false, annotations: Buffer.of(1), deliveryTimeMs: 1_800_000_000_000, deliveryCount: 0 };
+  for (const [sent, read] of [
+    [{ ...plain, deliveryTimeMs: 0 }, plain],
+    [full, full],
+    [{ ...plain, deliveryTimeMs: -5 }, { ...plain, deliveryTimeMs: 1 }],
+    [{ ...plain, deliveryTimeMs: 2 ** 63 }, { ...plain, deliveryTimeMs: 2 ** 48 - 1 }],
+  ]) {
+    const frames = new Frames();
+    const writer = new QueueRequestWriter(KIND, frames);
+    writer.settle(1, 2, 3, 4, 5, 1, 1, sent);
+    writer.flush();
+    const changes: unknown[] = [];
+    const onSettle: QueueRequestHandler['onSettle'] = (...fields) => changes.push(fields[7]);
+    new QueueRequestReader({ onSettle } as QueueRequestHandler).read(frames.all[0]!);
+    assert.deepEqual(changes, [read]);
+  }
+});

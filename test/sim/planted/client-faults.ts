@@ -31,7 +31,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'settles without an answer are sent again to the next leader (rule 33)',
     file: 'node/broker/remote/remote-holders.js',
-    from: 'this.settles.repeat(requests, (id) => this.holders.has(id));',
+    from: "this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));",
     to: '',
     by: { test: 'broker/remote/queue-client.test.js' },
   },
