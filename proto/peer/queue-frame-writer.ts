@@ -11,12 +11,12 @@ import { QueueFramePacker } from './queue-frame-packer.ts';
 import {
   AnswerType,
   type CreditQuestion,
+  DELIVERY_TIME_MS_MAX,
   type FrameSink,
   HELD_MAX,
   type HeldMessage,
   type Modification,
   ModificationFlag,
-  DELIVERY_TIME_MS_MAX,
   type QueueQuestion,
   RequestType,
   type SubscribeFields,

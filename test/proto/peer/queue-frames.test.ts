@@ -436,8 +436,14 @@ test('a modification carries its delivery time, within the limits of a frame, an
   for (const [sent, read] of [
     [{ ...plain, deliveryTimeMs: 0 }, plain],
     [full, full],
-    [{ ...plain, deliveryTimeMs: -5 }, { ...plain, deliveryTimeMs: 1 }],
-    [{ ...plain, deliveryTimeMs: 2 ** 63 }, { ...plain, deliveryTimeMs: 2 ** 48 - 1 }],
+    [
+      { ...plain, deliveryTimeMs: -5 },
+      { ...plain, deliveryTimeMs: 1 },
+    ],
+    [
+      { ...plain, deliveryTimeMs: 2 ** 63 },
+      { ...plain, deliveryTimeMs: 2 ** 48 - 1 },
+    ],
   ]) {
     const frames = new Frames();
     const writer = new QueueRequestWriter(KIND, frames);
