@@ -60,6 +60,7 @@ export const nightlyTests = [
   'upgrade/middle-releases',
   'upgrade/bridged-migration',
   'upgrade/single-node',
+  'upgrade/stored-returns',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
   'deploy/image',
