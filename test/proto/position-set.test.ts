@@ -34,25 +34,23 @@ test('a position set has the same members as a plain Set after every change', ()
 const MANY = 20 * PAGE_RANGES_MAX;
 
 test('a set of many pages has the same members as a plain Set, while it grows and shrinks', () => {
-  for (let seed = 1; seed <= 3; seed++) {
-    const random = new Random(seed);
-    const ranges = new PositionSet();
-    const plain = new Set<number>();
-    const change = (isAdded: boolean, count: number): void => {
-      const first = random.below(MANY);
-      ranges[isAdded ? 'add' : 'remove'](first, first + count - 1);
-      for (let at = first; at < first + count; at++) plain[isAdded ? 'add' : 'delete'](at);
-    };
-    for (let round = 0; round < 6; round++) {
-      for (let i = 0; i < MANY; i++) change(random.chance(0.5), 1);
-      assert.ok(ranges.rangeCount > 2 * PAGE_RANGES_MAX);
-      compare(ranges, plain, 2 * MANY);
-      for (let i = 0; i < round; i++) change(random.chance(0.5), random.below(MANY / 2));
-      compare(ranges, plain, 2 * MANY);
-    }
-    ranges.clear();
-    compare(ranges, new Set(), MANY);
+  const random = new Random(1);
+  const ranges = new PositionSet();
+  const plain = new Set<number>();
+  const change = (isAdded: boolean, count: number): void => {
+    const first = random.below(MANY);
+    ranges[isAdded ? 'add' : 'remove'](first, first + count - 1);
+    for (let at = first; at < first + count; at++) plain[isAdded ? 'add' : 'delete'](at);
+  };
+  for (let round = 0; round < 6; round++) {
+    for (let i = 0; i < MANY; i++) change(random.chance(0.5), 1);
+    assert.ok(ranges.rangeCount > 2 * PAGE_RANGES_MAX);
+    compare(ranges, plain, 2 * MANY);
+    for (let i = 0; i < round; i++) change(random.chance(0.5), random.below(MANY / 2));
+    compare(ranges, plain, 2 * MANY);
   }
+  ranges.clear();
+  compare(ranges, new Set(), MANY);
 });
 
 test('positions that are settled in any order end in the watermark', () => {

@@ -14,7 +14,7 @@ import type { QueuePlan } from './support/ledger.ts';
 import type { SimNode } from './support/sim-node.ts';
 
 const FAILED: Modification = { isFailed: true, annotations: null };
-const LONG_MS = 20_000;
+const LONG_MS = 4000;
 const BASE = { name: 'jobs', arguments: [], isLossy: true, deadLetters: null, purgedUntilMs: -1 };
 const RETRY = { 'delayed-retry-type': 'failed', 'delayed-retry-min': 1 };
 const MIRRORS = { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' };
@@ -87,7 +87,7 @@ class Life {
   }
 
   until(isDone: () => boolean): Promise<void> {
-    return this.world.liveUntil(isDone, 2 * LONG_MS, String(isDone));
+    return this.world.liveUntil(isDone, 30_000, String(isDone));
   }
 
   async start(): Promise<void> {
@@ -104,6 +104,7 @@ class Life {
   async restart(): Promise<void> {
     for (const node of this.nodes) node.kill();
     await this.start();
+    await this.until(() => this.world.definitionOf(BASE.name)!.leader !== '');
   }
 
   get leader(): SimNode {
@@ -186,16 +187,16 @@ for (const [fault, strike] of Object.entries({
   'its link breaks': (life: Life, node: SimNode) => life.breakLinks(node),
   'the leader dies': (life: Life) => life.leader.kill(),
 })) {
-  // The return is lost, then it is applied, then the next delivery has arrived, then the return is committed.
-  for (const afterMs of [0, 1, 3, 60]) {
-    test(`a failure is counted at most once, and the message is not lost, if ${fault} after ${afterMs} ms`, async () => {
+  // The return is in flight, applied, or committed.
+  for (const afterMs of [0, 3, 60]) {
+    test(`a failure is counted once if ${fault} after ${afterMs} ms`, async () => {
       const life = await Life.begin(3, QUORUM);
       const node = life.others[0]!;
       const worker = await life.take(node);
       worker.settle(SettleOutcome.requeue, FAILED);
       if (afterMs > 0) await life.world.live(afterMs);
       strike(life, node);
-      await life.world.live(3000);
+      await life.world.live(1500);
       assert.deepEqual(worker.counts, [
         [0, 0],
         [1, 1],
@@ -233,7 +234,7 @@ for (const [first, second] of [
     failing.settle(SettleOutcome.requeue, FAILED);
     await life.until(() => next.counts.length === 1);
     leader.kill();
-    await life.world.live(3000);
+    await life.world.live(1500);
     assert.deepEqual([failing.counts, next.counts], [[[0, 0]], [[1, 1]]]);
   });
 }

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
+import { UncommittedReturns } from '../../../cluster/replicas/uncommitted-returns.ts';
 import { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import type { LeaderOutput } from '../../../cluster/replication/leader-output.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
@@ -378,17 +379,17 @@ test('a read has the last requeue before that is committed', async () => {
   assert.deepEqual(bench.replica!.log.counts(99), []);
 });
 
-test('the requeues of a turn share operations of a limited size, and a settled message needs none', async () => {
-  const bench = new Bench();
-  const log = await bench.lead();
-  const items = Array.from({ length: OPERATION_PAIRS_MAX / 2 + 2 }, () => bench.append('a'));
-  await bench.committed();
-  const before = log.next;
-  for (const item of items) giveBack(bench, item, 0);
-  log.settle(items[0]!);
-  await bench.committed();
-  assert.equal(log.next - before, 3);
-  assert.equal(bench.replica!.log.counts(log.next).length, 4 * (items.length - 1));
+test('waiting requeues share operations of a limited size, and a settled message needs none', () => {
+  const returns = new UncommittedReturns();
+  const item = { deliveryCount: 1, failedCount: 0, dueAtMs: 0 };
+  for (let position = 0; position < OPERATION_PAIRS_MAX / 2 + 2; position++) {
+    returns.add({ ...item, position } as QueuedMessage);
+  }
+  returns.forget(0);
+  const lengths: number[] = [];
+  const requeue: LeaderLog['requeue'] = (_isPersistent, rows) => lengths.push(rows.length);
+  returns.appendTo({ requeue } as LeaderLog);
+  assert.deepEqual(lengths, [2 * OPERATION_PAIRS_MAX, 4]);
 });
 
 test('a requeue is not in the log while a node could not read it', async () => {
