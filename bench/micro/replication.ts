@@ -47,7 +47,7 @@ class NoStore implements ReplicaLog {
   write(): void {}
   commit(): void {}
   settle(): void {}
-  countDeliveries(): void {}
+  requeue(): void {}
   trimHistory(): void {}
   truncate(): void {}
   startSync(): void {}

@@ -59,7 +59,7 @@ for (const how of ['flipped', 'lost'] as const) {
       if (isCrashed) assert.deepEqual([holes.toRanges(), sync?.position], [[first, last], 19]);
       assert.deepEqual(await one.lanes(), [[0, 15, 150, 15, 150]]);
       for (const position of range(first, last)) {
-        one.log.insert({ position, isPersistent: true, entry: entryOf(position), tail: [] });
+        one.log.insert({ position, isPersistent: true, entry: entryOf(position) });
       }
       one.log.endSync(NOTHING);
       assert.deepEqual([await positionsOf(one), await one.lanes()], [range(0, 19), [[0, 20, 200, 20, 200]]]);

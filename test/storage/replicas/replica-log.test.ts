@@ -141,7 +141,7 @@ test('database: inserted messages are reported as written after their commit, an
   await disk.written();
   for (const position of positions) {
     const entry = entryOf(position, true, 1, 0, 50_000);
-    log.insert({ position, isPersistent: true, entry, tail: [] });
+    log.insert({ position, isPersistent: true, entry });
   }
   const bytes = await new Promise<number>((resolve) => log.whenWritten(() => resolve(kv.bytesOf(Prefix.records))));
   assert.ok(bytes > 50 * 50_000);

@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PositionSet } from '../../../proto/base/position-set.ts';
-import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { Operation, OperationKind } from '../../../proto/entry/operation.ts';
 import { Prefix } from '../../../storage/database/message-keys.ts';
 import { until } from '../support.ts';
@@ -225,7 +224,7 @@ test('after a power failure at any point of a sync, each message is either store
       disk.log.append(publish(140 + index));
       there.add(140 + index, 140 + index);
       for (let at = first; at <= last; at++) {
-        disk.log.insert({ position: at, isPersistent: true, entry: entryOf(at), tail: NO_PARTS });
+        disk.log.insert({ position: at, isPersistent: true, entry: entryOf(at) });
       }
       wanted.remove(first, last);
       there.add(first, last);
