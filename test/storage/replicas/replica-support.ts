@@ -7,6 +7,7 @@ import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { entryBytes, writeEntry } from '../../../proto/entry/entry-codec.ts';
 import { Operation } from '../../../proto/entry/operation.ts';
+import { RETURN_ROW_LENGTH } from '../../../proto/entry/return-row.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
@@ -286,12 +287,17 @@ export function seen(log: ReplicaLog): Seen {
     holes: holes.toRanges(),
     sync: sync === null ? '' : `${sync.position}: ${sync.wanted.toRanges()}`,
     live: log.live(1_000_000).toRanges(),
-    counts: log.counts(1_000_000),
+    counts: liveCounts(log),
   };
 }
 
+/** Returns the rows of live messages. A start drops the others. */
+export function liveCounts(log: ReplicaLog): number[] {
+  return log.counts(1_000_000).filter((_, at, rows) => log.isLive(rows[at - (at % RETURN_ROW_LENGTH)]!));
+}
+
 export function texts(entries: readonly StoredEntry[]): string[] {
-  return entries.map((e) => `${e.position} ${e.isPersistent} ${e.returned} ${e.entry.toString('hex')}`);
+  return entries.map((e) => `${e.position} ${e.isPersistent} ${e.returned ?? 0} ${e.entry.toString('hex')}`);
 }
 
 export const NOTHING = new PositionSet();

@@ -13,6 +13,7 @@ import {
   entryOf,
   LevelReplicaDisk,
   laneNumbers,
+  liveCounts,
   type MemoryReplicaDisk,
   publish,
   ReplicaListener,
@@ -225,7 +226,7 @@ export class ReplicaWorld {
     if (!this.disk.log.hasOwnParts) assert.deepEqual(counts(laneNumbers(this.disk.log)), counts(expected));
     assert.deepEqual(await this.disk.lanes(), expected);
     assert.deepEqual(this.disk.log.live(100_000).toRanges(), this.model.live(100_000).toRanges());
-    assert.deepEqual(this.disk.log.counts(30), this.model.counts(30));
+    assert.deepEqual(liveCounts(this.disk.log), liveCounts(this.model));
     for (const lane of [0, 1, 2]) {
       assert.deepEqual(this.disk.log.live(30, lane).toRanges(), this.model.live(30, lane).toRanges());
     }
