@@ -2,9 +2,11 @@
  * Finds the policy that applies to a queue or exchange. It keeps one compiled matcher for each vhost, creates
  * it at the first request, and drops it when a policy of that vhost changes.
  */
+
 import type { Change, ExchangeDefinition, PolicyDefinition, QueueDefinition } from './metadata/definitions.ts';
 import { type EffectivePolicy as MatchedPolicies, PolicyMatcher, type PolicySubject } from './metadata/policy-match.ts';
 import { settingsWithTtlTime } from './metadata/policy-ttl.ts';
+import { withBehaviour } from './metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from './metadata-client.ts';
 
 /** The combined policies of a queue or exchange. Null: none applies. */
@@ -33,7 +35,8 @@ export class MetadataPolicySource implements MetadataListener {
   }
 
   ofQueue(definition: QueueDefinition): EffectivePolicy {
-    return this.find(definition.vhost, { kind: 'queue', type: definition.type, name: definition.name });
+    const { vhost, type, name } = definition;
+    return withBehaviour(this.find(vhost, { kind: 'queue', type, name }), definition, this.view);
   }
 
   ofExchange(definition: ExchangeDefinition): EffectivePolicy {

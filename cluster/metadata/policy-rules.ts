@@ -76,6 +76,7 @@ const LOCATORS = ['client-local', 'balanced', 'random', 'min-masters', 'least-le
 
 const KEYS: PolicyKeys = new Map<string, Check>([
   ['alternate-exchange', text('alternate exchange name')],
+  ['consumer-disconnected-timeout', notNegative('consumer disconnected timeout')],
   ['consumer-timeout', notNegative('consumer timeout')],
   ['dead-letter-exchange', text('dead letter exchange name')],
   ['dead-letter-routing-key', text('dead letter routing key')],
@@ -135,6 +136,7 @@ const OPERATOR_KEYS: ReadonlySet<string> = new Set([
   'max-in-memory-bytes',
   'delivery-limit',
   'overflow',
+  'queue-master-locator',
   'queue-version',
   'target-group-size',
   'ha-mode',

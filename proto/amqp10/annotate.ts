@@ -24,7 +24,12 @@ import { ValueReader } from './value-reader.ts';
 import { type Pair, textOf, type Value } from './values.ts';
 
 /** The broker writes these for each delivery. A client's values are ignored. */
-export const DELIVERY_ANNOTATIONS: readonly string[] = ['x-exchange', 'x-routing-key', 'x-delivery-count'];
+export const DELIVERY_ANNOTATIONS: readonly string[] = [
+  'x-exchange',
+  'x-routing-key',
+  'x-delivery-count',
+  'x-acquired-count',
+];
 /** A consumer cannot change the routing of a message, or the history by which the broker detects cycles. */
 const FIXED_ANNOTATIONS = [...DELIVERY_ANNOTATIONS, 'x-cc', 'x-death', 'x-opt-deaths'];
 

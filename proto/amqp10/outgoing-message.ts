@@ -42,6 +42,7 @@ const keyOf = (name: string, code: number) => Buffer.from([...encodeValues(typed
 const EXCHANGE_KEY = keyOf('x-exchange', 0xa1);
 const ROUTING_KEY = keyOf('x-routing-key', 0xa1);
 const DELIVERY_COUNT_KEY = keyOf('x-delivery-count', 0x81);
+const ACQUIRED_COUNT_KEY = keyOf('x-acquired-count', 0x81);
 
 /** Reused for each message. */
 export class OutgoingMessage {
@@ -74,19 +75,25 @@ export class OutgoingMessage {
     this.replyExchange = replyExchange;
   }
 
-  /** Returns the size of the payload. The same arguments always give the same payload. */
-  prepare(message: Message, isRedelivered: boolean, deliveryCount: number, failedCount: number): number {
+  /**
+   * Returns the size of the payload. The same arguments always give the same payload.
+   * @param countsOnlyFailures x-delivery-count shows `failedCount`, and x-acquired-count shows `deliveryCount`
+   */
+  prepare(
+    message: Message,
+    isRedelivered: boolean,
+    deliveryCount: number,
+    failedCount: number,
+    countsOnlyFailures = false,
+  ): number {
     this.headAt = this.partIndex = 0;
     this.bytes = message.bytes;
     this.at = message.bodyStart;
     this.end = message.bodyEnd;
     this.parts = message.bodyTail;
     this.beginHead(message, !isRedelivered && message.deaths === 0, failedCount);
-    if (deliveryCount > 0) {
-      this.copy(DELIVERY_COUNT_KEY);
-      this.head.u64(deliveryCount);
-    }
-    const count = deliveryCount > 0 ? 3 : 2;
+    let count = 2 + this.addCount(DELIVERY_COUNT_KEY, countsOnlyFailures ? failedCount : deliveryCount);
+    if (countsOnlyFailures) count += this.addCount(ACQUIRED_COUNT_KEY, deliveryCount);
     let storedBytes = 0;
     if (message.sectionsBytes === 0) this.addConverted(message, count);
     else storedBytes = this.addStored(message, count);
@@ -169,6 +176,14 @@ export class OutgoingMessage {
     this.copy(ROUTING_KEY);
     this.copy(address.bytes, keyAt);
     this.sharedEnd = head.at;
+  }
+
+  /** Adds an annotation unless its value is 0. Returns the number of added annotations. */
+  private addCount(key: Buffer, value: number): number {
+    if (value === 0) return 0;
+    this.copy(key);
+    this.head.u64(value);
+    return 1;
   }
 
   /** Returns the size of the sections that are sent from the message's own bytes. */

@@ -295,6 +295,7 @@ test('basic.get returns the count, the content and a tag that can be settled, or
   await client.one('basic.get-empty');
   queue.replies.get = {
     type: 'got',
+    failedCount: 0,
     epoch: 1,
     position: 7,
     message: message('body'),

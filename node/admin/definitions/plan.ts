@@ -4,6 +4,7 @@
  * An existing queue or exchange is kept if it is equivalent, and is an error if it is not. Users, virtual hosts,
  * permissions, policies and parameters are replaced, as in RabbitMQ.
  */
+
 import { predeclaredExchanges } from '../../../cluster/metadata/apply-vhost.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import {
@@ -15,6 +16,7 @@ import {
 } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
+import { behaviourProblem } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { DestinationType } from '../../broker/exchange/exchange.ts';
@@ -160,7 +162,8 @@ class Planner {
   private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {
     if (isStored(this.view, parameter)) return;
     if (hasHiddenCredentials(parameter)) this.skip(item, 'a URI has *** instead of its credentials');
-    else if (parameter.vhost === '' || !hasFeature(this.view, 'broker_links')) this.accept(item, []);
+    else if (parameter.vhost === '') this.accept(item, [behaviourProblem(parameter, this.view)]);
+    else if (!hasFeature(this.view, 'broker_links')) this.accept(item, []);
     else this.accept({ ...item, command: { type: 'put-parameter', parameter: { ...parameter, user: '' } } }, []);
   }
 

@@ -2,10 +2,12 @@
  * Takes messages with basic.get for one request. They stay unacknowledged until the caller has written them, so a
  * request that fails loses no message.
  */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
 import { notFound } from '../../broker/declare/names.ts';
+import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
 import type { TakenMessage, TakenMessages } from './message-operations.ts';
@@ -65,7 +67,7 @@ export class Getter implements TakenMessages {
     for (const untilMs = performance.now() + ANSWER_MS; performance.now() < untilMs; await pause(RETRY_MS)) {
       const reply = await replyOf((sink) => this.queue.get(this.holder, false, sink, 0));
       if (reply === null) break;
-      if (reply.type === 'got') this.add(reply);
+      if (reply.type === 'got') this.add({ ...reply, behaviour: behaviourOf(this.queue) });
       if (reply.type === 'got' || reply.type === 'empty') return reply.type === 'got';
       if (reply.type === 'refused') throw unavailable(reply.refusal.message);
       const queue = reply.type === 'moved' ? this.session.findAgain(this.queue) : null;

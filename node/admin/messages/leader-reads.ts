@@ -15,7 +15,7 @@ import type { QueueReply } from '../../broker/queue/queue.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { bodyRange, peekedContent } from './content.ts';
 import type { PeekedMessage, Selection } from './message-operations.ts';
-import { hasFilter, idOf, inDeliveryOrder, matchesFilter, placeOf } from './selection.ts';
+import { hasFilter, idOf, matchesFilter, placeOf } from './selection.ts';
 import { ANSWER_MS, RETRY_MS } from './waiting.ts';
 
 export const SLICE_COUNT_MAX = 512;
@@ -102,8 +102,8 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
   const { selection, skipCount, countMax } = question;
   const until = question.until ?? queue.contents.nextPosition;
   const ids = selection.ids === null ? null : new Set(selection.ids);
-  const places = selection.ids?.map(placeOf).sort(inDeliveryOrder) ?? null;
-  const from = firstFrom(places, question.from);
+  const places = selection.ids?.map(placeOf).sort(orderOf(queue)) ?? null;
+  const from = firstFrom(queue, places, question.from);
   const count = hasFilter(selection) ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
   const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
   if (slice === null) return null;
@@ -123,18 +123,18 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     if (skippedCount < skipCount) skippedCount++;
     else messages.push(peeked(browsed, question));
   }
-  return { messages, examinedCount, skippedCount, until, next: firstFrom(places, next) };
+  return { messages, examinedCount, skippedCount, until, next: firstFrom(queue, places, next) };
 }
 
 /** Removes those of the messages that are still ready, and answers when that is stored. */
 async function remove(queue: LocalQueue, ids: readonly string[]): Promise<LeaderAnswers['remove'] | null> {
   const left = new Set(ids);
-  const places = ids.map(placeOf).sort(inDeliveryOrder);
+  const places = ids.map(placeOf).sort(orderOf(queue));
   const until = Math.max(...places.map(({ position }) => position)) + 1;
   for (let from = places[0] ?? null; from !== null; ) {
     const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX }, (item) => left.delete(idOf(item)));
     if (slice === null) return null;
-    from = firstFrom(places, slice.next);
+    from = firstFrom(queue, places, slice.next);
   }
   const stored = new Promise<QueueReply>((resolve) => {
     queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0);
@@ -147,10 +147,15 @@ async function remove(queue: LocalQueue, ids: readonly string[]): Promise<Leader
   return null;
 }
 
+function orderOf({ contents: { lanes } }: LocalQueue): (a: Place, b: Place) => number {
+  return (a, b) => lanes.rankOf(b.lane) - lanes.rankOf(a.lane) || a.position - b.position;
+}
+
 /** Returns the first of the sorted `places` at or after `from`. @param places null for every place */
-function firstFrom(places: readonly Place[] | null, from: Place | null): Place | null {
+function firstFrom(queue: LocalQueue, places: readonly Place[] | null, from: Place | null): Place | null {
   if (places === null || from === null) return from;
-  return places.find((place) => inDeliveryOrder(place, from) >= 0) ?? null;
+  const compare = orderOf(queue);
+  return places.find((place) => compare(place, from) >= 0) ?? null;
 }
 
 function browse(

@@ -22,17 +22,22 @@ export function deliveryFields({
   message,
   isRedelivered,
   deliveryCount,
-}: Pick<TakenMessage, 'message' | 'isRedelivered' | 'deliveryCount'>): MessageFields & {
+  failedCount,
+  behaviour,
+}: Pick<TakenMessage, 'message' | 'isRedelivered' | 'deliveryCount' | 'failedCount' | 'behaviour'>): MessageFields & {
   readonly properties: MessageFields;
 } {
   const own = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
-  const count = ['x-delivery-count', { t: 'l', v: deliveryCount }] as const;
+  const header = (name: string, v: number) => (v === 0 ? [] : [[name, { t: 'l', v }] as const]);
+  const counts = behaviour.countsOnlyFailures
+    ? [...header('x-acquired-count', deliveryCount), ...header('x-delivery-count', failedCount)]
+    : header('x-delivery-count', deliveryCount);
   return {
     payload_bytes: message.bodyBytes,
     redelivered: isRedelivered,
     exchange: message.address.exchange,
     routing_key: message.address.routingKey,
-    properties: propertiesJson(deliveryCount === 0 ? own : { ...own, headers: [...(own.headers ?? []), count] }),
+    properties: propertiesJson(deliveryCount === 0 ? own : { ...own, headers: [...(own.headers ?? []), ...counts] }),
   };
 }
 

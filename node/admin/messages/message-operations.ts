@@ -4,7 +4,9 @@
  * They work on every node for queues of the whole cluster, with the permissions of a user, and throw `Refusal` as a
  * session does. `MessageService` has them; it is loaded at the first call.
  */
+
 import type { Properties } from '../../../proto/amqp091/properties.ts';
+import type { Behaviour } from '../../broker/queue/behaviour.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import type { ActingUser } from '../objects/user-declarations.ts';
 
@@ -21,7 +23,7 @@ export interface PublishRequest {
   readonly body: Buffer;
 }
 
-export type TakenMessage = Extract<QueueReply, { readonly type: 'got' }>;
+export type TakenMessage = Extract<QueueReply, { readonly type: 'got' }> & { readonly behaviour: Behaviour };
 
 export interface TakenMessages {
   /** Empty after `finish`. */

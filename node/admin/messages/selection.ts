@@ -33,10 +33,6 @@ export function placeOf(id: string): Place {
   return { lane: Number(match[1]), position: Number(match[2]) };
 }
 
-export function inDeliveryOrder(a: Place, b: Place): number {
-  return b.lane - a.lane || a.position - b.position;
-}
-
 /** @throws Refusal */
 export function checkSelection({ ids, exchange, routingKey, headers, bodyText }: Selection): void {
   if (ids !== null && ids.length > IDS_MAX) throw preconditionFailed(`ids: expected at most ${IDS_MAX}`);

@@ -9,6 +9,7 @@ import type { ParameterDefinition } from '../../../cluster/metadata/definitions.
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
+import { behaviourProblem } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { OpenAccess } from '../../access/open-access.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
@@ -163,6 +164,8 @@ export class ParameterOperations {
       return false;
     }
     const parameter = withStoredCredentials(this.metadata.view, { component: '', vhost: '', name, value });
+    const problem = behaviourProblem(parameter, this.metadata.view);
+    if (problem !== null) throw new AdminRefusal('invalid', problem);
     const reply = await propose(this.metadata, { type: 'put-parameter', parameter });
     return reply.type === 'created';
   }

@@ -6,6 +6,7 @@
 
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { withBehaviour } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
 import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
@@ -104,7 +105,11 @@ async function compareObjects(
       CONTENT_COLUMNS,
     );
     for (const [index, { queue, match }] of matched.entries()) {
-      objects.push(combined(match, queueOutcome(queue, match, contents[index]!, hasExchange)));
+      const policy = {
+        before: withBehaviour(match.before, queue, before),
+        after: withBehaviour(match.after, queue, after),
+      };
+      objects.push(combined(match, queueOutcome(queue, policy, contents[index]!, hasExchange)));
       await slices.pause();
     }
   }

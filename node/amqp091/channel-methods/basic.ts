@@ -20,6 +20,7 @@ import {
 } from '../../../proto/amqp091/methods.generated.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../proto/base/random-pool.ts';
+import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumer-arguments.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal, resourceText } from '../../broker/refusal.ts';
@@ -119,10 +120,13 @@ class GetQuestion implements LeaderQuestion {
       routingKey: message.address.routingKey,
       messageCount: got.ready,
     });
+    const { outbox, frameMax } = host;
+    const content = withJoinedData(message);
     if (queue.definition.type === 'quorum') {
-      writeCountedMessage(host.outbox, channel.number, host.frameMax, withJoinedData(message), got.deliveryCount);
+      const { deliveryCount, failedCount } = got;
+      writeCountedMessage(outbox, channel.number, frameMax, content, behaviourOf(queue), deliveryCount, failedCount);
     } else {
-      writeMessage(host.outbox, channel.number, host.frameMax, withJoinedData(message));
+      writeMessage(outbox, channel.number, frameMax, content);
     }
   }
 }

@@ -13,6 +13,7 @@ import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
 import {
   DeliveryTags,
@@ -24,34 +25,11 @@ import {
 import type { Channel } from '../channel/channel.ts';
 import { preconditionFailed } from '../method-errors.ts';
 import { Consumer, type ConsumerOwner, type ReplyOwner, type ReplySubscription } from './consumer.ts';
-import { writeCountedDelivery, writeDelivery } from './content-writer.ts';
+import { writeCountedMessage, writeDeliverMethod, writeDelivery } from './content-writer.ts';
 import { GetHolding } from './get-holding.ts';
 import type { Holding } from './holding.ts';
 
-class HeldDelivery {
-  readonly consumer: Consumer;
-  readonly epoch: number;
-  readonly position: number;
-  readonly message: Message;
-  readonly isRedelivered: boolean;
-  readonly deliveryCount: number;
-
-  constructor(
-    consumer: Consumer,
-    epoch: number,
-    position: number,
-    message: Message,
-    isRedelivered: boolean,
-    deliveryCount: number,
-  ) {
-    this.consumer = consumer;
-    this.epoch = epoch;
-    this.position = position;
-    this.message = message;
-    this.isRedelivered = isRedelivered;
-    this.deliveryCount = deliveryCount;
-  }
-}
+type HeldDelivery = Parameters<ConsumerOwner['deliver']>;
 
 const TWO_TO_32 = 4_294_967_296;
 
@@ -140,6 +118,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount: number,
   ): void {
     if (this.isClosed) return;
     if (consumer.state === 'ended') {
@@ -147,7 +126,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
       return;
     }
     if (!consumer.isAutoAck && this.limitedCount >= this.limit) {
-      this.held.push(new HeldDelivery(consumer, epoch, position, message, isRedelivered, deliveryCount));
+      this.held.push([consumer, epoch, position, message, isRedelivered, deliveryCount, failedCount]);
       return;
     }
     const { counters, host, number } = this.channel;
@@ -170,7 +149,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     const { outbox, frameMax } = host;
     const content = withJoinedData(message);
     if (consumer.showsDeliveryCount) {
-      writeCountedDelivery(outbox, number, frameMax, template, tag, isRedelivered, content, deliveryCount);
+      writeDeliverMethod(outbox, template, tag, isRedelivered);
+      writeCountedMessage(outbox, number, frameMax, content, behaviourOf(consumer.queue), deliveryCount, failedCount);
     } else {
       writeDelivery(outbox, number, frameMax, template, tag, isRedelivered, content);
     }
@@ -301,11 +281,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Sends the deliveries that were held back, then resumes the consumers. Called after settles. */
   refill(): void {
     if (!this.isAtLimit) return;
-    while (this.held.length > 0 && this.limitedCount < this.limit) {
-      const next = this.held.shift()!;
-      const { consumer, epoch, position, message, isRedelivered, deliveryCount } = next;
-      this.deliver(consumer, epoch, position, message, isRedelivered, deliveryCount);
-    }
+    while (this.held.length > 0 && this.limitedCount < this.limit) this.deliver(...this.held.shift()!);
     this.isAtLimit = this.limitedCount >= this.limit;
     this.updateFlow();
   }
@@ -365,8 +341,14 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   }
 
   /** Called when a delivery was not acknowledged in time (behaviour 123). */
-  onAckTimeout(timeoutMs: number): void {
+  onAckTimeout(consumer: Consumer, timeoutMs: number): void {
     if (this.isClosed) return;
+    if (behaviourOf(consumer.queue).cancelsOnTimeout && this.channel.host.capabilities.consumerCancelNotify) {
+      // The delivery tags stay valid, and the queue ignores their settles.
+      consumer.queue.cancel(consumer.holder, consumer, 0);
+      consumer.endByBroker();
+      return;
+    }
     const what = `delivery acknowledgement on channel ${this.number} timed out. Timeout value used: ${timeoutMs} ms. `;
     const hint = 'This timeout value can be configured, see consumers doc guide to learn more';
     this.channel.fail(preconditionFailed(what + hint, 0));
@@ -443,8 +425,9 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   private giveBackHeld(consumer: Consumer): void {
     for (let left = this.held.length; left > 0; left--) {
       const next = this.held.shift()!;
-      if (next.consumer !== consumer) this.held.push(next);
-      else this.giveBack(consumer, next.epoch, next.position);
+      const [owner, epoch, position] = next;
+      if (owner !== consumer) this.held.push(next);
+      else this.giveBack(consumer, epoch, position);
     }
   }
 }

@@ -29,12 +29,13 @@ export interface ConsumerOwner {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount: number,
   ): void;
   /** Looks the queue up again after its leader has changed. Returns null if it was deleted. */
   findAgain(queue: Queue): Queue | null;
   /** Called when the broker cancels the consumer, so that the client is notified. */
   onConsumerCancelled(consumer: Consumer): void;
-  onAckTimeout(timeoutMs: number): void;
+  onAckTimeout(consumer: Consumer, timeoutMs: number): void;
   onHoldingEmpty(holding: Holding): void;
   /** Calls `run` after a short while, unless the channel is closed by then. */
   later(run: () => void): void;
@@ -83,8 +84,9 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount = 0,
   ): void {
-    this.owner.deliver(this, epoch, position, message, isRedelivered, deliveryCount);
+    this.owner.deliver(this, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {
@@ -94,7 +96,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
-    if (this.state !== 'ended') this.owner.onAckTimeout(timeoutMs);
+    if (this.state !== 'ended') this.owner.onAckTimeout(this, timeoutMs);
   }
 
   onAllSettled(): void {
@@ -115,7 +117,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     if (!this.isFlowOpen) this.queue.setFlow(this.holder, false);
   }
 
-  private endByBroker(): void {
+  endByBroker(): void {
     this.state = 'ended';
     this.owner.onConsumerCancelled(this);
   }

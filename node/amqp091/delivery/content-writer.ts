@@ -20,6 +20,7 @@ import {
   writeHeaderFrame,
 } from '../../../proto/amqp091/frame-writer.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { Behaviour } from '../../broker/queue/behaviour.ts';
 import { LARGE_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import type { Outbox } from '../../network/output/outbox.ts';
 import { withDeliveryCount } from './delivery-count.ts';
@@ -51,21 +52,6 @@ export function writeDelivery(
   outbox.wroteContent(length);
 }
 
-/** Like `writeDelivery`, but adds the header x-delivery-count. */
-export function writeCountedDelivery(
-  outbox: Outbox,
-  channel: number,
-  frameMax: number,
-  template: DeliverTemplate,
-  deliveryTag: number,
-  isRedelivered: boolean,
-  message: Message,
-  deliveryCount: number,
-): void {
-  writeDeliverMethod(outbox, template, deliveryTag, isRedelivered);
-  writeCountedMessage(outbox, channel, frameMax, message, deliveryCount);
-}
-
 /** Header and body frames of `message`, after a method that was written before. */
 export function writeMessage(outbox: Outbox, channel: number, frameMax: number, message: Message): void {
   const length = contentFramesBytes(message, frameMax);
@@ -78,20 +64,35 @@ export function writeMessage(outbox: Outbox, channel: number, frameMax: number, 
   outbox.wroteContent(length);
 }
 
+/** Like `writeMessage`, but adds the headers that count the returns in a quorum queue. */
 export function writeCountedMessage(
   outbox: Outbox,
   channel: number,
   frameMax: number,
   message: Message,
+  { countsOnlyFailures, showsZeroCount }: Behaviour,
   deliveryCount: number,
+  failedCount: number,
 ): void {
+  if (deliveryCount === 0 && !showsZeroCount) {
+    writeMessage(outbox, channel, frameMax, message);
+    return;
+  }
   const { bytes, propertiesStart, propertiesEnd, bodyBytes } = message;
-  const properties = withDeliveryCount(bytes, propertiesStart, propertiesEnd, deliveryCount);
+  const name = countsOnlyFailures ? 'x-acquired-count' : 'x-delivery-count';
+  let properties = withDeliveryCount(bytes, propertiesStart, propertiesEnd, deliveryCount, name);
+  if (countsOnlyFailures && failedCount > 0)
+    properties = withDeliveryCount(properties, 0, properties.length, failedCount);
   writeHeader(outbox, channel, bodyBytes, properties, 0, properties.length);
   writeBody(outbox, channel, frameMax, message);
 }
 
-function writeDeliverMethod(outbox: Outbox, template: DeliverTemplate, tag: number, isRedelivered: boolean): void {
+export function writeDeliverMethod(
+  outbox: Outbox,
+  template: DeliverTemplate,
+  tag: number,
+  isRedelivered: boolean,
+): void {
   outbox.reserve(template.length);
   writeDeliverFrame(outbox.buffer, outbox.at, template, tag, isRedelivered);
   outbox.wroteContent(template.length);

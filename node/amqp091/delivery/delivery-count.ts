@@ -1,5 +1,5 @@
 /**
- * Adds header x-delivery-count to raw property bytes without decoding them: the
+ * Adds header x-delivery-count or x-acquired-count to raw property bytes without decoding them: the
  * entry is appended to the headers table, which begins after content-type and
  * content-encoding. If the name occurs twice, the later entry wins in Warren and in
  * every client that reads tables into a map.
@@ -10,12 +10,19 @@ const CONTENT_TYPE = 0x8000;
 const CONTENT_ENCODING = 0x4000;
 const HEADERS = 0x2000;
 
-const NAME = 'x-delivery-count';
+type Name = 'x-delivery-count' | 'x-acquired-count';
+const NAME_BYTES = 16;
 /** Name with length octet, type tag l, int64. */
-const ENTRY_BYTES = 1 + NAME.length + 1 + 8;
+const ENTRY_BYTES = 1 + NAME_BYTES + 1 + 8;
 
 /** Returns new property bytes that include the header. The given bytes are not changed. */
-export function withDeliveryCount(bytes: Buffer, start: number, end: number, deliveryCount: number): Buffer {
+export function withDeliveryCount(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  count: number,
+  name: Name = 'x-delivery-count',
+): Buffer {
   const flags = bytes.readUInt16BE(start);
   let at = start + 2;
   if ((flags & CONTENT_TYPE) !== 0) at += 1 + bytes[at]!;
@@ -29,14 +36,14 @@ export function withDeliveryCount(bytes: Buffer, start: number, end: number, del
   result.writeUInt16BE(flags | HEADERS, 0);
   const entryAt = insertAt - start + (hasHeaders ? 0 : 4);
   result.writeUInt32BE(tableBytes + ENTRY_BYTES, at - start);
-  writeEntry(result, entryAt, deliveryCount);
+  writeEntry(result, entryAt, name, count);
   bytes.copy(result, entryAt + ENTRY_BYTES, insertAt, end);
   return result;
 }
 
-function writeEntry(bytes: Buffer, at: number, deliveryCount: number): void {
-  bytes[at] = NAME.length;
-  bytes.write(NAME, at + 1, 'latin1');
-  bytes[at + 1 + NAME.length] = 0x6c; // 'l'
-  bytes.writeBigInt64BE(BigInt(deliveryCount), at + 2 + NAME.length);
+function writeEntry(bytes: Buffer, at: number, name: Name, count: number): void {
+  bytes[at] = NAME_BYTES;
+  bytes.write(name, at + 1, 'latin1');
+  bytes[at + 1 + NAME_BYTES] = 0x6c; // 'l'
+  bytes.writeBigInt64BE(BigInt(count), at + 2 + NAME_BYTES);
 }

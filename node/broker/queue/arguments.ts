@@ -9,6 +9,7 @@
  *
  * Must not know: exchanges, permissions, the owner of an exclusive queue.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { stricterLimit, WORK_KEYS } from '../../../cluster/metadata/work-keys.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
@@ -33,6 +34,7 @@ import {
   queueType,
   queueVersion,
 } from './argument-checks.ts';
+import { type Behaviour, selectedBehaviour } from './behaviour.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 import {
   invalidWorkArguments,
@@ -66,6 +68,7 @@ export interface QueueSettings extends WorkSettings {
   /** A classic queue has a limit only together with retries or groups. */
   readonly deliveryLimit: number | null;
   readonly consumerTimeoutMs: number | null;
+  readonly behaviour: Behaviour;
 }
 
 /** Returns true if the queue dead-letters the messages that it refuses. */
@@ -280,7 +283,8 @@ export function effectiveSettings(
   const { retry, groups, maxUnacked, rate } = hasWorkQueues ? workSettings(definition, policy) : NO_WORK_SETTINGS;
   // Otherwise, broad policies that were written for quorum queues would drop messages of classic queues.
   const isLimited = definition.type === 'quorum' || retry !== null || groups !== null;
-  const deliveryLimit = isLimited ? deliveryLimitOf(table, policy) : null;
+  const behaviour = selectedBehaviour(definition, policy);
+  const deliveryLimit = isLimited ? (deliveryLimitOf(table, policy) ?? behaviour.defaultDeliveryLimit) : null;
   const messageTtlMs = numberSetting(table, policy, 'x-message-ttl');
   return {
     messageTtlMs: messageTtlMs === null ? null : Math.min(messageTtlMs, MESSAGE_TTL_MS_MAX),
@@ -296,6 +300,7 @@ export function effectiveSettings(
     waitsForCommit: isTrue(findField(table, 'x-committed-delivery')),
     deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
     consumerTimeoutMs: numberSetting(table, policy, 'x-consumer-timeout'),
+    behaviour,
     retry,
     groups,
     maxUnacked,

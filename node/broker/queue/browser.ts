@@ -17,7 +17,7 @@ import type { ReadyLane } from './ready-lane.ts';
 export const SLICE_BYTES_MAX = 1024 * 1024;
 const LOG_COUNT_MAX = 2048;
 
-/** A place in the order of delivery: higher lanes come first, then lower positions. */
+/** A place in the order of delivery: higher priorities come first, then lower positions. */
 export interface Place {
   readonly lane: number;
   readonly position: number;
@@ -120,7 +120,10 @@ export class Browser {
   }
 
   private serve(request: BrowseRequest): void {
-    const lane = this.contents.lanes.all().find((one) => one.lane <= request.from.lane && this.mayHave(one));
+    const { lanes } = this.contents;
+    const lane = lanes
+      .all()
+      .find((one) => lanes.rankOf(one.lane) <= lanes.rankOf(request.from.lane) && this.mayHave(one));
     if (lane === undefined) {
       this.answer(request, { messages: [], next: null });
       return;
@@ -192,7 +195,8 @@ export class Browser {
   }
 
   private laneAfter({ lane }: ReadyLane): Place | null {
-    const next = this.contents.lanes.all().find((one) => one.lane < lane && this.mayHave(one));
+    const { lanes } = this.contents;
+    const next = lanes.all().find((one) => lanes.rankOf(one.lane) < lanes.rankOf(lane) && this.mayHave(one));
     return next === undefined ? null : { lane: next.lane, position: 0 };
   }
 

@@ -5,7 +5,9 @@
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { preconditionFailed } from '../refusal.ts';
-import { type QueueTypeName, RABBIT_TYPE_NAMES } from './arguments.ts';
+import { notNegative } from './argument-checks.ts';
+import { type QueueSettings, type QueueTypeName, RABBIT_TYPE_NAMES } from './arguments.ts';
+import type { SubscribeRequest } from './queue.ts';
 
 export interface ConsumerArguments {
   readonly priority: number;
@@ -22,6 +24,7 @@ interface ConsumerArgument {
 const consumerArguments: readonly ConsumerArgument[] = [
   { name: 'x-priority', types: ['classic', 'quorum', 'stream'], check: integer },
   { name: 'x-cancel-on-ha-failover', types: ['classic'], check: boolean },
+  { name: 'x-consumer-timeout', types: ['classic', 'quorum', 'stream'], check: notNegative },
   { name: 'x-stream-offset', types: ['stream'], check: () => null },
 ];
 
@@ -52,6 +55,12 @@ export function readConsumerArguments(
     priority: priority !== null && 'v' in priority ? Number(priority.v) : 0,
     isCancelledOnFailover: failover !== null && failover.t === 't' && failover.v,
   };
+}
+
+/** Returns the ack timeout of a subscription: its own, otherwise that of its queue, otherwise that of its node. */
+export function ackTimeoutOf({ description, ackTimeoutMs }: SubscribeRequest, queue: QueueSettings): number {
+  const own = description.arguments['x-consumer-timeout'];
+  return typeof own === 'number' && own >= 0 ? own : (queue.consumerTimeoutMs ?? ackTimeoutMs);
 }
 
 const NONE: ConsumerArguments = { priority: 0, isCancelledOnFailover: false };

@@ -11,7 +11,6 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { PART_LANE } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
 import type { QueueTypeMeters } from '../meters/broker-meters.ts';
@@ -26,7 +25,7 @@ import { Groups } from './groups.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
-import { ReadyLanes } from './ready-lanes.ts';
+import { laneOf, ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
 import { Returner } from './returner.ts';
 import type { ReturnRule } from './returns.ts';
@@ -95,7 +94,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.epoch = definition.epoch;
     this.isStoring = definition.isDurable;
     this.settings = effectiveSettings(definition, policy, context.cluster.hasFeature('work_queues'));
-    this.lanes = new ReadyLanes(context.limits.windowBytesMax);
+    this.lanes = new ReadyLanes(context.limits.windowBytesMax, definition.type === 'quorum');
     this.flow = new QueueFlow(context.limits);
     this.awaiting = new AwaitingStore(queue);
     this.dying = new Dying(queue, this, context.deadLetters, context.positions !== null);
@@ -161,6 +160,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     }
     this.settings = settings;
     this.countsReturns = this.returns.countsReturns(settings);
+    this.lanes.setPriorities(settings.behaviour.priorities);
     this.eviction.limits.take(settings);
     this.eviction.takeTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
   }
@@ -173,7 +173,7 @@ export class Contents implements QueueLogListener, DyingOwner {
    */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     const { eviction } = this;
-    const { maxPriority, messageTtlMs, overflow } = this.settings;
+    const { messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
     if (this.flow.isFull) this.pausePublisher(sink);
     if (message.isIdempotent && this.repeats.has(message)) return this.repeats.confirm(sink, token);
@@ -182,9 +182,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     }
     if (message.isIdempotent) this.repeats.add(message);
 
-    // The last lane is reserved for the parts of large bodies in replicated logs.
-    const lane =
-      maxPriority === 0 || message.priority <= 0 ? 0 : Math.min(message.priority, maxPriority, PART_LANE - 1);
+    const lane = message.priority < 0 ? 0 : laneOf(message.priority, this.settings);
     const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
     const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
     const expiresAtMs = isMortal ? eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;

@@ -106,6 +106,7 @@ export class Dispatcher implements BudgetWaiter {
       message,
       isRedelivered,
       deliveryCount,
+      failedCount: item.failedCount,
       ready,
     });
     if (isAutoAck) this.contents.finish(item);

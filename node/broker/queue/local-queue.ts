@@ -8,6 +8,7 @@
  * A publish only appends the message; `flush` delivers it at the end of the turn. Every call that depends on the
  * number of ready messages delivers first, so clients cannot observe this delay.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
@@ -17,6 +18,7 @@ import { Refusal, resourceText } from '../refusal.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { type BrowseRequest, Browser, type LogRequest } from './browser.ts';
 import { ConsumerCapacity } from './capacity.ts';
+import { ackTimeoutOf } from './consumer-arguments.ts';
 import { Contents, type ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import { CreditQuestions } from './credit-questions.ts';
@@ -89,6 +91,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.unsettled = new Unsettled(isInternalQueue(definition) ? new DeliveryBudget() : context.deliveries);
     this.contents = new Contents(this, definition, policy, context, returns);
     this.scheduler = new Scheduler(this.contents.settings.isSingleActive);
+    this.scheduler.setReplacesActive(this.settings.behaviour.replacesActive);
     this.lifetime = new Lifetime(this, context);
     this.upkeep = new Upkeep(this, context.deadlines);
     this.waiters = new Waiters(this, context.deadlines);
@@ -131,6 +134,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const hasWorkQueues = this.context.cluster.hasFeature('work_queues');
     this.contents.configure(effectiveSettings(definition, policy, hasWorkQueues), policy);
     this.dispatcher.configure();
+    this.scheduler.setReplacesActive(this.settings.behaviour.replacesActive);
     this.wake();
   }
 
@@ -165,7 +169,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const held = this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0);
     this.contents.claim(item);
     this.dispatcher.hold(held, item);
-    if (held.consumer !== null) this.scheduler.update(held.consumer);
+    if (held.consumer !== null) this.scheduler.onClaim(held.consumer);
   }
 
   /** Starts deliveries after all claims were made. */
@@ -234,8 +238,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.returns.implicitPrefetch;
     const subscription = new QueueConsumer(request, consumer, implicitPrefetch);
     subscription.hadCreditAtMs = this.context.clock.monotonicMs();
-    const timeoutMs = this.settings.consumerTimeoutMs ?? request.ackTimeoutMs;
-    if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, timeoutMs);
+    if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, ackTimeoutOf(request, this.settings));
     this.scheduler.add(subscription);
     this.touch();
     sink.onQueueReply(this, token, { type: 'subscribed' });

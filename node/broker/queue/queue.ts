@@ -22,6 +22,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../refusal.ts';
 import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from '../stream/stream.ts';
+import type { Behaviour } from './behaviour.ts';
 
 export type { CreditQuestion, Modification };
 
@@ -64,7 +65,7 @@ export interface SubscribeRequest {
   readonly prefetch: number;
   /** The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. */
   readonly hasCredit?: boolean;
-  /** Longest time that a delivery may stay unsettled, 0 for no limit. See `onAckTimeout`. */
+  /** Longest time that a delivery may stay unsettled, 0 for no limit. See `ackTimeoutOf` and `onAckTimeout`. */
   readonly ackTimeoutMs: number;
   /** Only for a stream. Absent: the consumer gets all new messages. */
   readonly stream?: StreamConsuming;
@@ -139,6 +140,7 @@ export type QueueReply =
       readonly message: Message;
       readonly isRedelivered: boolean;
       readonly deliveryCount: number;
+      readonly failedCount: number;
       /** Number of ready messages that remain in the queue. */
       readonly ready: number;
     }
@@ -297,6 +299,8 @@ export interface Queue {
   /** The current definition in the metadata. */
   readonly definition: QueueDefinition;
   readonly counters: QueueCounters;
+  /** Read it with `behaviourOf`. */
+  readonly settings?: { readonly behaviour: Behaviour };
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;

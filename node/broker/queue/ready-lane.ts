@@ -53,7 +53,7 @@ interface Range {
 export class ReadyLane {
   readonly lane: number;
   private readonly totals: LaneTotals;
-  private readonly requeued = new ReturnedItems();
+  readonly requeued = new ReturnedItems();
   /** Null until it is needed. */
   private requeuedPaging: ReturnedPaging | null = null;
   private head = new RingQueue<QueuedMessage>();
@@ -104,7 +104,7 @@ export class ReadyLane {
   }
 
   /** The lowest position in head, gap and tail. */
-  private get firstPosition(): number {
+  get firstPosition(): number {
     const afterHead = this.gap.count > 0 ? this.gap.first : this.tail.peek()?.position;
     return this.head.peek()?.position ?? afterHead ?? Number.POSITIVE_INFINITY;
   }

@@ -2,9 +2,15 @@
  * All ready messages of a queue: one lane for each priority in use, and their common memory window.
  *
  * Counts and sizes are always exact, including messages that are only on disk.
+ *
+ * In a quorum queue, lane 0 has the messages that arrived while the queue had no priorities. It therefore stands for the
+ * normal priority 4, and lane 4 for priority 0. Otherwise, new messages would overtake the whole backlog.
  */
+import { PART_LANE } from '../../../proto/entry/part-entry.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog, RecoveredLane } from '../../../storage/messages/message-store.ts';
+import type { QueueSettings } from './arguments.ts';
+import type { Behaviour } from './behaviour.ts';
 import { type LaneTotals, type PurgedFromDisk, ReadyLane } from './ready-lane.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
@@ -15,6 +21,24 @@ const READ_COUNT_IDLE = 32;
  * Paging continues until memory use is at this share of the window, so that the next message does not start it again.
  */
 const WINDOW_SHARE_AFTER_PAGING = 0.75;
+/** In a quorum queue: the priority of a message that has none. Priorities above it are high. */
+const NORMAL_PRIORITY = 4;
+const QUORUM_PRIORITY_MAX = 31;
+/** With weighted priorities, the oldest message is delivered after this many high ones. */
+const HIGH_WEIGHT = 2;
+
+/** Returns the lane of a message that has a priority. */
+export function laneOf(priority: number, { maxPriority, behaviour: { priorities } }: QueueSettings): number {
+  if (priorities === 'strict') return swapNormal(Math.min(priority, QUORUM_PRIORITY_MAX));
+  if (priorities === 'weighted') return priority > NORMAL_PRIORITY ? NORMAL_PRIORITY + 1 : 0;
+  // The last lane is reserved for the parts of large bodies in replicated logs.
+  return Math.min(priority, maxPriority, PART_LANE - 1);
+}
+
+/** Converts a priority of a quorum queue to its lane, and a lane to its priority. */
+function swapNormal(value: number): number {
+  return value === 0 || value === NORMAL_PRIORITY ? NORMAL_PRIORITY - value : value;
+}
 
 export class ReadyLanes {
   readonly totals: LaneTotals = { count: 0, bytes: 0, memoryCount: 0, memoryBytes: 0 };
@@ -23,15 +47,31 @@ export class ReadyLanes {
   private readonly windowBytesMax: number;
   /** Highest priority first. */
   private lanes: readonly ReadyLane[] = [];
-  /** No lane before this index has messages. */
+  /** With strict priorities, no lane before this index has messages. */
   private top = 0;
+  private readonly isQuorum: boolean;
+  private priorities: Behaviour['priorities'] = 'strict';
+  /** Counts the deliveries from 0 to `HIGH_WEIGHT`, if priorities are weighted. */
+  private turn = 0;
   /** The index of the lane whose message was peeked last. */
   private peeked = 0;
   /** Bytes that were in memory when `relieve` could not page out any more. */
   private stuckBytes = 0;
 
-  constructor(windowBytesMax: number) {
+  constructor(windowBytesMax: number, isQuorum = false) {
     this.windowBytesMax = windowBytesMax;
+    this.isQuorum = isQuorum;
+  }
+
+  /** Sets the order of delivery in a quorum queue. Messages stay in their lanes. */
+  setPriorities(priorities: Behaviour['priorities']): void {
+    if (this.isQuorum) this.priorities = priorities;
+    this.top = 0;
+  }
+
+  /** Returns the priority of a lane. */
+  rankOf(lane: number): number {
+    return this.isQuorum ? swapNormal(lane) : lane;
   }
 
   get count(): number {
@@ -81,7 +121,7 @@ export class ReadyLanes {
 
   /** Returns the next message for a consumer. Returns null if there is none, or if it must be read from disk first. */
   peek(): QueuedMessage | null {
-    const lane = this.topLane();
+    const lane = this.lanes.length > 1 && this.priorities !== 'strict' ? this.fairLane() : this.topLane();
     this.peeked = this.top;
     return lane === null ? null : lane.peek();
   }
@@ -94,7 +134,9 @@ export class ReadyLanes {
 
   /** Removes the message that was peeked last. */
   shift(): QueuedMessage {
-    return this.lanes[this.peeked]!.shift();
+    const lane = this.lanes[this.peeked]!;
+    if (this.priorities === 'weighted' && lane.requeued.length === 0) this.turn = (this.turn + 1) % (HIGH_WEIGHT + 1);
+    return lane.shift();
   }
 
   /** Returns the lowest lane that has messages. A length limit drops from it first (behaviour 128). */
@@ -206,22 +248,48 @@ export class ReadyLanes {
     return null;
   }
 
-  /** Returns the lane of a priority, and creates it at first use. Adjusts `top`, since the lane may get messages. */
-  private laneOf(priority: number): ReadyLane {
+  /**
+   * Chooses the lane with the oldest message, so that no lane starves after a change of the behaviour. With weighted
+   * priorities, high messages come first while it is their turn. Returned messages precede all others.
+   */
+  private fairLane(): ReadyLane | null {
+    const { lanes } = this;
+    const isWeighted = this.priorities === 'weighted';
+    let best: ReadyLane | null = null;
+    let bestClass = -1;
+    for (let i = 0; i < lanes.length; i++) {
+      const lane = lanes[i]!;
+      if (lane.isEmpty) continue;
+      const isHighTurn = isWeighted && lane.lane > NORMAL_PRIORITY && this.turn < HIGH_WEIGHT;
+      const laneClass = lane.requeued.length > 0 ? 2 : isHighTurn ? 1 : 0;
+      if (
+        laneClass < bestClass ||
+        (laneClass === bestClass && (laneClass === 2 || lane.firstPosition > best!.firstPosition))
+      )
+        continue;
+      best = lane;
+      bestClass = laneClass;
+      this.top = i;
+    }
+    return best;
+  }
+
+  /** Returns a lane, and creates it at first use. Adjusts `top`, since the lane may get messages. */
+  private laneOf(number: number): ReadyLane {
     const lanes = this.lanes;
     for (let i = 0; i < lanes.length; i++) {
       const lane = lanes[i]!;
-      if (lane.lane === priority) {
+      if (lane.lane === number) {
         if (i < this.top) this.top = i;
         return lane;
       }
-      if (lane.lane < priority) return this.insertLane(i, priority);
+      if (this.rankOf(lane.lane) < this.rankOf(number)) return this.insertLane(i, number);
     }
-    return this.insertLane(lanes.length, priority);
+    return this.insertLane(lanes.length, number);
   }
 
-  private insertLane(index: number, priority: number): ReadyLane {
-    const lane = new ReadyLane(priority, this.totals);
+  private insertLane(index: number, number: number): ReadyLane {
+    const lane = new ReadyLane(number, this.totals);
     // Unlike `splice`, this allocates no spare slots.
     this.lanes = [...this.lanes.slice(0, index), lane, ...this.lanes.slice(index)];
     this.top = 0;

@@ -49,7 +49,8 @@ export class Returner {
     const isFailure = cause === 'abandoned' || change?.isFailed === true;
     if (isFailure && countsReturns && cluster.hasFeature('amqp_1_0')) item.failedCount++;
     const annotations = returns.canCopy ? (change?.annotations ?? null) : null;
-    if (settings.deliveryLimit !== null && returns.attemptsOf(item) > settings.deliveryLimit) {
+    const attempts = settings.behaviour.countsOnlyFailures ? item.failedCount : item.deliveryCount;
+    if (settings.deliveryLimit !== null && attempts > settings.deliveryLimit) {
       contents.die(item, 'delivery_limit', annotations);
       return;
     }
@@ -85,8 +86,9 @@ export class Returner {
 
   /** Returns the loop of requeues in this queue. Null if there is none, or if delays or a delivery limit tame it. */
   requeueLoop(nowMs: number): RequeueLoop | null {
-    const { deliveryLimit, retry } = this.contents.settings;
-    return deliveryLimit !== null || retry?.type === 'all' ? null : (this.loopDetector?.loop(nowMs) ?? null);
+    const { deliveryLimit, retry, behaviour } = this.contents.settings;
+    const isLimited = deliveryLimit !== null && !behaviour.countsOnlyFailures;
+    return isLimited || retry?.type === 'all' ? null : (this.loopDetector?.loop(nowMs) ?? null);
   }
 
   private needsCopy(item: QueuedMessage, annotations: Buffer | null): boolean {

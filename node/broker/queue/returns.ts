@@ -3,7 +3,8 @@
  *
  * A classic queue requeues a message at its original position (behaviour 118). A quorum queue stores every message and
  * counts its returns. It appends a requeued message at the tail, unless it has a delivery limit, retries or groups
- * (behaviours 137 and 138). With retries or groups, a classic queue counts returns too.
+ * (behaviours 137 and 138). With retries or groups, a classic queue counts returns too. `Behaviour` has the changes
+ * of RabbitMQ 4.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueSettings } from './arguments.ts';
@@ -34,8 +35,6 @@ export interface ReturnRule {
   countsReturns(settings: QueueSettings): boolean;
   /** Returns whether nack, reject and recover requeue a message at the tail, with a new position. */
   requeuesToTail(settings: QueueSettings): boolean;
-  /** Returns the number that the delivery limit applies to. */
-  attemptsOf(item: QueuedMessage): number;
 }
 
 export const classicReturns: ReturnRule = {
@@ -46,7 +45,6 @@ export const classicReturns: ReturnRule = {
   implicitPrefetch: 0,
   countsReturns: hasRetriesOrGroups,
   requeuesToTail: () => false,
-  attemptsOf: (item) => item.deliveryCount,
 };
 
 export const quorumReturns: ReturnRule = {
@@ -56,8 +54,8 @@ export const quorumReturns: ReturnRule = {
   canCopy: true,
   implicitPrefetch: IMPLICIT_PREFETCH,
   countsReturns: () => true,
-  requeuesToTail: (settings) => settings.deliveryLimit === null && !hasRetriesOrGroups(settings),
-  attemptsOf: (item) => item.deliveryCount,
+  requeuesToTail: (settings) =>
+    settings.deliveryLimit === null && !settings.behaviour.returnsInPlace && !hasRetriesOrGroups(settings),
 };
 
 /** The largest random addition to an exponential delay. It spreads the retries of messages that failed together. */

@@ -2,6 +2,9 @@
  * Chooses the consumer for the next message: round robin within the highest x-priority that can take one, or the
  * single active consumer (behaviours 114, 121, 122).
  *
+ * If `replacesActive` is set, the active consumer yields to a higher priority: it gets no more messages, and is replaced
+ * when it has settled those that it holds.
+ *
  * Each priority has a ring of consumers. As in RabbitMQ, a blocked consumer leaves the ring only when its turn comes,
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
@@ -94,6 +97,8 @@ export class Scheduler {
   private top = 0;
   private freeCount = 0;
   private active: QueueConsumer | null = null;
+  private replacesActive = false;
+  private isYielding = false;
   private exclusive: QueueConsumer | null = null;
 
   constructor(isSingleActive: boolean) {
@@ -128,7 +133,18 @@ export class Scheduler {
   }
 
   isActive(consumer: QueueConsumer): boolean {
-    return !this.isSingleActive || consumer === this.active;
+    return !this.isSingleActive || (consumer === this.active && !this.isYielding);
+  }
+
+  setReplacesActive(replacesActive: boolean): void {
+    this.replacesActive = replacesActive;
+    this.review();
+  }
+
+  /** Called when a consumer keeps a message of the previous leader. No other consumer may overtake that message. */
+  onClaim(consumer: QueueConsumer): void {
+    if (this.replacesActive && this.active?.unsettledCount === 0) this.activate(consumer);
+    this.update(consumer);
   }
 
   /** Returns false if exclusive use forbids the subscription (behaviours 114 and 122). */
@@ -142,6 +158,7 @@ export class Scheduler {
     if (consumer.request.isExclusive) this.exclusive = consumer;
     if (this.isSingleActive && this.active === null) this.active = consumer;
     this.update(consumer);
+    if (consumer.request.priority > (this.active?.request.priority ?? Infinity)) this.review();
   }
 
   /** Ends a subscription. Returns its consumer, or null if the holder has none. */
@@ -152,7 +169,10 @@ export class Scheduler {
     if (consumer.next !== null) this.levelOf(consumer.request.priority).remove(consumer);
     if (consumer.isFree) this.freeCount--;
     if (this.exclusive === consumer) this.exclusive = null;
-    if (this.active === consumer) this.activateNext();
+    if (this.active === consumer) {
+      this.active = null;
+      this.activate(this.highest());
+    } else if (this.isYielding) this.review();
     return consumer;
   }
 
@@ -206,8 +226,12 @@ export class Scheduler {
     return this.update(consumer);
   }
 
-  /** Updates `isFree` after a change of the consumer. Returns true if it has become free. */
+  /** Updates `isFree` after a change of the consumer. Returns true if a consumer has become free. */
   update(consumer: QueueConsumer): boolean {
+    if (this.isYielding && this.active?.unsettledCount === 0) {
+      this.activate(this.highest());
+      return this.isAnyFree;
+    }
     const isFree = consumer.canTake && this.isActive(consumer);
     if (isFree === consumer.isFree) return false;
     consumer.isFree = isFree;
@@ -216,14 +240,29 @@ export class Scheduler {
     return isFree;
   }
 
-  /** Activates the oldest of the consumers with the highest priority. */
-  private activateNext(): void {
+  private activate(next: QueueConsumer | null): void {
+    const former = this.active;
+    this.active = next;
+    this.isYielding = false;
+    if (former !== null) this.update(former);
+    this.review();
+  }
+
+  /** Decides whether the active consumer must yield. */
+  private review(): void {
+    const { active } = this;
+    if (active === null) return;
+    this.isYielding = this.replacesActive && this.highest()!.request.priority > active.request.priority;
+    this.update(active);
+  }
+
+  /** Returns the oldest of the consumers with the highest priority. */
+  private highest(): QueueConsumer | null {
     let next: QueueConsumer | null = null;
     for (const consumer of this.consumers.values()) {
       if (next === null || consumer.request.priority > next.request.priority) next = consumer;
     }
-    this.active = next;
-    if (next !== null) this.update(next);
+    return next;
   }
 
   private levelOf(priority: number): Level {

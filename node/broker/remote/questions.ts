@@ -47,8 +47,9 @@ export function decodeReply(text: string, got: QueuedMessage | null): QueueReply
       return { type: 'refused', refusal: new Refusal(refusalKindOf(value.kind), String(value.reason)) };
     case 'got': {
       if (got === null || got.message === null) throw new RangeError('an answer without its message');
-      const { epoch, position, message, isRedelivered, deliveryCount } = got;
-      return { type: 'got', epoch, position, message, isRedelivered, deliveryCount, ready: numberOf(value.ready) };
+      const { epoch, position, message, isRedelivered, deliveryCount, failedCount } = got;
+      const ready = numberOf(value.ready);
+      return { type: 'got', epoch, position, message, isRedelivered, deliveryCount, failedCount, ready };
     }
     default:
       throw new RangeError(`unknown answer ${text.slice(0, 60)}`);

@@ -112,8 +112,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     const { session } = this.clients;
     if (session === null) return; // the message is requeued when the next link reports that the client lacks it
     const lane = session.laneOf(this.queue.id, message.bodyBytes);
-    const item = placed(epoch, position, message, isRedelivered, deliveryCount);
-    item.failedCount = failedCount;
+    const item = placed(epoch, position, message, isRedelivered, deliveryCount, failedCount);
     lane.answers.delivery(this.remoteId, item, message);
     if (this.window.add(message.memoryBytes)) this.sendMark(lane);
     if (!lane.isOpen) this.clients.updateFlow();
@@ -191,9 +190,11 @@ export function placed(
   message: Message,
   isRedelivered: boolean,
   deliveryCount: number,
+  failedCount = 0,
 ): QueuedMessage {
   const item = new QueuedMessage(epoch, position, message, 0, message.isPersistent, message.bodyBytes, 0, 0);
   item.isRedelivered = isRedelivered;
   item.deliveryCount = deliveryCount;
+  item.failedCount = failedCount;
   return item;
 }

@@ -169,7 +169,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     const item =
       reply.type === 'got'
-        ? placed(reply.epoch, reply.position, message, reply.isRedelivered, reply.deliveryCount)
+        ? placed(reply.epoch, reply.position, message, reply.isRedelivered, reply.deliveryCount, reply.failedCount)
         : placed(0, 0, message, false, 0);
     this.session?.laneOf(queueId, message.bodyBytes).answers.reply(request, encodeReply(reply), { item, message });
   }

@@ -31,7 +31,7 @@ function descriptionOf(text: string): ConsumerDescription {
   if (typeof connectionName !== 'string' || typeof channelNumber !== 'number' || typeof user !== 'string') {
     throw new RangeError('a subscription without the description of its consumer');
   }
-  // The consumer's arguments are only displayed, so they are not checked.
+  // The consumer's arguments are displayed. Only `ackTimeoutOf` reads one, and checks it.
   const table = value['arguments'] as Readonly<Record<string, unknown>> | undefined;
   return { connectionName, channelNumber, user, arguments: table ?? {} };
 }

@@ -8,7 +8,7 @@ import { HEADER_NAME } from './syntax.ts';
 
 /** Headers that name a sender or recipient, define the structure of the mail, or come from the broker. */
 const RESERVED_HEADER =
-  /^(from|sender|return-path|to|b?cc|resent-.*|mime-version|content-(type|transfer-encoding)|x-(first|last)-death-.*|x-delivery-count)$/i;
+  /^(from|sender|return-path|to|b?cc|resent-.*|mime-version|content-(type|transfer-encoding)|x-(first|last)-death-.*|x-(delivery|acquired)-count)$/i;
 const MEDIA_TYPE = /^[\w.+-]+\/[\w.+-]+ *(;|$)/;
 
 /** @param addresses checked by `addressOf` */

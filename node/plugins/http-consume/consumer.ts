@@ -42,6 +42,7 @@ export interface Delivery {
   readonly message: Message;
   readonly isRedelivered: boolean;
   readonly deliveryCount: number;
+  readonly failedCount: number;
 }
 
 export class HttpConsumer extends QueueSubscription {
@@ -105,6 +106,7 @@ export class HttpConsumer extends QueueSubscription {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount = 0,
   ): void {
     if (this.state === 'released') return;
     const { channelCounters: counters, session, terms } = this;
@@ -116,7 +118,7 @@ export class HttpConsumer extends QueueSubscription {
     this.leases.delete(position);
     this.leases.set(position, lease);
     message.own();
-    this.unsent.push({ lease, message, isRedelivered, deliveryCount });
+    this.unsent.push({ lease, message, isRedelivered, deliveryCount, failedCount });
     this.unsentBytes += message.memoryBytes;
     this.timer ??= this.context.timers.after(terms.ackTimeoutMs, () => this.expire());
     this.updateFlow();

@@ -4,10 +4,12 @@
  *
  * Source: the HTML standard, section 9.2 (server-sent events).
  */
+
 import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import type { PayloadEncoding } from '../../admin/messages/content.ts';
 import { deliveryFields, messageJson, messageJsonPieces, PIECE_BYTES } from '../../admin/messages/message-json.ts';
 import type { Slices } from '../../base/slices.ts';
+import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import type { Refusal } from '../../broker/refusal.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { tokenText } from './tokens.ts';
@@ -76,7 +78,7 @@ async function* unsentMessages(
     const message = withPlainBody(next.message);
     const fields = {
       token: tokenText(consumer.id, lease.position, lease.number),
-      ...deliveryFields({ ...next, message }),
+      ...deliveryFields({ ...next, message, behaviour: behaviourOf(consumer.queue) }),
     };
     text += before;
     if (message.bodyBytes <= PIECE_BYTES) {

@@ -1,6 +1,8 @@
 /** `migrate check`: reads the old broker, verifies our access to it, and previews the copy. It changes nothing. */
+
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import type { BehaviourName } from '../../../cluster/metadata/quorum-behaviour.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
@@ -10,7 +12,15 @@ import { Copy } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
 import { type Access, allStored, textOf } from './plan.ts';
-import { canRelay, type Finding, findingOf, findingsOf, findingsOfCopies } from './review.ts';
+import {
+  behaviourOfSource,
+  canRelay,
+  type Finding,
+  findingOf,
+  findingsOf,
+  findingsOfBehaviour,
+  findingsOfCopies,
+} from './review.ts';
 import { ClosedVhost, inVhost, MigrationFault, type Source, type SourceQueue } from './source.ts';
 import { trackingOf } from './streams.ts';
 import { messagesOnWarren } from './usage.ts';
@@ -39,6 +49,7 @@ export interface Checked {
   readonly vhosts: readonly string[];
   readonly items: readonly Item[];
   readonly live: readonly SourceQueue[];
+  readonly behaviour: BehaviourName;
 }
 
 /** @throws MigrationFault */
@@ -115,6 +126,7 @@ export async function check(node: ServedNode, source: Source, { targets, streamP
   const filled = await Promise.all(present.map((vhost) => messagesOnWarren(node, vhost)));
   const copied = documentOf(items);
   const kinds = ['vhosts', 'users', 'permissions', 'policies', 'exchanges', 'queues', 'bindings'] as const;
+  const behaviour = behaviourOfSource(all);
   const report = {
     source: source.shown,
     version: String(all.rabbit_version),
@@ -123,6 +135,7 @@ export async function check(node: ServedNode, source: Source, { targets, streamP
       messages: live.reduce((sum, queue) => sum + (isCounted(queue) ? (queue.messages ?? 0) : 0), 0),
     },
     findings: [
+      ...findingsOfBehaviour(behaviour, view),
       ...findingsOfCopies(copies),
       ...findingOf(
         'differs',
@@ -150,7 +163,7 @@ export async function check(node: ServedNode, source: Source, { targets, streamP
       ),
     ],
   };
-  return { report, vhosts, items, live };
+  return { report, vhosts, items, live, behaviour };
 }
 
 function isCounted(queue: SourceQueue): boolean {

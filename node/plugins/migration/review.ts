@@ -1,4 +1,11 @@
 /** Lists the findings of `migrate check`. Pure. */
+import { hasFeature, needsFeature, type Tables } from '../../../cluster/metadata/features.ts';
+import {
+  BEHAVIOUR_PARAMETER,
+  type BehaviourName,
+  behaviourNameOf,
+  storedBehaviour,
+} from '../../../cluster/metadata/quorum-behaviour.ts';
 import { type Definitions, type Differences, isSession, isWill, labelOf } from './items.ts';
 import { type QueueName, textOf } from './plan.ts';
 import type { Targets } from './relays.ts';
@@ -58,6 +65,35 @@ export function findingsOfCopies(copies: readonly Differences[]): readonly Findi
       'Delete them on the old broker.',
     ),
   ];
+}
+
+/** Returns the value of `quorum_queue_behaviour` that matches the old broker. Another Warren may have its own value. */
+export function behaviourOfSource({
+  rabbit_version: version = '',
+  global_parameters: all,
+}: Definitions): BehaviourName {
+  const own = behaviourNameOf(all?.find(({ name }) => name === BEHAVIOUR_PARAMETER)?.value);
+  const [major = 0, minor = 0] = version.match(/\d+/g)?.map(Number) ?? [];
+  return own ?? (major < 4 ? '3.13' : major === 4 && minor < 3 ? '4.0' : '4.3');
+}
+
+/** Returns whether `migrate start` must set `quorum_queue_behaviour`. It never replaces a value. */
+export function setsBehaviour(wanted: BehaviourName, view: Tables): boolean {
+  return wanted !== '3.13' && storedBehaviour(view) === null && hasFeature(view, 'work_queues');
+}
+
+export function findingsOfBehaviour(wanted: BehaviourName, view: Tables): readonly Finding[] {
+  const present = storedBehaviour(view) ?? '3.13';
+  if (present === wanted) return [];
+  const names = [`global parameter '${BEHAVIOUR_PARAMETER}'`];
+  const command = (name: string) => `warrenctl set_global_parameter ${BEHAVIOUR_PARAMETER} ${name}`;
+  if (setsBehaviour(wanted, view)) {
+    const text = `migrate start gives all quorum queues in Warren the rules of RabbitMQ ${wanted}, like those of the old broker.`;
+    return findingOf('differs', names, text, `None is needed. To keep the rules of 3.13, run ${command('3.13')}.`);
+  }
+  const text = `Quorum queues follow the rules of RabbitMQ ${present} in Warren, and those of ${wanted} on the old broker.`;
+  const need = hasFeature(view, 'work_queues') ? '' : ` It ${needsFeature('work_queues')}.`;
+  return findingOf('differs', names, text, `Run ${command(wanted)}.${need}`);
 }
 
 /** @param live the queues with their statistics */

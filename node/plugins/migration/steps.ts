@@ -1,8 +1,10 @@
 /** The steps of a migration. They only read and change its stored state, so any node can run or repeat each of them. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
+import { BEHAVIOUR_PARAMETER } from '../../../cluster/metadata/quorum-behaviour.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { OperationCall } from '../../plugin-api/index.ts';
@@ -23,7 +25,7 @@ import {
   type Wish,
 } from './plan.ts';
 import type { Relays } from './relays.ts';
-import { dropsUnacknowledged, findingOf, isDelayQueue } from './review.ts';
+import { dropsUnacknowledged, findingOf, isDelayQueue, setsBehaviour } from './review.ts';
 import { MigrationFault, Source } from './source.ts';
 import { accessOf, type Status, statusOf } from './status.ts';
 import { clientsOfWarren } from './usage.ts';
@@ -106,6 +108,9 @@ export class Steps {
     );
     const checked = await check(node, source, access);
     await this.copy(source, access, checked);
+    if (setsBehaviour(checked.behaviour, view)) {
+      await node.operations.parameters.setGlobal(BEHAVIOUR_PARAMETER, JSON.stringify(checked.behaviour));
+    }
     const served = findingOf(
       'differs',
       checked.vhosts.filter((it) => stored(view, 'progress', it)?.phase === 'serving').map((it) => `'${it}'`),

@@ -44,7 +44,7 @@ function requeueLoop({ type, numbers }: QueueState): Finding | null {
   const by = consumer === null ? '' : `, last by consumer '${consumer.tag}' of connection ${consumer.connection}`;
   const limit =
     type === 'quorum'
-      ? 'Or set a policy with delivery-limit.'
+      ? 'Or set a policy with delivery-limit. With quorum_queue_behaviour 4.3, that does not count basic.nack.'
       : 'Or use a quorum queue with the policy key delivery-limit, which classic queues ignore.';
   return problem(
     'requeue-loop',

@@ -102,11 +102,10 @@ async function openOutgoing(session: Amqp10Session, attach: Attach): Promise<Ope
       `reached maximum (${channelConsumersMax}) of consumers (consumer_max_per_channel)`,
     );
   }
-  const priority = priorityOf(attach);
+  const terms = { priority: priorityOf(attach), timeoutMs: timeoutOf(attach) };
   const source = await openSource(requestOf(session, attach), wanted, sendModeOf(attach) === 'settled');
   const { queue, terminus } = source;
-  if (queue !== null)
-    return { link: new ConsumingLink(session, attach, queue, priority, source), terminus: terminus() };
+  if (queue !== null) return { link: new ConsumingLink(session, attach, queue, terms, source), terminus: terminus() };
   const link = new ReplyLink(session, attach);
   return { link, terminus: terminus(link.queueName) };
 }
@@ -120,6 +119,16 @@ function requestOf({ client }: Amqp10Session, { name }: Attach): TerminusRequest
 function paired(attach: Attach): Attach {
   if (lookUp(attach.properties, 'paired')?.value === true) return attach;
   throw new Amqp10Error('invalid-field', `a link to ${MANAGEMENT} needs the property paired = true`);
+}
+
+function timeoutOf({ properties }: Attach): number | null {
+  const value = lookUp(properties, 'rabbitmq:consumer-timeout')?.value ?? null;
+  const timeoutMs = typeof value === 'bigint' ? Number(value) : value;
+  if (timeoutMs === null || (typeof timeoutMs === 'number' && timeoutMs === timeoutMs >>> 0)) return timeoutMs;
+  throw new Amqp10Error(
+    'invalid-field',
+    'the property rabbitmq:consumer-timeout must be an unsigned integer of 32 bits',
+  );
 }
 
 function priorityOf({ properties }: Attach): number {

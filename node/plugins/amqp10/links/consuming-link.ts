@@ -1,6 +1,8 @@
 /** A link that consumes from a queue or a stream, which enforces the credit. When the link ends, a queue takes its unsettled messages back. */
+
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
+import { behaviourOf } from '../../../broker/queue/behaviour.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { CreditSubscription } from '../../../network/consuming/credit-subscription.ts';
@@ -9,18 +11,24 @@ import type { Amqp10Session } from '../session/session.ts';
 import { type Attach, sendModeOf } from './link.ts';
 import { Delivery, OutgoingLink } from './outgoing-link.ts';
 
+/** The properties of an attach that concern the consumer. */
+export interface ConsumerTerms {
+  readonly priority: number;
+  readonly timeoutMs: number | null;
+}
+
 export class ConsumingLink extends OutgoingLink {
   readonly isSettled: boolean;
   readonly queueName: string;
   readonly subscription: LinkSubscription;
   private readonly closeSource: () => void;
 
-  constructor(session: Amqp10Session, attach: Attach, queue: Queue, priority: number, source: OpenSource) {
+  constructor(session: Amqp10Session, attach: Attach, queue: Queue, terms: ConsumerTerms, source: OpenSource) {
     super(session, attach);
     this.isSettled = sendModeOf(attach) === 'settled';
     this.queueName = queue.definition.name;
     this.closeSource = source.close;
-    this.subscription = new LinkSubscription(this, queue, priority, source);
+    this.subscription = new LinkSubscription(this, queue, terms, source);
   }
 
   get credit(): number {
@@ -59,9 +67,10 @@ export class LinkSubscription extends CreditSubscription {
   unsettledCount = 0;
   private readonly link: ConsumingLink;
 
-  constructor(link: ConsumingLink, queue: Queue, priority: number, { stream }: OpenSource) {
+  constructor(link: ConsumingLink, queue: Queue, { priority, timeoutMs }: ConsumerTerms, { stream }: OpenSource) {
     const { context, broker, identity } = link.client;
     const { connectionName, user } = identity;
+    const table = timeoutMs === null ? {} : { 'x-consumer-timeout': timeoutMs };
     super(context.node, broker, queue, {
       consumerTag: link.name,
       // Even a settled link settles a message only when it is written. The client may close its window or detach before.
@@ -70,7 +79,7 @@ export class LinkSubscription extends CreditSubscription {
       priority,
       ...(stream && { stream }),
       ackTimeoutMs: context.node.settings.consumerTimeoutMs,
-      description: { connectionName, channelNumber: link.session.number, user, arguments: {} },
+      description: { connectionName, channelNumber: link.session.number, user, arguments: table },
     });
     this.link = link;
   }
@@ -101,6 +110,7 @@ export class LinkSubscription extends CreditSubscription {
     delivery.isRedelivered = isRedelivered;
     delivery.deliveryCount = deliveryCount;
     delivery.failedCount = failedCount;
+    delivery.countsOnlyFailures = deliveryCount > 0 && behaviourOf(this.queue).countsOnlyFailures;
     link.send(delivery);
   }
 

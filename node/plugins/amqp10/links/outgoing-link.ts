@@ -20,6 +20,7 @@ export class Delivery {
   isRedelivered = false;
   deliveryCount = 0;
   failedCount = 0;
+  countsOnlyFailures = false;
   /** Assigned with the first transfer, so that delivery ids have no gaps. */
   tag = 0;
   sentBytes = 0;

@@ -88,11 +88,11 @@ export class Sending {
     if (!this.canWrite) return false;
     const { session } = this;
     const { outbox, counters, context, frameBytesMax } = session.connection;
-    const { link, content, isRedelivered, deliveryCount, failedCount } = delivery;
+    const { link, content, isRedelivered, deliveryCount, failedCount, countsOnlyFailures } = delivery;
     const isEncoded = content instanceof Uint8Array;
     const totalBytes = isEncoded
       ? content.length
-      : context.outgoing.prepare(content, isRedelivered, deliveryCount, failedCount);
+      : context.outgoing.prepare(content, isRedelivered, deliveryCount, failedCount, countsOnlyFailures);
     if (!link.admit(totalBytes)) return true;
     if (delivery.sentBytes === 0) delivery.tag = link.nextTag(delivery);
     else if (!isEncoded) context.outgoing.skip(delivery.sentBytes);

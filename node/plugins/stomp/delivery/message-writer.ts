@@ -14,6 +14,7 @@ import { equalsRange } from '../../../../proto/base/equals-range.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { DECIMAL_BYTES_MAX, headerLine, writeDecimal } from '../../../../proto/stomp/frame-writer.ts';
+import { behaviourOf } from '../../../broker/queue/behaviour.ts';
 import type { StompConnection } from '../connection/connection.ts';
 import { destinationOf } from '../mapping/destination.ts';
 import { headerLinesOf } from '../mapping/properties.ts';
@@ -23,9 +24,10 @@ const NO_BYTES = Buffer.alloc(0);
 const FIRST_DELIVERY = Buffer.from('\nredelivered:false\n');
 const REDELIVERY = Buffer.from('\nredelivered:true\n');
 const DELIVERY_COUNT = Buffer.from('x-delivery-count:');
+const ACQUIRED_COUNT = Buffer.from('x-acquired-count:');
 const CONTENT_LENGTH = Buffer.from('content-length:');
-/** Room for the fixed texts above, four numbers and line ends. */
-const VARIABLE_BYTES_MAX = 64 + 4 * DECIMAL_BYTES_MAX;
+/** Room for the fixed texts above, five numbers and line ends. */
+const VARIABLE_BYTES_MAX = 96 + 5 * DECIMAL_BYTES_MAX;
 const LF = 0x0a;
 
 export class MessageWriter {
@@ -43,7 +45,14 @@ export class MessageWriter {
    * @param id the number at the end of the message id
    * @param deliveryCount shown if it is not 0
    */
-  write(subscription: Subscription, id: number, stored: Message, isRedelivered: boolean, deliveryCount: number): void {
+  write(
+    subscription: Subscription,
+    id: number,
+    stored: Message,
+    isRedelivered: boolean,
+    deliveryCount: number,
+    failedCount: number,
+  ): void {
     const message = withJoinedData(stored);
     const { connection } = this;
     const { outbox, socket, context } = connection;
@@ -57,7 +66,11 @@ export class MessageWriter {
     let at = writeDecimal(buffer, put(buffer, outbox.at, start), id);
     at = put(buffer, at, isRedelivered ? REDELIVERY : FIRST_DELIVERY);
     if (ack !== null) at = putNumber(buffer, at, ack, id);
-    if (deliveryCount > 0) at = putNumber(buffer, at, DELIVERY_COUNT, deliveryCount);
+    if (deliveryCount > 0) {
+      const { countsOnlyFailures } = behaviourOf(subscription.queue);
+      at = putNumber(buffer, at, countsOnlyFailures ? ACQUIRED_COUNT : DELIVERY_COUNT, deliveryCount);
+      if (countsOnlyFailures && failedCount > 0) at = putNumber(buffer, at, DELIVERY_COUNT, failedCount);
+    }
     at = put(buffer, at, lines);
     if (bodyBytes > 0) at = putNumber(buffer, at, CONTENT_LENGTH, bodyBytes);
     buffer[at++] = LF;

@@ -1,7 +1,9 @@
 /** One subscription of a client: a consumer of one queue, and its deliveries that the client has not acknowledged. */
+
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import { behaviourOf } from '../../../broker/queue/behaviour.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { StreamConsuming } from '../../../broker/stream/stream.ts';
@@ -67,25 +69,32 @@ export class Subscription extends QueueSubscription {
     message: Message,
     isRedelivered: boolean,
     deliveryCount: number,
+    failedCount = 0,
   ): void {
     if (this.state === 'released' || this.client.connection.isEnded) return;
     const tag = this.request.isAutoAck ? this.tags.skip() : this.tags.add(this, epoch, position);
-    this.client.subscriptions.deliver(this, tag, message, isRedelivered, deliveryCount);
+    this.client.subscriptions.deliver(this, tag, message, isRedelivered, deliveryCount, failedCount);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
     const text = `a message was not acknowledged within ${timeoutMs} ms (consumer_timeout)`;
-    this.client.connection.fail(new Refusal('precondition-failed', text));
+    if (!behaviourOf(this.queue).cancelsOnTimeout)
+      this.client.connection.fail(new Refusal('precondition-failed', text));
+    else if (!this.isEnded) this.endByBroker(text, false);
   }
 
   /** As in RabbitMQ, the connection stays open if the queue was deleted. Otherwise, the client should reconnect. */
   protected onLost(error: unknown): void {
     if (!(error instanceof Refusal)) throw error;
+    const isFatal = error.kind !== 'not-found';
+    this.endByBroker(isFatal ? error.message : '', isFatal);
+  }
+
+  private endByBroker(reason: string, isFatal: boolean): void {
     const { id } = this.terms;
     this.client.subscriptions.remove(this);
-    const isFatal = error.kind !== 'not-found';
     const text = `The server has canceled a subscription.\nNo more messages will be delivered for ${describe(this.terms)}.\n`;
-    const cancelled = new StompError('Server cancelled subscription', isFatal ? text + error.message : text, isFatal);
+    const cancelled = new StompError('Server cancelled subscription', text + reason, isFatal);
     this.client.connection.sendError(cancelled, id === null ? [] : [['subscription', id]]);
   }
 

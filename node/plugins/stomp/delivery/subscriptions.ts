@@ -98,7 +98,14 @@ export class Subscriptions implements AlarmListener {
   }
 
   /** Hot path. */
-  deliver(subscription: Subscription, tag: number, message: Message, isRedelivered: boolean, count: number): void {
+  deliver(
+    subscription: Subscription,
+    tag: number,
+    message: Message,
+    isRedelivered: boolean,
+    deliveryCount: number,
+    failedCount: number,
+  ): void {
     const { session, channel } = this.client;
     if (session.isTraced) {
       session.traceDelivery(CHANNEL_NUMBER, subscription.queue.definition.name, message, isRedelivered);
@@ -111,7 +118,7 @@ export class Subscriptions implements AlarmListener {
       if (++this.unsettledCount >= UNSETTLED_CRITICAL_MAX) this.checkLimit();
     }
     this.deliveredCount++;
-    this.writer.write(subscription, subscription.idBase + tag, message, isRedelivered, count);
+    this.writer.write(subscription, subscription.idBase + tag, message, isRedelivered, deliveryCount, failedCount);
   }
 
   /**

@@ -1,0 +1,43 @@
+/**
+ * The global parameter `quorum_queue_behaviour`: the version of RabbitMQ whose rules the quorum queues follow.
+ *
+ * A queue finds the value among the settings of its policy, so a change reaches it like a change of policy. Pure.
+ */
+import { type ParameterDefinition, type QueueDefinition, rowKey } from './definitions.ts';
+import { hasFeature, needsFeature, type Tables } from './features.ts';
+
+export const BEHAVIOUR_PARAMETER = 'quorum_queue_behaviour';
+export const BEHAVIOUR_ROW_KEY = rowKey('', '', BEHAVIOUR_PARAMETER);
+
+const NAMES = ['3.13', '4.0', '4.3'] as const;
+export type BehaviourName = (typeof NAMES)[number];
+
+type Policy = Readonly<Record<string, unknown>> | null;
+
+/** Returns null for an invalid value. Numbers are valid because a shell removes the quotes of `"4.0"`. */
+export function behaviourNameOf(value: unknown): BehaviourName | null {
+  return NAMES.find((name) => value === name || value === Number(name)) ?? null;
+}
+
+/** Returns null if the parameter is not set. Earlier releases stored any value, which has no effect below the feature. */
+export function storedBehaviour(tables: Tables): BehaviourName | null {
+  const name = behaviourNameOf(tables.get('parameters', BEHAVIOUR_ROW_KEY)?.value);
+  return name !== null && hasFeature(tables, 'work_queues') ? name : null;
+}
+
+/** Returns why a global parameter cannot be stored, or null. */
+export function behaviourProblem({ name, value }: ParameterDefinition, tables: Tables): string | null {
+  if (name !== BEHAVIOUR_PARAMETER) return null;
+  if (behaviourNameOf(value) === null) return `${name}: expected "3.13", "4.0" or "4.3"`;
+  return hasFeature(tables, 'work_queues') ? null : `${name} ${needsFeature('work_queues')}`;
+}
+
+/** Adds the parameter to the policy of a quorum queue. */
+export function withBehaviour<P extends Policy>(
+  policy: P,
+  queue: QueueDefinition,
+  tables: Tables,
+): P | NonNullable<Policy> {
+  const name = queue.type === 'quorum' ? storedBehaviour(tables) : null;
+  return name === null ? policy : { ...policy, [BEHAVIOUR_PARAMETER]: name };
+}
