@@ -70,13 +70,13 @@ function predeclared(vhost: string, exchange: PredeclaredExchange): ExchangeDefi
 }
 
 /**
- * Deletes a vhost. Bindings are removed before queues and exchanges, so that a listener never sees a binding
- * without its ends.
+ * Deletes a vhost, unless it is protected. Bindings are removed before queues and exchanges, so that a listener never
+ * sees a binding without its ends.
  */
 export function deleteVhost(state: MetadataState, name: string): Removal | CommandReply {
   const vhost = state.get('vhosts', name);
   if (vhost === null) return { type: 'not-found', what: vhostText(name) };
-  return removeVhost(state, vhost);
+  return vhost.isProtected === true ? { type: 'in-use' } : removeVhost(state, vhost);
 }
 
 function* removeVhost(state: MetadataState, vhost: VhostDefinition): Removal {

@@ -64,6 +64,7 @@ const VHOST: ObjectShape = {
     isTracing: 'flag',
     maxConnections: 'int',
     maxQueues: 'int',
+    isProtected: 'flag?',
   },
 };
 const USER: ObjectShape = {

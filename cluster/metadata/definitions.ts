@@ -17,6 +17,8 @@ export interface VhostDefinition {
   /** -1 for no limit. */
   readonly maxConnections: number;
   readonly maxQueues: number;
+  /** True if the vhost cannot be deleted. Absent below the feature `work_queues`. */
+  readonly isProtected?: boolean;
 }
 
 export interface UserDefinition {

@@ -23,9 +23,8 @@ export class NodeAccess implements Access {
   }
 
   /** @throws Error for settings of a backend that are missing or contradict each other */
-  static async create(context: BackendContext): Promise<NodeAccess> {
-    const { authBackends, loopbackUsers } = context.config.values;
-    return new NodeAccess(await createBackends(authBackends, context), loopbackUsers, context.clock);
+  static async create(context: BackendContext, backends = context.config.values.authBackends): Promise<NodeAccess> {
+    return new NodeAccess(await createBackends(backends, context), context.config.values.loopbackUsers, context.clock);
   }
 
   authenticate(

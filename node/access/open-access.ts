@@ -41,7 +41,9 @@ export interface OpenAccess {
   forProtocol(protocol: string): Access;
   /** Returns the current rights of a parameter's author. */
   logInAuthor(author: Author): Promise<AuthResult>;
-  /** Drops all cached answers of other servers, and waits for the listeners of `onRevoked`. */
+  /** Drops all cached answers of other servers. */
+  clearCache(): void;
+  /** Clears the cache, and waits for the listeners of `onRevoked`. */
   revoke(user: string): Promise<void>;
   onRevoked(listener: (user: string) => Promise<void> | void): void;
   stop(): void;
@@ -66,9 +68,12 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
     onNote,
     onRightsChanged,
   };
+  const { httpAuthBackends } = config.values;
   let access: NodeAccess;
+  let httpAccess: NodeAccess;
   try {
     access = await NodeAccess.create(context);
+    httpAccess = httpAuthBackends.length === 0 ? access : await NodeAccess.create(context, httpAuthBackends);
   } catch (error) {
     if (!(error instanceof Error) || error instanceof ConfigError) throw error;
     throw new StartError(error.message, error); // a fault: an invalid setting or file
@@ -87,11 +92,14 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   const attempts = new LoginAttempts(config.values.trackAuthAttemptSource);
   const limit = new LoginLimit(clock, randomBytes(16).toString('base64'), delay);
   const revokedListeners: Parameters<OpenAccess['onRevoked']>[0][] = [];
+  // The author of a parameter may have logged in through either list.
+  const entries = [...new Set([...access.entries, ...httpAccess.entries])];
   return {
     attempts,
     backends: backends.created,
-    forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
-    logInAuthor: (author) => logInAuthor(access.entries, context, author),
+    forProtocol: (protocol) => guarded(protocol === 'http' ? httpAccess : access, protocol, limit, attempts),
+    logInAuthor: (author) => logInAuthor(entries, context, author),
+    clearCache: () => answers.clear(),
     revoke: async (user) => {
       answers.clear();
       await Promise.all(revokedListeners.map((listener) => listener(user)));

@@ -34,11 +34,12 @@ export function userJson(user: UserDefinition): PlainObject {
   };
 }
 
-export function vhostJson({ name, description, tags, defaultQueueType }: VhostDefinition): PlainObject {
+export function vhostJson({ name, description, tags, defaultQueueType, isProtected }: VhostDefinition): PlainObject {
   const metadata = {
     description,
     tags,
     ...(defaultQueueType === null ? {} : { default_queue_type: defaultQueueType }),
+    ...(isProtected !== undefined && { protected_from_deletion: isProtected }),
   };
   return { name, ...metadata, metadata };
 }

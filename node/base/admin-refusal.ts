@@ -11,6 +11,7 @@ export type AdminRefusalKind =
   | 'exists'
   | 'in-use'
   | 'not-empty'
+  | 'protected'
   | 'invalid'
   | 'bad-columns'
   | 'bad-definitions'

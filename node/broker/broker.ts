@@ -27,6 +27,7 @@ import { ClientEvents } from './client-events.ts';
 import { BrokerConnectionRegistry } from './connection-registry.ts';
 import { DeadLetterPublisher } from './dead-letter/dead-letter.ts';
 import { DeadlineHeap } from './deadlines.ts';
+import { NO_NODE_LIMITS, type NodeLimits } from './declare/node-limits.ts';
 import { EndedConnections } from './ended-connections.ts';
 import { createFaultLog } from './exchange/fault-log.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
@@ -86,6 +87,8 @@ export interface BrokerParts {
   readonly channelsMax?: number;
   /** Applies in vhosts that have no default of their own. Absent: classic. */
   readonly defaultQueueType?: string;
+  /** Absent: none. */
+  readonly nodeLimits?: NodeLimits;
   readonly limits: QueueMemoryLimits;
   /** The limit of `DeliveryBudget`. Half as many messages may be set aside. Absent: none. */
   readonly unsettledMax?: number;
@@ -194,6 +197,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       incarnation,
       random,
       defaultQueueType: parts.defaultQueueType ?? 'classic',
+      nodeLimits: parts.nodeLimits ?? NO_NODE_LIMITS,
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,
       churn: this.churn,

@@ -21,6 +21,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly connections = new ChurnSet<ClientConnection>();
   private readonly byVhost = new Map<string, ChurnSet<ClientConnection>>();
   private readonly byUser = new Map<string, ChurnSet<ClientConnection>>();
+  private readonly countByProtocol = new Map<string, number>();
   /** Connections whose credentials have an expiry time. */
   private readonly expiring = new Set<ClientConnection>();
   private readonly churn: Churn;
@@ -44,6 +45,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   add(connection: ClientConnection): void {
     this.connections.add(connection);
     this.churn.connectionsCreated++;
+    this.countProtocol(connection, 1);
     addTo(this.byVhost, connection.identity.vhost, connection);
     addTo(this.byUser, connection.identity.user, connection);
     if (connection.identity.rights.expiresAtMs !== Number.POSITIVE_INFINITY) this.expiring.add(connection);
@@ -53,6 +55,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   remove(connection: ClientConnection): void {
     if (!this.connections.delete(connection)) return;
     this.churn.connectionsClosed++;
+    this.countProtocol(connection, -1);
     this.endCounters(connection);
     removeFrom(this.byVhost, connection.identity.vhost, connection);
     removeFrom(this.byUser, connection.identity.user, connection);
@@ -91,6 +94,14 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
 
   countOfUser(user: string): number {
     return this.byUser.get(user)?.size ?? 0;
+  }
+
+  countOfProtocol(protocol: string): number {
+    return this.countByProtocol.get(protocol) ?? 0;
+  }
+
+  private countProtocol({ identity: { protocol = DEFAULT_PROTOCOL } }: ClientConnection, by: number): void {
+    this.countByProtocol.set(protocol, this.countOfProtocol(protocol) + by);
   }
 
   closeOfVhost(vhost: string, text: string): void {

@@ -214,4 +214,6 @@ export interface ConnectionRegistry {
   /** Returns the number of connections on this node, for limits. */
   countOfVhost(vhost: string): number;
   countOfUser(user: string): number;
+  /** @param protocol as in `Identity.protocol` */
+  countOfProtocol(protocol: string): number;
 }

@@ -7,6 +7,7 @@ import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata
 import type { ChannelLimits } from './channel-limits.ts';
 import type { Churn } from './churn.ts';
 import type { ClientEvents } from './client-events.ts';
+import type { NodeLimits } from './declare/node-limits.ts';
 import type { EndedConnections } from './ended-connections.ts';
 import type { AlarmBoard } from './front-end.ts';
 import type { MessageStamp } from './message-stamp.ts';
@@ -29,6 +30,7 @@ export interface SessionContext extends PublisherContext {
   readonly alarms: Pick<AlarmBoard, 'isMemoryCritical'>;
   /** Applies in vhosts that have no default of their own. */
   readonly defaultQueueType: string;
+  readonly nodeLimits: NodeLimits;
   readonly channelLimits: ChannelLimits;
   readonly ended: EndedConnections;
   readonly churn: Churn;

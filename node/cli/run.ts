@@ -215,6 +215,7 @@ function judgeRefusal({ kind, message }: NodeRefusal, command: CliCommand): Verd
     case 'no-queue':
       return verdict(command.name === 'delete_queue' ? ExitCode.usage : ExitCode.unavailable);
     case 'bad-definitions':
+    case 'protected':
       return verdict(ExitCode.data);
     case 'bad-columns':
       return verdict(ExitCode.usage);

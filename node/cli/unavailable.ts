@@ -1,5 +1,5 @@
 /**
- * Commands of RabbitMQ 3.13 that are about Erlang or about a feature that Warren lacks, each with advice on what to use
+ * Commands of RabbitMQ that are about Erlang or about a feature that Warren lacks, each with advice on what to use
  * instead.
  */
 
@@ -17,13 +17,15 @@ export const unavailableCommands: readonly (readonly [names: readonly string[], 
   [['schema_info'], "Warren has no Mnesia tables; use 'metadata_store_status'"],
   [['force_standalone_khepri_boot'], "Warren has no Khepri database; use 'force_boot'"],
   [
-    ['encode', 'decode', 'list_ciphers', 'list_hashes'],
+    ['encode', 'decode', 'encrypt_conf_value', 'decrypt_conf_value', 'list_ciphers', 'list_hashes'],
     'Warren does not decrypt Erlang terms; keep secrets in a configuration file that only the node can read',
   ],
   [
     ['consistent_hash_exchange_ring_state'],
     'the ring follows from the bindings; use export_definitions, which lists them in its order',
   ],
+  [['force_checkpoint'], 'queues have no checkpoints; the space of settled messages is reclaimed continuously'],
+  [['message_size_stats'], 'the sizes are a Prometheus metric; read the histogram rabbitmq_message_size_bytes'],
   [['coordinator_status'], "the metadata log coordinates the streams; use 'metadata_store_status' and 'stream_status'"],
   [['set_stream_retention_policy'], "policies set the retention; use 'set_policy' with max-age or max-length-bytes"],
 ];

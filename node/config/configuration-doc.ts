@@ -35,7 +35,7 @@ const coreSections: readonly PluginSettings[] = [
 
 const introduction = `# Configuration
 
-All settings of a node. Most keys are those of RabbitMQ 3.13.
+All settings of a node. Most keys are those of RabbitMQ 3.13 to 4.3.
 
 This page is generated: change the texts in \`node/config/settings/*.ts\` or \`node/plugins/*/settings.ts\`, then run
 \`node deploy/build.mjs\`.

@@ -1,6 +1,6 @@
 /**
- * Keys of rabbitmq.conf that RabbitMQ 3.13 and its plugins know but that have no effect here. Each has a
- * reason, which is printed as a warning. A declared setting takes precedence, and then the first pattern that
+ * Keys of rabbitmq.conf that RabbitMQ 3.13 to 4.3 and its plugins know but that have no effect here. Each has
+ * a reason, which is printed as a warning. A declared setting takes precedence, and then the first pattern that
  * matches. `*` stands for one word or the end of one, a trailing `**` for any number of words, including none.
  *
  * Source: the schema files of RabbitMQ.
@@ -47,7 +47,19 @@ export function ignoredBackendKeys(prefix: string): KnownKeys {
   return { reason, patterns: [`${prefix}.**`] };
 }
 
+export const QUORUM_SIZE_ADVICE = 'use the argument x-quorum-initial-group-size or the policy key target-group-size';
+
 const coreKeys: readonly KnownKeys[] = [
+  { reason: QUORUM_SIZE_ADVICE, patterns: ['quorum_queue.initial_cluster_size'] },
+  {
+    reason: 'a node that has lost its metadata always refuses to start',
+    patterns: ['prevent_startup_if_node_was_reset'],
+  },
+  {
+    reason: 'the messages of consumers on an unreachable node are returned after cluster.node_timeout',
+    patterns: ['consumer_disconnected_timeout'],
+  },
+  { reason: 'shovels do not connect with AMQP 1.0', patterns: ['amqp10_client.ssl_options.**'] },
   {
     reason: ERLANG_REASON,
     patterns: [
@@ -69,6 +81,8 @@ const coreKeys: readonly KnownKeys[] = [
       'tcp_listen_options.*',
       'tcp_listen_options.linger.*',
       'num_acceptors.*',
+      'log.error_logger_format_depth',
+      'log.summarize_process_state',
     ],
   },
   {
@@ -104,13 +118,18 @@ const coreKeys: readonly KnownKeys[] = [
     patterns: ['total_memory_available_override_value'],
   },
   { reason: 'message interceptors have no such setting here', patterns: ['message_interceptors.**'] },
-  ...ignoredTlsKeys('ssl_options', 'auth_*.ssl_options', 'definitions.tls'),
+  ...ignoredTlsKeys('ssl_options', 'auth_*.ssl_options', 'amqp_client.ssl_options', 'definitions.tls'),
   { reason: OPENSSL_REASON, patterns: ['ssl_allow_poodle_attack'] },
-  { reason: NO_OPTIONS_REASON, patterns: ['ssl_options', 'auth_*.ssl_options'] },
+  { reason: NO_OPTIONS_REASON, patterns: ['ssl_options', 'auth_*.ssl_options', 'amqp_client.ssl_options'] },
   {
     reason: 'trusted certificates are read from trust_store.directory only',
     patterns: ['trust_store.**'],
   },
+  {
+    reason: 'the pods are read from the StatefulSet, and agree on which one creates the cluster',
+    patterns: ['cluster_formation.k8s.ordinal_start', 'cluster_formation.k8s.seed_node'],
+  },
+  { reason: 'a node registers with no discovery service', patterns: ['cluster_formation.registration.enabled'] },
   {
     reason: 'the address of the Kubernetes API is taken from the environment of the pod',
     patterns: ['cluster_formation.k8s.**'],
@@ -148,7 +167,10 @@ const coreKeys: readonly KnownKeys[] = [
       'aws.**',
     ],
   },
-  { reason: MANAGEMENT_REASON, patterns: ['management_agent.**', 'collect_statistics'] },
+  {
+    reason: MANAGEMENT_REASON,
+    patterns: ['management_agent.**', 'collect_statistics', 'http_dispatch.access_log_dir'],
+  },
   {
     reason: 'shovels and federation are configured by parameters and by plugins.rabbitmq_shovel.*',
     patterns: ['shovel.**', 'federation.**'],
@@ -162,7 +184,6 @@ const coreKeys: readonly KnownKeys[] = [
     reason: 'it is not built yet',
     patterns: [
       'reverse_dns_lookups',
-      'cluster_queue_limit',
       'runtime_parameters.limits.*',
       'max_consumers_per_channel',
       'motd_file',

@@ -15,6 +15,6 @@ export interface PluginSettings {
   /** Keys of RabbitMQ that have no effect. */
   readonly ignored?: readonly KnownKeys[];
   readonly tolerated?: readonly Tolerated[];
-  /** Its keys in RabbitMQ 3.13.7, in the form of `reference/rabbitmq-keys.ts`. */
+  /** Its keys in RabbitMQ, in the form of `reference/rabbitmq-keys.ts`. */
   readonly rabbitmqKeys?: string;
 }

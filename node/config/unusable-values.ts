@@ -29,7 +29,7 @@ export function toleratedTls(group: string): readonly Tolerated[] {
 const coreTolerated: readonly Tolerated[] = [
   ...toleratedTls('ssl_options'),
   [/^(collect_statistics_interval|connection_max|ssl_handshake_timeout|trust_store\.refresh_interval)$/, LIMIT],
-  [/^(handshake_timeout|tcp_listen_options\.backlog|initial_frame_max)$/, LIMIT],
+  [/^(handshake_timeout|tcp_listen_options\.backlog|initial_frame_max|max_connections|cluster_queue_limit)$/, LIMIT],
   [/^consumer_timeout$/, /^(\d+|infinity|false)$/],
   [/^warren\.use_long_name$/, /./],
   [/^auth_\w+\..*(timeout|cache_ttl|pool_size|depth)$/, LIMIT],

@@ -50,6 +50,11 @@ export const filledText: ValueType<string> = {
   parse: (value) => (value === '' ? null : value),
 };
 
+export const headerValue: ValueType<string> = {
+  expected: 'printable ASCII characters',
+  parse: (value) => (/^[\t -~]*$/.test(value) ? value : null),
+};
+
 /** A password, a key, or a URI that contains one. */
 export const secret: ValueType<Secret> = {
   expected: 'a non-empty string',

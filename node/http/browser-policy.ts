@@ -17,6 +17,8 @@ export interface BrowserPolicy {
   readonly preflightSeconds: number;
   /** Configured headers. They replace the default headers and those of a route. */
   readonly headers: Headers;
+  /** True if the answer to OPTIONS has no header `Allow`. */
+  readonly hidesAllow?: boolean;
 }
 
 export const DEFAULT_POLICY: BrowserPolicy = { allowedOrigins: [], preflightSeconds: 0, headers: {} };
@@ -38,7 +40,9 @@ const DEFAULT_HEADERS: Headers = {
 
 /** Returns the headers of a response. @param own those of the route */
 export function responseHeaders(policy: BrowserPolicy, request: Request, own: Headers = {}): Headers {
-  return { ...DEFAULT_HEADERS, ...own, ...corsHeaders(policy, request, own['allow']), ...policy.headers };
+  const { allow, ...others } = own;
+  const shown = policy.hidesAllow === true && request.method === 'OPTIONS' ? others : own;
+  return { ...DEFAULT_HEADERS, ...shown, ...corsHeaders(policy, request, allow), ...policy.headers };
 }
 
 function corsHeaders(policy: BrowserPolicy, { method, headers }: Request, methods: string | undefined): Headers {

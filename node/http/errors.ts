@@ -25,6 +25,7 @@ const STATUS_BY_KIND: Readonly<Record<AdminRefusalKind, number>> = {
   'bad-policy': 400,
   'node-running': 400,
   'app-running': 400,
+  protected: 412,
   'app-stopped': 503,
   'no-peer': 503,
   unavailable: 503,
@@ -38,7 +39,8 @@ export function answerOfError(error: unknown): Answer {
   if (error instanceof AdminRefusal) {
     const status = STATUS_BY_KIND[error.kind];
     if (status === 404) return answerOfError(notFound());
-    return json({ error: status === 503 ? 'unavailable' : 'bad_request', reason: error.message }, status);
+    const name = status === 503 ? 'unavailable' : status === 412 ? 'precondition_failed' : 'bad_request';
+    return json({ error: name, reason: error.message }, status);
   }
   if (error instanceof MetadataUnavailable) return json({ error: 'unavailable', reason: error.message }, 503);
   const status = statusOfHttpError(error);

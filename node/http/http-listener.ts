@@ -33,7 +33,8 @@ export class HttpListener {
     const { options, timers, log, descriptors } = parts;
     this.parts = parts;
     const handshakes = new Handshakes(Infinity, () => {}); // `HttpRoom` limits the connections
-    this.context = { timers, log, handshakes, room: new HttpRoom(descriptors, () => this.evict()) };
+    const room = new HttpRoom(descriptors, () => this.evict(), options.connectionsMax || Infinity);
+    this.context = { timers, log, handshakes, room };
     const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX, keepAliveTimeout: options.idleMs });
     server.maxRequestsPerSocket = options.requestsMax;
     server.on('request', (request, response) => this.onRequest(request, response));

@@ -10,16 +10,18 @@ const DESCRIPTOR_SHARE_MAX = 1 / 8;
 export class HttpRoom {
   private readonly limits: DescriptorLimits;
   private readonly evict: () => boolean;
+  private readonly configuredMax: number;
   private count = 0;
 
   /** @param evict closes one connection; returns false if all are in use */
-  constructor(limits: DescriptorLimits, evict: () => boolean) {
+  constructor(limits: DescriptorLimits, evict: () => boolean, configuredMax = Infinity) {
+    this.configuredMax = configuredMax;
     this.limits = limits;
     this.evict = evict;
   }
 
   get countMax(): number {
-    return Math.min(CONNECTIONS_MAX, this.limits.total * DESCRIPTOR_SHARE_MAX);
+    return Math.min(CONNECTIONS_MAX, this.configuredMax, this.limits.total * DESCRIPTOR_SHARE_MAX);
   }
 
   /** Returns false if the new connection must be closed. Otherwise, `leave` must be called when it has ended. */

@@ -1,7 +1,7 @@
 /**
  * The plugin names that operators can enable, and which other plugins each one requires. Pure.
  *
- * Source: `rabbitmq-plugins list` of RabbitMQ 3.13.7, and common community plugins.
+ * Source: `rabbitmq-plugins list` of RabbitMQ 3.13.7 and 4.2.5, and common community plugins.
  */
 import type { ThirdPartyPlugin } from '../admin/operations.ts';
 import type { BuiltIn, PluginEntry } from './built-in.ts';
@@ -22,12 +22,22 @@ const CORE_PLUGINS: Readonly<Record<string, PluginEntry>> = {
   rabbitmq_web_dispatch: alwaysOn('HTTP server'),
 };
 
+/** Plugins of RabbitMQ 4 whose features are part of other plugins. */
+const PARTS_OF_PLUGINS: Readonly<Record<string, PluginEntry>> = {
+  rabbitmq_exchange_federation: { description: 'Enables rabbitmq_federation', requires: ['rabbitmq_federation'] },
+  rabbitmq_queue_federation: { description: 'Enables rabbitmq_federation', requires: ['rabbitmq_federation'] },
+  rabbitmq_federation_common: alwaysOn('Upstreams of federation'),
+  rabbitmq_federation_prometheus: alwaysOn('Metrics of federation', 'rabbitmq_federation', 'rabbitmq_prometheus'),
+  rabbitmq_shovel_prometheus: alwaysOn('Metrics of shovels', 'rabbitmq_shovel', 'rabbitmq_prometheus'),
+};
+
 /** In RabbitMQ, these extend the management plugin. A file that names only one of them expects the HTTP API. */
 const MISSING_MANAGEMENT_EXTENSIONS = ['rabbitmq_top'];
 
 /** Plugins whose features Warren does not have. Enabling one causes a warning, so that existing scripts continue. */
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
+  'rabbitmq_auth_backend_internal_loopback',
   'rabbitmq_jms_topic_exchange',
   'rabbitmq_peer_discovery_aws',
   'rabbitmq_peer_discovery_consul',
@@ -36,7 +46,7 @@ const MISSING_PLUGINS = [
 
 export class Catalogue {
   /** The plugins whose features Warren has, and those of third parties. */
-  readonly available = new Map(Object.entries(CORE_PLUGINS));
+  readonly available = new Map(Object.entries({ ...CORE_PLUGINS, ...PARTS_OF_PLUGINS }));
   readonly thirdParties = new Map<string, ThirdPartyPlugin>();
   private readonly builtIns: readonly BuiltIn[];
 

@@ -16,7 +16,7 @@ import type { NodeParts } from '../admin/node-parts.ts';
 import { ObjectOperations } from '../admin/objects/object-operations.ts';
 import { type QueueFinder, QueueOperations } from '../admin/objects/queue-operations.ts';
 import { ReplicaRows } from '../admin/objects/replica-rows.ts';
-import type { BrokerOperations, NodeStatus } from '../admin/operations.ts';
+import type { Admission, BrokerOperations, NodeStatus } from '../admin/operations.ts';
 import { ParameterOperations } from '../admin/parameters/parameter-operations.ts';
 import { ClusterOperations, type ClusterPeers, isRunning } from '../admin/peers/cluster-operations.ts';
 import { ClusterTables } from '../admin/peers/cluster-tables.ts';
@@ -114,7 +114,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   questions?.serveAbout('backup', async (question) => (await backups.get()).answerPeer(question));
   parts.access.onRevoked((user) => messages.loaded?.revoke(user));
   const operations: BrokerOperations = {
-    node: { config, name, status },
+    node: { config, name, status, admission: () => admissionOf(parts) },
     cluster,
     objects,
     tables: peers === null ? rows : new ClusterTables(rows, metadata.view, nodeId, finder, peers.questions),
@@ -151,7 +151,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       placement,
       hashNewPassword,
       vhostDefaults,
-      config.values.vhostsMax,
+      config.values,
       () => objects.survey(),
       (parameter) => operations.parameters.problemOf(parameter),
     ),
@@ -166,6 +166,16 @@ function replicaRows(view: MetadataView, self: string, { replicas, questions }: 
     const node = view.get('nodes', nodeId);
     return node !== null && isRunning(node, self, questions);
   });
+}
+
+function admissionOf({ metadata, nodeId, frontEnds }: NodeParts): Admission {
+  const { count, limits } = frontEnds.context.room;
+  return {
+    isDrained: metadata.view.get('nodes', nodeId)?.drain !== undefined,
+    acceptsAmqp: frontEnds.isListening && frontEnds.status().some(({ protocol }) => /^amqp(\/ssl)?$/.test(protocol)),
+    connections: count,
+    isFull: count >= limits.connections,
+  };
 }
 
 function statusOf(parts: NodeParts): NodeStatus {

@@ -97,6 +97,7 @@ export async function loadBroker(
     unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),
     defaultQueueType: values.defaultQueueType,
     channelsMax: values.nodeChannelsMax,
+    nodeLimits: values,
     random: pooledRandom(randomBytes),
     wake: brokerClock.wake,
     onNote: (text) => log.info(text, inCategory('queue')),

@@ -74,6 +74,7 @@ export function readPublish(
   start: number,
   end: number,
   messageBytesMax: number,
+  subEntryBytesMax = Infinity,
 ): PublishFrame {
   if (end - start < 5) throw malformed('Publish ends before its number of messages');
   const count = readU32BE(bytes, start + 1);
@@ -93,7 +94,7 @@ export function readPublish(
     const entryEnd = chunkEntryEnd(bytes, at);
     if (entryEnd > end) throw truncated(count);
     const isPlain = bytes[at]! < 0x80 && entryEnd - at - 4 <= messageBytesMax;
-    const mistake = isPlain ? null : entryMistake(bytes, at, entryEnd, messageBytesMax);
+    const mistake = isPlain ? null : entryMistake(bytes, at, entryEnd, messageBytesMax, subEntryBytesMax);
     if (mistake === null) {
       places.push(idAt, at, entryEnd);
       filterValues?.push(filters!.value);
@@ -132,7 +133,13 @@ class FilterValues {
 }
 
 /** Checks the size of an entry, and the structure of a sub-entry. Compressed data is not examined. */
-function entryMistake(bytes: Buffer, at: number, end: number, bytesMax: number): readonly [Code, string] | null {
+function entryMistake(
+  bytes: Buffer,
+  at: number,
+  end: number,
+  bytesMax: number,
+  subEntryBytesMax: number,
+): readonly [Code, string] | null {
   const dataAt = at + SUB_ENTRY_HEAD_BYTES;
   const size = bytes[at]! < 0x80 ? end - at - 4 : Math.max(end - dataAt, readU32BE(bytes, at + 3));
   if (size > bytesMax) {
@@ -140,6 +147,10 @@ function entryMistake(bytes: Buffer, at: number, end: number, bytesMax: number):
       Code.frameTooLarge,
       `message or sub-entry of ${size} bytes, expected at most ${bytesMax} (max_message_size)`,
     ];
+  }
+  if (size > subEntryBytesMax) {
+    const limit = `${subEntryBytesMax} (stream.max_uncompressed_sub_entry_batch_size)`;
+    return [Code.frameTooLarge, `sub-entry of ${size} bytes, expected at most ${limit}`];
   }
   const records = chunkEntryRecords(bytes, at);
   if (records === 0) return [Code.preconditionFailed, 'sub-entry of 0 messages, expected at least 1'];

@@ -82,3 +82,25 @@ test('a user of the API sees the vhosts that the HTTP backend allows', async (t)
   await anna.ok('DELETE', '/api/queues/shop/orders');
   assert.equal((await anna.request('GET', '/api/queues/%2F')).status, 401);
 });
+
+test('http_dispatch.auth_backends replaces the backends for HTTP only, and a command clears the cache', async (t) => {
+  const server = await AuthServer.start();
+  t.after(() => server.stop());
+  server.answer = (question) => (question.includes('username=anna') ? 'allow administrator' : 'deny');
+  const config = {
+    ...server.settings(),
+    'auth_backends.1': 'internal',
+    'http_dispatch.auth_backends.1': 'cache',
+    'auth_cache.cached_backend': 'http',
+    'auth_cache.cache_ttl': 3_600_000,
+  };
+  const { api, amqpUrl } = await startApiNode(t, { config });
+  const anna = api.as('anna', 'secret');
+  await (await amqp.connect(amqpUrl)).close();
+  await assert.rejects(amqp.connect(amqpUrl.replace('//', '//anna:secret@')), /403/);
+  assert.equal((await api.request('GET', '/api/whoami')).status, 401);
+  await anna.ok('GET', '/api/whoami');
+  server.answer = () => 'deny';
+  await anna.ok('POST', '/api/operations/clear_auth_backend_cache');
+  assert.equal((await anna.request('GET', '/api/whoami')).status, 401);
+});

@@ -68,3 +68,30 @@ test('vhost_max refuses a further vhost, also in an import, but not changes of e
   await api.ok('DELETE', '/api/vhosts/second');
   await api.ok('PUT', '/api/vhosts/third');
 });
+
+test('limits and disabled types refuse new queues and exchanges, also in an import, but not existing ones', async (t) => {
+  const disabled = { 'queue_types.quorum.enabled': false, 'exchange_types.local_random.enabled': false };
+  const config = { cluster_queue_limit: 2, cluster_exchange_limit: 9, ...disabled };
+  const { api, amqpUrl } = await startApiNode(t, { config });
+  const refuses = async (kind: string, items: readonly { name: string }[], reason: RegExp): Promise<void> => {
+    const imported = await api.request('POST', '/api/definitions/%2F', { [kind]: items });
+    assert.match(`${imported.status} ${imported.text}`, new RegExp(`^400 .*${reason.source}`));
+  };
+  const queue = (name: string, type = 'classic') => ({ name, durable: true, arguments: { 'x-queue-type': type } });
+  const exchange = (name: string, type = 'direct') => ({ name, type, durable: true });
+  await refuses('queues', [queue('q', 'quorum')], /queue_types.quorum.enabled is false/);
+  await refuses('exchanges', [exchange('x', 'x-local-random')], /disabled by configuration/);
+  await refuses('queues', [queue('a'), queue('b'), queue('c')], /'c': queue limit in cluster \(2\)/);
+  await refuses('exchanges', [exchange('a'), exchange('b'), exchange('c')], /'c'.*exchange limit of 9/);
+  const fitting = { queues: [queue('a'), queue('b')], exchanges: [exchange('a'), exchange('b')] };
+  for (const _ of [1, 2]) await api.ok('POST', '/api/definitions/%2F', fitting);
+
+  const connection = await amqp.connect(amqpUrl);
+  const channel = async () => (await connection.createChannel()).on('error', () => {});
+  await (await channel()).assertQueue('a');
+  await (await channel()).assertExchange('a', 'direct');
+  await assert.rejects((await channel()).assertQueue('c'), /406.*queue limit in cluster/);
+  await assert.rejects((await channel()).assertQueue('c', queue('c', 'quorum')), /406.*queue_types.quorum/);
+  await assert.rejects((await channel()).assertExchange('c', 'direct'), /406.*exchange limit of 9 is reached/);
+  await connection.close();
+});

@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import { amqpClient, valuesOf } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
-import { LocalCluster, publish } from './support/local-cluster.ts';
+import { control, LocalCluster, publish } from './support/local-cluster.ts';
+
+const LEADERLESS = 'health/checks/quorum-queues-without-elected-leaders';
 
 test('the HTTP API of a cluster', async (context) => {
   const [a, b, c] = await new LocalCluster(context).start();
@@ -62,6 +64,21 @@ test('the HTTP API of a cluster', async (context) => {
     await succeeds('GET', 'health/checks/node-is-quorum-critical');
   });
 
+  await context.test('grows quorum queues to a number of members, and transfers their leadership', async () => {
+    const single = { 'x-queue-type': 'quorum', 'x-quorum-initial-group-size': 1 };
+    await api.ok('PUT', '/api/queues/%2F/single', { arguments: single, node: c.nodeName });
+    await api.ok('PUT', '/api/queues/%2F/pair', { arguments: single });
+    await control(a, 'grow_to_count', '2', 'all', '--queue-pattern', '^(pair|quorum)$');
+    const { members, leader } = await get('queues/%2F/pair');
+    assert.deepEqual([members.length, (await get('queues/%2F/quorum')).members.length], [2, 3]);
+    for (const node of [members.find((name: string) => name !== leader), leader]) {
+      await succeeds('POST', 'operations/transfer_leadership/%2F', { queue: 'pair', node });
+      await eventually(node, async () => (await get('queues/%2F/pair')).leader);
+    }
+    await api.ok('DELETE', '/api/queues/%2F/pair');
+    await succeeds('GET', `${LEADERLESS}/all-vhosts`);
+  });
+
   await context.test('synchronises mirrors and rebalances leaders', async () => {
     for (const name of ['m1', 'm2', 'm3']) await api.ok('PUT', `/api/queues/%2F/${name}`);
     await client.channel.checkQueue('m1');
@@ -99,6 +116,17 @@ test('the HTTP API of a cluster', async (context) => {
       const { status, json } = await api.request('GET', '/api/health/checks/node-is-quorum-critical');
       return [status, json.queues?.[0].name];
     });
+    for (const [selection, names] of [
+      ['all-vhosts', ['single']],
+      ['vhost/%2F/pattern/%5Esin', ['single']],
+      ['all-vhosts/pattern/quorum', []],
+    ] as const) {
+      await eventually([names.length > 0 ? 503 : 200, names], async () => {
+        const { status, json } = await api.request('GET', `/api/${LEADERLESS}/${selection}`);
+        return [status, valuesOf(json.queues ?? [], 'name')];
+      });
+    }
+    await assert.rejects(control(a, 'check_for_quorum_queues_without_an_elected_leader', '.'), /queue 'single'/);
     assert.equal((await api.request('GET', `/api/healthchecks/node/${c.nodeName}`)).status, 503);
     assert.equal((await api.request('PUT', '/api/queues/%2F/new', { node: c.nodeName })).status, 400);
     await api.request('DELETE', '/api/connections/username/guest', undefined, { 'x-reason': 'revoked' });

@@ -125,12 +125,15 @@ test('an error contains file and line, the value found and the expected one', ()
       'loopback_users = guest',
       "loopback_users = 'guest': expected `loopback_users.NAME = true` or false, or `loopback_users = none`",
     ],
-    ['hartbeat = 5', 'hartbeat: no such key, expected one that RabbitMQ 3.13 or Warren knows; did you mean heartbeat?'],
+    [
+      'hartbeat = 5',
+      'hartbeat: no such key, expected one that RabbitMQ 3.13 to 4.3 or Warren knows; did you mean heartbeat?',
+    ],
     [
       'listener.tcp.default = 5',
-      'listener.tcp.default: no such key, expected one that RabbitMQ 3.13 or Warren knows; did you mean listeners.tcp.default?',
+      'listener.tcp.default: no such key, expected one that RabbitMQ 3.13 to 4.3 or Warren knows; did you mean listeners.tcp.default?',
     ],
-    ['zzzzzzzzzzzzzzz = 5', 'zzzzzzzzzzzzzzz: no such key, expected one that RabbitMQ 3.13 or Warren knows'],
+    ['zzzzzzzzzzzzzzz = 5', 'zzzzzzzzzzzzzzz: no such key, expected one that RabbitMQ 3.13 to 4.3 or Warren knows'],
     ['what is this', "'what ...': expected key = value"],
     ["default_user = 'open", 'default_user: the quoted value has no closing quote'],
   ];

@@ -20,6 +20,7 @@ const ENDPOINT: WebSocketEndpoint = {
   isSubProtocolRequired: true,
   acceptsText: false,
   origins: ['https://app.example'],
+  hsts: null,
   connectionsMax: Infinity,
   requestMs: WAIT_MS_MAX,
   idleMs: null,

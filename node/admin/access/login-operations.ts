@@ -72,6 +72,11 @@ export class LoginOperations {
     this.parts.access.attempts.isTrackingSources = isEnabled;
   }
 
+  /** Applies to this node. */
+  clearCache(): void {
+    this.parts.access.clearCache();
+  }
+
   /** Removes the password of an internal user, drops cached logins, and ends everything that acts as the user. */
   async revoke(user: string): Promise<Revocation> {
     const { metadata } = this.parts;

@@ -1,5 +1,5 @@
 /** Operations on users and their permissions. The texts are those of rabbitmqctl. */
-import { type CoreOperation, change, previewable, TEXT, VHOST } from './declaration.ts';
+import { type CoreOperation, change, previewable, question, TEXT, VHOST } from './declaration.ts';
 
 export const accessOperations: readonly CoreOperation[] = [
   change({
@@ -10,7 +10,6 @@ export const accessOperations: readonly CoreOperation[] = [
     usage: '<username>',
     banner: ({ name }) => `Deleting user "${name}" ...`,
     method: 'DeleteUser',
-    route: 'DELETE /api/users/:user',
     run: ({ name }, { users }) => users.delete(name),
   }),
   change({
@@ -75,6 +74,28 @@ export const accessOperations: readonly CoreOperation[] = [
       `Setting topic permissions on "${exchange}" for user "${user}" in vhost "${vhost}" ...`,
     method: 'SetTopicPermissions',
     run: (permission, { users }) => users.setTopicPermissions(permission),
+  }),
+  change({
+    name: 'clear_auth_backend_cache',
+    group: 'Access Control',
+    summary: 'Makes the node forget the logins and permissions that other servers have granted',
+    banner: (_input, nodeName) => `Clearing the cache of authentication backends on node ${nodeName} ...`,
+    run: (_input, { logins }) => logins.clearCache(),
+  }),
+  question({
+    name: 'list_trust_store_certificates',
+    group: 'Access Control',
+    summary: 'Lists the client certificates in the trust store of the node',
+    tag: 'administrator',
+    banner: (_input, nodeName) => `Listing trust store certificates on node ${nodeName} ...`,
+    run: async (_input, { maintenance }) => (await maintenance()).trustStore().list(),
+  }),
+  change({
+    name: 'refresh_trust_store',
+    group: 'Access Control',
+    summary: 'Reads the directory of the trust store again',
+    banner: (_input, nodeName) => `Refreshing trust store certificates on node ${nodeName} ...`,
+    run: async (_input, { maintenance }) => (await maintenance()).trustStore().refresh(),
   }),
   change({
     name: 'reset_node_auth_attempt_metrics',

@@ -4,7 +4,7 @@ import type { BrokerOperations } from '../operations.ts';
 import { accessOperations } from './access.ts';
 import type { CoreOperation } from './declaration.ts';
 import { queueOperations } from './queues.ts';
-import { dismissMessageLoss, listReplicaMoves } from './replicas.ts';
+import { dismissMessageLoss, growToCount, listReplicaMoves, transferLeadership } from './replicas.ts';
 import { streamOperations } from './streams.ts';
 import { listTasks } from './tasks.ts';
 import { vhostOperations } from './vhosts.ts';
@@ -28,6 +28,8 @@ export const coreOperations: readonly CoreOperation[] = [
   ...vhostOperations,
   ...queueOperations,
   ...streamOperations,
+  transferLeadership,
+  growToCount,
   dismissMessageLoss,
   listReplicaMoves,
   listOperations,

@@ -1,12 +1,11 @@
 /** The commands of rabbitmq-streams that need no plugin. Source of their names and options: RabbitMQ 4.2. */
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { BrokerOperations } from '../operations.ts';
-import type { MemberOutcome } from '../replicas/member-operations.ts';
 import { type CoreOperation, change, question, TEXT, VHOST } from './declaration.ts';
+import { GROWTH, outcomeRows, selectionOf } from './replicas.ts';
 
 const group = 'Streams';
 const STREAM = { vhost: VHOST, stream: TEXT } as const;
-const ERRORS_ONLY = { type: 'boolean', summary: 'Lists only the streams that were not changed' } as const;
 const STATUS_COLUMNS = ['leader', 'replicas', 'first_offset', 'committed_offset', 'segments', 'consumers'];
 
 export const streamOperations: readonly CoreOperation[] = [
@@ -40,25 +39,20 @@ export const streamOperations: readonly CoreOperation[] = [
     summary: 'Adds a replica of all matching streams on a node. In rabbitmq-streams, it is called grow',
     fields: {
       node: TEXT,
-      strategy: { ...TEXT, summary: 'all, or even for streams with an even number of replicas' },
-      vhost_pattern: { type: 'string', summary: 'A regular expression for virtual hosts' },
-      queue_pattern: { type: 'string', summary: 'A regular expression for the names of streams' },
-      errors_only: ERRORS_ONLY,
+      ...GROWTH,
     },
     banner: ({ node, strategy }) => `Growing ${strategy} streams on ${node}...`,
-    run: async ({ node: nodeName, strategy, vhost_pattern, queue_pattern, errors_only }, { members, cluster }) => {
-      if (strategy !== 'all' && strategy !== 'even')
-        throw new AdminRefusal('invalid', 'strategy: expected all or even');
+    run: async ({ node: nodeName, ...input }, { members, cluster }) => {
+      const selection = selectionOf(input);
       if (!cluster.runningNodes().includes(nodeName)) throw new AdminRefusal('unavailable', 'node_not_running');
-      const patterns = { vhostPattern: vhost_pattern ?? '', queuePattern: queue_pattern ?? '' };
-      return outcomeRows(await members.grow({ nodeName, strategy, ...patterns }, 'stream'), errors_only);
+      return outcomeRows(await members.grow({ nodeName, ...selection }, 'stream'), input.errors_only);
     },
   }),
   change({
     name: 'shrink_streams',
     group,
     summary: 'Removes the replicas of all streams from a node. In rabbitmq-streams, it is called shrink',
-    fields: { node: TEXT, errors_only: ERRORS_ONLY },
+    fields: { node: TEXT, errors_only: GROWTH.errors_only },
     banner: ({ node }) => `Shrinking streams on ${node}...`,
     run: async ({ node, errors_only }, { members }) => outcomeRows(await members.shrink(node, 'stream'), errors_only),
   }),
@@ -68,7 +62,8 @@ export const streamOperations: readonly CoreOperation[] = [
     summary: 'Hands a stream to another replica that is in sync, and prints the node of its leader',
     fields: { ...STREAM, preferred_leader_node: { type: 'string', summary: 'The node that takes over' } },
     banner: ({ stream }) => `Restarting stream ${stream}...`,
-    run: ({ vhost, stream, preferred_leader_node: node }, { members }) => members.handOver(vhost, stream, node),
+    run: ({ vhost, stream, preferred_leader_node: node }, { members }) =>
+      members.handOver(vhost, stream, node, 'stream', 'Cannot restart'),
   }),
   question({
     name: 'list_stream_tracking',
@@ -137,10 +132,4 @@ async function trackingRows({ queues }: BrokerOperations, vhost: string, name: s
       tracking_value: Number.isSafeInteger(Number(value)) ? Number(value) : String(value),
     }));
   return [...rowsOf('offset', offsets), ...rowsOf('writer', writers)];
-}
-
-function outcomeRows(outcomes: readonly MemberOutcome[], areErrorsOnly: boolean) {
-  return outcomes
-    .filter(({ error }) => !areErrorsOnly || error !== '')
-    .map(({ error, ...stream }) => ({ ...stream, result: error === '' ? 'ok' : `error: ${error}` }));
 }

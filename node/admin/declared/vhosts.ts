@@ -16,6 +16,8 @@ export const vhostOperations: readonly CoreOperation[] = [
     route: 'DELETE /api/vhosts/:vhost',
     run: ({ name }, { vhosts }) => vhosts.delete(name),
   }),
+  deletionProtection(true, 'Protects a virtual host from deletion'),
+  deletionProtection(false, 'Allows the deletion of a protected virtual host'),
   previewable({
     name: 'set_vhost_limits',
     group: 'Virtual hosts',
@@ -104,6 +106,17 @@ export const vhostOperations: readonly CoreOperation[] = [
     run: ({ vhost, name, node }, { members }) => members.delete(vhost, name, node),
   }),
 ];
+
+function deletionProtection(isOn: boolean, summary: string): CoreOperation {
+  return change({
+    name: `${isOn ? 'enable' : 'disable'}_vhost_deletion_protection`,
+    group: 'Virtual hosts',
+    summary,
+    fields: { name: { ...TEXT, summary: 'The name of the virtual host' } },
+    banner: ({ name }) => `${isOn ? 'Enabling' : 'Disabling'} deletion protection of vhost "${name}" ...`,
+    run: ({ name }, { vhosts }) => vhosts.setProtected(name, isOn),
+  });
+}
 
 function setPolicy(isOperator: boolean, summary: string): CoreOperation {
   const what = isOperator ? 'operator policy override' : 'policy';

@@ -10,6 +10,12 @@ import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metad
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
+import {
+  exchangeLimitProblem,
+  NO_NODE_LIMITS,
+  type NodeLimits,
+  queueLimitProblem,
+} from '../../broker/declare/node-limits.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
 import { withDefaults } from '../defaults/imported-vhosts.ts';
@@ -68,7 +74,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly metadata: MetadataClient;
   private readonly exchangeTypes: ExchangeTypes;
   private readonly nodeId: string;
-  private readonly vhostsMax: number;
+  private readonly limits: NodeLimits;
   private readonly defaults: VhostDefaults;
   private readonly placement: NewQueuePlacement | null;
   private readonly hashPassword: (password: string) => PasswordHash;
@@ -87,14 +93,14 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     placement: NewQueuePlacement | null,
     hashPassword: (password: string) => PasswordHash,
     defaults: VhostDefaults,
-    vhostsMax = Infinity,
+    limits: NodeLimits = NO_NODE_LIMITS,
     survey: (() => ClusterSurvey) | null = null,
     problemOf: MetadataDefinitionOperations['problemOf'] = () => null,
   ) {
     this.problemOf = problemOf;
     this.survey = survey;
     this.defaults = defaults;
-    this.vhostsMax = vhostsMax;
+    this.limits = limits;
     this.metadata = metadata;
     this.exchangeTypes = exchangeTypes;
     this.hashPassword = hashPassword;
@@ -163,8 +169,25 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     const read = yield* withDefaults(yield* readDefinitions(input, node, vhost), this.defaults, view);
     const plan = yield* planImport(view, this.exchangeTypes, read, skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
-    checkVhostMax(view, vhosts, this.vhostsMax);
+    checkVhostMax(view, vhosts, this.limits.vhostsMax);
+    yield* this.checkLimits(plan);
     return { ...plan, hash };
+  }
+
+  /** A plan has only the queues and exchanges that are new. @throws AdminRefusal invalid */
+  private *checkLimits({ items }: ImportPlan): Steps<void> {
+    const { limits, metadata } = this;
+    let [queueCount, exchangeCount] = [0, 0];
+    for (const { command } of items) {
+      let problem: string | null = null;
+      if (command.type === 'declare-queue') {
+        problem = queueLimitProblem(limits, metadata.view, command.queue, queueCount++);
+      } else if (command.type === 'declare-exchange') {
+        problem = exchangeLimitProblem(limits, metadata.view, command.exchange, exchangeCount++);
+      }
+      if (problem !== null) throw new AdminRefusal('invalid', problem);
+      yield;
+    }
   }
 
   /**

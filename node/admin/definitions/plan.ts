@@ -14,7 +14,7 @@ import {
   rowKey,
   type VhostDefinition,
 } from '../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import { behaviourProblem } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
@@ -90,12 +90,28 @@ class Planner {
 
   add(item: DefinitionItem): void {
     const { command } = item;
-    if (command.type === 'put-vhost') this.vhosts.set(command.vhost.name, command.vhost);
-    if (command.type === 'declare-exchange') this.addExchange(item, command.exchange);
+    if (command.type === 'put-vhost') this.addVhost(item, command);
+    else if (command.type === 'declare-exchange') this.addExchange(item, command.exchange);
     else if (command.type === 'declare-queue') this.addQueue(item, command);
     else if (command.type === 'declare-binding') this.addBinding(item, command.binding);
     else if (command.type === 'put-parameter') this.addParameter(item, command);
     else this.accept(item, settingProblems(command, this.view, this.types.policyKeys));
+  }
+
+  /** A virtual host stays protected from deletion unless the file says otherwise. */
+  private addVhost(item: DefinitionItem, command: Extract<Command, { type: 'put-vhost' }>): void {
+    const { isProtected: wanted, ...rest } = command.vhost;
+    let isProtected = this.view.get('vhosts', rest.name)?.isProtected;
+    if (wanted !== undefined && wanted !== (isProtected === true)) {
+      if (hasFeature(this.view, 'work_queues')) isProtected = wanted;
+      else this.skip(item, `protected_from_deletion ${needsFeature('work_queues')}`);
+    }
+    const vhost = isProtected === undefined ? rest : { ...rest, isProtected };
+    this.vhosts.set(vhost.name, vhost);
+    this.accept(
+      { ...item, command: { ...command, vhost } },
+      settingProblems(command, this.view, this.types.policyKeys),
+    );
   }
 
   private addExchange(item: DefinitionItem, exchange: ExchangeDefinition): void {

@@ -29,6 +29,7 @@ const FIELD_NAMES: Readonly<Record<string, string>> = {
   applyTo: 'apply-to',
   defaultQueueType: 'default_queue_type',
   hashingAlgorithm: 'hashing_algorithm',
+  isProtected: 'protected_from_deletion',
   isTracing: 'tracing',
   maxChannels: 'max-channels',
   maxConnections: 'max-connections',

@@ -17,6 +17,8 @@ import { type DefinitionsDocument, type Json, parseDocument, UnreadableDocument 
 import { FieldReader, found, namedValues, parameterValue, placeText, shortened } from './fields.ts';
 import { runAtOnce, type Steps } from './steps.ts';
 
+const PROTECTION = 'protected_from_deletion';
+
 export interface DefinitionsFile {
   /** The name within a folder. Null for a single file. */
   readonly name: string | null;
@@ -185,6 +187,7 @@ class DefinitionsReader implements ReadDefinitions {
     const metadata = isObject(json['metadata']) ? json['metadata'] : {};
     const type = json['default_queue_type'] ?? metadata['default_queue_type'];
     const hasType = type !== undefined && type !== null && type !== 'undefined';
+    const merged = { ...json, ...metadata };
     return {
       type: 'put-vhost',
       mode: 'put',
@@ -194,6 +197,7 @@ class DefinitionsReader implements ReadDefinitions {
         tags: this.fields.tags(json['tags'] ?? metadata['tags']),
         defaultQueueType: hasType ? this.queueType(type, 'default queue type') : null,
         isTracing: this.fields.flag(json, 'tracing', false),
+        ...(PROTECTION in merged && { isProtected: this.fields.flag(merged, PROTECTION, false) }),
         ...this.vhostLimits(json['limits'], this.limitsByVhost.get(json['name'])),
       },
     };

@@ -1,4 +1,4 @@
-/** Finds the queues for which this node should not stop yet. Used by the health checks of HTTP API and warrenctl. */
+/** Finds the queues that fail a health check of the HTTP API or warrenctl. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { Slices } from '../../base/slices.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
@@ -25,19 +25,27 @@ const RULES = {
     isCritical: ({ synchronised_slave_pids: mirrors }, node, leader) =>
       leader === node && Array.isArray(mirrors) && mirrors.length === 0,
   },
+  leaderless: { columns: ['type', 'state'], isCritical: isLeaderless },
 } satisfies Record<string, Rule>;
 
 export type CriticalRule = keyof typeof RULES;
+
+/** Returns whether a row is that of a quorum queue whose leader does not answer, or lacks a majority. */
+export function isLeaderless({ type, state }: Fields): boolean {
+  return type === 'quorum' && (state === 'down' || state === 'minority');
+}
 
 export async function criticalQueues(
   objects: ObjectOperations,
   nodeName: string,
   rule: CriticalRule,
+  isMeant: (queue: QueueDefinition) => boolean = () => true,
 ): Promise<readonly QueueDefinition[]> {
   const { columns, isCritical }: Rule = RULES[rule];
   const survey = objects.survey();
   const critical: QueueDefinition[] = [];
-  for await (const batch of new Slices().batches(await objects.sortedQueues())) {
+  for await (const all of new Slices().batches(await objects.sortedQueues())) {
+    const batch = all.filter(isMeant);
     const rows = await survey.queues(batch, columns);
     critical.push(...batch.filter((queue, i) => isCritical(rows[i]!, nodeName, survey.nodeOf(queue))));
   }

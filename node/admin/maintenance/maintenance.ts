@@ -14,6 +14,7 @@ import { ListenFault } from '../../base/listen-fault.ts';
 import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
+import type { TrustStore } from '../../network/tls/trust-store.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { NodeParts } from '../node-parts.ts';
 
@@ -56,6 +57,16 @@ export class Maintenance {
 
   scrubStatus(): ScrubStatus {
     return this.parts.scrubber.status();
+  }
+
+  /** @throws AdminRefusal unavailable */
+  trustStore(): TrustStore {
+    const { tls, name } = this.parts;
+    if (tls.trustStore !== null) return tls.trustStore;
+    throw new AdminRefusal(
+      'unavailable',
+      `${name} has no trust store: expected trust_store.directory and a TLS listener`,
+    );
   }
 
   /** Closes or reopens the ports for clients. Connections stay open. @throws AdminRefusal unavailable */

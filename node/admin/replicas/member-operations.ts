@@ -56,6 +56,8 @@ export interface GrowRequest {
   /** Regular expressions, matched anywhere; empty for all. */
   readonly vhostPattern: string;
   readonly queuePattern: string;
+  /** Queues with this number of members, or more, are left alone. */
+  readonly sizeMax?: number;
 }
 
 /** The result of `grow` or `shrink` for one queue. */
@@ -135,7 +137,7 @@ export class MemberOperations {
 
   /** @throws AdminRefusal invalid */
   async grow(
-    { nodeName, strategy, vhostPattern, queuePattern }: GrowRequest,
+    { nodeName, strategy, vhostPattern, queuePattern, sizeMax = Infinity }: GrowRequest,
     type: MemberType = 'quorum',
   ): Promise<readonly MemberOutcome[]> {
     const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
@@ -144,6 +146,7 @@ export class MemberOperations {
     const isMeant = (queue: QueueDefinition): boolean =>
       queue.type === type &&
       !membersOf(queue).includes(node.nodeId) &&
+      membersOf(queue).length < sizeMax &&
       (strategy === 'all' || membersOf(queue).length % 2 === 0) &&
       vhosts.test(queue.vhost) === 'match' &&
       queues.test(queue.name) === 'match';
@@ -160,12 +163,18 @@ export class MemberOperations {
   }
 
   /**
-   * Hands a stream to another replica that is in sync, if it has one.
+   * Hands a stream or quorum queue to another replica that is in sync, if it has one.
    * @param nodeName the new leader, or null for any
    * @returns the name of the leader
    */
-  async handOver(vhost: string, name: string, nodeName: string | null): Promise<string> {
-    const queue = this.find(vhost, name, 'stream', 'Cannot restart');
+  async handOver(
+    vhost: string,
+    name: string,
+    nodeName: string | null,
+    type: MemberType,
+    refusal: string,
+  ): Promise<string> {
+    const queue = this.find(vhost, name, type, refusal);
     const able = (queue.replication?.inSync ?? [queue.leader])
       .flatMap((nodeId) => this.metadata.view.get('nodes', nodeId) ?? [])
       .filter((node) => this.isRunning(node) && node.drain === undefined && (nodeName ?? node.name) === node.name);
@@ -174,11 +183,11 @@ export class MemberOperations {
       const where = nodeName === null ? '' : ` on ${nodeName}`;
       throw new AdminRefusal(
         'unavailable',
-        `the stream has no replica${where} that runs, is in sync and is not drained`,
+        `the ${type === 'stream' ? type : 'queue'} has no replica${where} that runs, is in sync and is not drained`,
       );
     }
     for (let pauses = 0; pauses < PAUSES_MAX; pauses++) {
-      const { leader } = this.find(vhost, name, 'stream');
+      const { leader } = this.find(vhost, name, type);
       if (leader === to.nodeId) return to.name;
       this.peers?.replicas.moveLeaders([{ queueId: queue.id, from: leader, to: to.nodeId }]);
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));

@@ -42,6 +42,7 @@ const codeByKind: Readonly<Record<AdminRefusal['kind'], status>> = {
   exists: status.ALREADY_EXISTS,
   'in-use': status.FAILED_PRECONDITION,
   'not-empty': status.FAILED_PRECONDITION,
+  protected: status.FAILED_PRECONDITION,
   invalid: status.INVALID_ARGUMENT,
   'bad-columns': status.INVALID_ARGUMENT,
   'bad-definitions': status.INVALID_ARGUMENT,

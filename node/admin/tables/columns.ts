@@ -349,6 +349,7 @@ export const vhostColumns: ColumnSet<VhostDefinition> = {
     description: (row) => row.description,
     tags: (row) => row.tags,
     default_queue_type: (row) => row.defaultQueueType ?? 'undefined',
+    protected_from_deletion: (row) => row.isProtected === true,
     tracing: (row) => row.isTracing,
     cluster_state: () => 'running',
   },

@@ -4,6 +4,7 @@
 
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { VhostDefinition } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
@@ -76,9 +77,22 @@ export class VhostOperations {
     await this.update(name, vhostLimits({}));
   }
 
+  /** Turns the protection from deletion on or off. @throws AdminRefusal no-vhost, invalid */
+  async setProtected(name: string, isProtected: boolean): Promise<void> {
+    if (hasFeature(this.metadata.view, 'work_queues')) return this.update(name, { isProtected });
+    if (isProtected) throw new AdminRefusal('invalid', `protection from deletion ${needsFeature('work_queues')}`);
+    await this.update(name, {});
+  }
+
+  /** @throws AdminRefusal no-vhost, protected */
   async delete(name: string): Promise<void> {
     const reply = await propose(this.metadata, { type: 'delete-vhost', name });
     if (reply.type === 'not-found') throw noVhost(name);
+    if (reply.type !== 'in-use') return;
+    throw new AdminRefusal(
+      'protected',
+      `Refusing to delete virtual host '${name}' because it is protected from deletion`,
+    );
   }
 
   /**

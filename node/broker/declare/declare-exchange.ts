@@ -14,6 +14,7 @@ import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
 import type { DeclareExchange, Identity } from '../session.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { checkNotDefaultExchange, checkNotReserved, notFound, withoutLineEnds } from './names.ts';
+import { exchangeLimitProblem } from './node-limits.ts';
 import { checkPermission } from './permissions.ts';
 
 const ALTERNATE = 'alternate-exchange';
@@ -65,7 +66,11 @@ export async function declareExchange(
     arguments: request.arguments,
     user: identity.user,
   };
-  if (existing === null) type.checkExchange?.(definition);
+  if (existing === null) {
+    const problem = exchangeLimitProblem(context.nodeLimits, context.metadata.view, definition);
+    if (problem !== null) throw preconditionFailed(problem);
+    type.checkExchange?.(definition);
+  }
   const reply = await proposeOrFind(context, definition, existing);
   if (reply.type === 'created' || reply.type === 'ok') return;
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);

@@ -25,6 +25,7 @@ import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import type { Vhost } from '../vhost.ts';
 import { isBeingDeleted } from './ended-queue.ts';
 import { checkNotReserved, notFound, resourceLocked, withoutLineEnds } from './names.ts';
+import { queueLimitProblem } from './node-limits.ts';
 import { checkPermission } from './permissions.ts';
 
 const GENERATED_PREFIX = 'amq.gen-';
@@ -230,7 +231,7 @@ function newDefinition(
   };
 }
 
-/** Runs the checks for a new queue: the vhost's limit, permissions for dead-lettering, and the arguments. */
+/** Runs the checks for a new queue: the limits of vhost and node, permissions for dead-lettering, and the arguments. */
 function checkNew(
   context: SessionContext,
   identity: Identity,
@@ -245,6 +246,8 @@ function checkNew(
       `cannot declare queue '${name}': queue limit in vhost '${vhost.name}' (${max}) is reached`,
     );
   }
+  const problem = queueLimitProblem(context.nodeLimits, context.metadata.view, definition);
+  if (problem !== null) throw preconditionFailed(problem);
   const deadLetterExchange = findField(request.arguments, 'x-dead-letter-exchange');
   if (deadLetterExchange !== null && deadLetterExchange.t === 'S') {
     checkPermission(identity, 'read', 'queue', name);

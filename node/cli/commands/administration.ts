@@ -7,6 +7,7 @@ import { textOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, command, type OfflineContext } from '../command.ts';
 import { UsageMistake } from '../options.ts';
 import { passwordOf } from './change.ts';
+import { choiceOption } from './command-parts.ts';
 import { printWhole } from './list.ts';
 
 export const administrationCommands: readonly CliCommand[] = [
@@ -27,15 +28,26 @@ export const administrationCommands: readonly CliCommand[] = [
     name: 'update_vhost_metadata',
     group: 'Virtual hosts',
     usage:
-      '<vhost> [--description <description>] [--tags "<tag1>,<tag2>"] [--default-queue-type <quorum|classic|stream>]',
-    summary: 'Changes the description, tags or default queue type of a virtual host',
+      '<vhost> [--description <description>] [--tags "<tag1>,<tag2>"] [--default-queue-type <quorum|classic|stream>] [--protected-from-deletion [true|false]]',
+    summary: 'Changes the description, tags, default queue type or deletion protection of a virtual host',
     args: 1,
-    check: (_args, { own }) => {
-      if (Object.keys(own).length === 0)
-        throw new UsageMistake('expected --description, --tags or --default-queue-type');
+    flags: ['--protected-from-deletion [boolean]'],
+    check: (_args, options) => {
+      choiceOption(options, 'protectedFromDeletion', ['true', 'false']);
+      if (Object.keys(options.own).length === 0)
+        throw new UsageMistake('expected --description, --tags, --default-queue-type or --protected-from-deletion');
     },
     banner: ([name]) => `Updating metadata of vhost "${name}" ...`,
-    run: ({ link, args: [name], options }) => link.call('UpdateVhost', { name, ...options.own }),
+    run: async ({ link, args: [name], options }) => {
+      const { protectedFromDeletion, ...changes } = options.own;
+      await link.call('UpdateVhost', { name, ...changes });
+      if (protectedFromDeletion === undefined) return;
+      const verb = choiceOption(options, 'protectedFromDeletion', ['true', 'false']) === 'true' ? 'enable' : 'disable';
+      await link.call('RunOperation', {
+        name: `${verb}_vhost_deletion_protection`,
+        inputJson: JSON.stringify({ name }),
+      });
+    },
   }),
   command({
     name: 'list_parameters',

@@ -2,7 +2,15 @@
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { resourceAlarmLines } from '../commands/cluster.ts';
-import { failCheck, MONITORING, printResult, printRows, readRows, sizeFormat } from '../commands/command-parts.ts';
+import {
+  failCheck,
+  MONITORING,
+  printResult,
+  printRows,
+  readRows,
+  sizeFormat,
+  vhostNames,
+} from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import { listenerLine } from '../commands/node.ts';
 
@@ -97,6 +105,34 @@ export const nodeStateCommands: readonly CliCommand[] = [
     run: printMetadataStore,
   }),
   command({
+    name: 'check_if_metadata_store_is_initialized',
+    summary: 'Health check that passes if the broker runs, because it loads the metadata first',
+    banner: metadataBanner,
+    run: async (context) => passMetadata(context),
+  }),
+  command({
+    name: 'check_if_metadata_store_is_initialized_with_data',
+    summary: 'Health check that fails if the metadata has no virtual host',
+    banner: metadataBanner,
+    run: async (context) => {
+      const message = `Metadata store on node ${context.nodeName} has no virtual hosts`;
+      if ((await vhostNames(context)).length === 0) failCheck(context, [message], { message });
+      passMetadata(context);
+    },
+  }),
+  command({
+    name: 'has_reached_target_cluster_size',
+    summary: 'Health check that fails if the cluster has fewer members than cluster_formation.target_cluster_size_hint',
+    banner: (_args, _options, nodeName) => `Checking if target cluster size has been reached on node ${nodeName} ...`,
+    run: async (context) => {
+      const size = await context.link.call('ClusterSize', {});
+      const [members, target] = [numberOf(size, 'members'), numberOf(size, 'target')];
+      const message = `Target cluster size has not been reached: the cluster has ${members} of ${target} nodes`;
+      if (members < target) failCheck(context, [message], { message, target });
+      pass(context, `Target cluster size has been reached on node ${context.nodeName}`, {});
+    },
+  }),
+  command({
     name: 'discover_peers',
     group: 'Cluster',
     summary: 'Lists the nodes that the configured peer discovery finds',
@@ -107,6 +143,14 @@ export const nodeStateCommands: readonly CliCommand[] = [
     },
   }),
 ];
+
+function metadataBanner(_args: unknown, _options: unknown, nodeName: string): string {
+  return `Checking if metadata store on node ${nodeName} has finished initializing ...`;
+}
+
+function passMetadata(context: CommandContext): void {
+  pass(context, `Metadata store on node ${context.nodeName} has completed its initialization`, {});
+}
 
 async function readAlarms({ link, nodeName, world }: CommandContext): Promise<{ lines: string[]; json: Fields }> {
   const alarms = messagesOf(await link.call('ClusterStatus', {}), 'members').flatMap((member) => {

@@ -1,7 +1,10 @@
 /** Commands of rabbitmq-queues and rabbitmq-diagnostics that examine queues. */
+import { compilePattern } from '../../../proto/base/pattern.ts';
 import { textOf, textsOf } from '../../admin/admin-codec.ts';
+import { isLeaderless } from '../../admin/maintenance/critical-queues.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
-import { printRows, type Row, readRows } from '../commands/command-parts.ts';
+import { failCheck, printRows, type Row, readRows, vhostNames } from '../commands/command-parts.ts';
+import { pass } from '../commands/health.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';
 
@@ -32,6 +35,15 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
         rows.filter(({ state }) => state === 'down'),
       );
     },
+  }),
+  command({
+    name: 'check_for_quorum_queues_without_an_elected_leader',
+    usage: '[--vhost <vhost>] [--across-all-vhosts] <pattern>',
+    summary: 'Health check that fails if a matching quorum queue has no leader that answers and has a majority',
+    args: 1,
+    flags: ['--across-all-vhosts'],
+    banner: ([pattern]) => `Checking leader replicas of quorum queues matching '${pattern}' ...`,
+    run: checkLeaders,
   }),
   command({
     name: 'peek',
@@ -97,4 +109,21 @@ function printMessage(context: CommandContext, message: Row): void {
     values: typeof value === 'string' ? value : JSON.stringify(value),
   }));
   printRows(context, ['keys', 'values'], rows);
+}
+
+async function checkLeaders(context: CommandContext): Promise<void> {
+  const { args, options, nodeName } = context;
+  const pattern = compilePattern(args[0]!);
+  if (pattern.type === 'error') throw new UsageMistake(`not a valid regular expression: ${pattern.message}`);
+  const queues = [];
+  for (const vhost of options.own['acrossAllVhosts'] === true ? await vhostNames(context) : [options.vhost]) {
+    for (const row of await readRows(context, 'ListQueues', { vhost, columns: ['name', 'type', 'state'] })) {
+      const name = String(row['name']);
+      if (!isLeaderless(row) || pattern.test(name) !== 'match') continue;
+      queues.push({ name, virtual_host: vhost, readable_name: `queue '${name}' in vhost '${vhost}'` });
+    }
+  }
+  const lines = queues.map(({ readable_name }) => `${readable_name} has no leader that answers and has a majority`);
+  if (lines.length > 0) failCheck(context, lines, { queues });
+  pass(context, `Node ${nodeName} reported all quorum queues as having responsive leader replicas`, {});
 }

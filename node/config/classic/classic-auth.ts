@@ -38,6 +38,14 @@ export const cacheApplication = backendApplication(
   (key, value) => (key === 'auth_cache.cached_backend' ? backendEntries(key, value) : null),
 );
 
+export const webDispatchApplication: ClassicApplication = {
+  rules: {
+    auth_backends: (term, _path, output) => {
+      for (const [key, text] of backendListEntries('http_dispatch.auth_backends', term)) output.add(key, text, term);
+    },
+  },
+};
+
 /** Renames the TLS options of a backend. */
 export function tlsKeyOf(classicKey: string): string {
   return classicKey
@@ -46,8 +54,8 @@ export function tlsKeyOf(classicKey: string): string {
 }
 
 /** Translates `auth_backends`: a list of modules, or of `{Authentication, Authorisation}`. */
-export function backendListEntries(list: ErlangTerm): readonly KeyAndText[] {
-  return itemsOf(list).flatMap((backend, index) => backendEntries(`auth_backends.${index + 1}`, backend));
+export function backendListEntries(key: string, list: ErlangTerm): readonly KeyAndText[] {
+  return itemsOf(list).flatMap((backend, index) => backendEntries(`${key}.${index + 1}`, backend));
 }
 
 function backendEntries(key: string, backend: ErlangTerm): readonly KeyAndText[] {

@@ -7,9 +7,10 @@
  */
 
 import { nearest } from '../did-you-mean.ts';
+import { QUORUM_SIZE_ADVICE } from '../known-keys.ts';
 import type { PluginSettings } from '../plugin-settings.ts';
 import { type Entry, Layer, type Problem, type Source } from '../setting.ts';
-import { backendListEntries, cacheApplication } from './classic-auth.ts';
+import { backendListEntries, cacheApplication, webDispatchApplication } from './classic-auth.ts';
 import { rabbitListenerRules, trustStoreRules } from './classic-listeners.ts';
 import { applyRules, type ClassicApplication, values } from './classic-rules.ts';
 import { optionalRabbitRules, statisticsRules, tree } from './classic-settings.ts';
@@ -48,7 +49,7 @@ const BINDING_OPTION = /\.tcp_listen_options\.(ip|ifaddr|bind_to_device|netns)$/
 
 /** What replaces a setting or an application that has no effect. */
 const replacements: ReadonlyMap<string, string> = new Map([
-  ['rabbit.quorum_cluster_size', 'use the argument x-quorum-initial-group-size or the policy key target-group-size'],
+  ['rabbit.quorum_cluster_size', QUORUM_SIZE_ADVICE],
   ['rabbit.trace_vhosts', 'use warrenctl trace_on'],
   ['rabbit.credential_validator', 'new passwords are not checked against any rule'],
   ['rabbit.config_entry_decoder', 'Warren does not decrypt values; use $(VARIABLE) in rabbitmq.conf'],
@@ -87,6 +88,7 @@ function coreApplications(): Readonly<Record<string, ClassicApplication>> {
     rabbitmq_management_agent: {
       optionalRules: { ...statisticsRules(), ...values('management_agent.', 'disable_metrics_collector') },
     },
+    rabbitmq_web_dispatch: webDispatchApplication,
     rabbitmq_trust_store: { rules: trustStoreRules() },
   };
 }
@@ -163,7 +165,7 @@ class Translation implements Source {
       return;
     }
     if (name === 'auth_backends') {
-      for (const [backend, text] of backendListEntries(value)) this.add(backend, text, value);
+      for (const [backend, text] of backendListEntries(name, value)) this.add(backend, text, value);
       return;
     }
     if (name === 'loopback_users') {

@@ -10,6 +10,7 @@ export function http(prefix: string, optionsPrefix = prefix): Rules {
     port: value(`${prefix}.port`),
     ip: value(`${prefix}.ip`, addressText),
     backlog: value(`${optionsPrefix}.backlog`),
+    max_connections: value(`${optionsPrefix}.max_connections`),
     cowboy_opts: group(values(`${optionsPrefix}.`, ...options)),
   };
 }
@@ -62,6 +63,7 @@ export function webSocketPorts(prefix: string): Rules {
   });
   return {
     ...values(`${prefix}.`, 'ws_path', 'proxy_protocol', 'max_connections'),
+    strict_transport_security: value(`${prefix}.hsts.policy`),
     allow_origins: list(`${prefix}.allow_origins`),
     tcp_config: (term, path, output) => {
       if (term.type === 'list' && term.items.length === 0) output.add(`${prefix}.tcp.listener`, 'none', term);

@@ -13,7 +13,11 @@ export function optionalRabbitRules(): Rules {
     ...clusterRules(),
     ...logRules(),
     ...defaultRules(),
-    ...values('', 'collect_statistics_interval'),
+    ...values('', 'collect_statistics_interval', 'cluster_exchange_limit', 'cluster_queue_limit'),
+    classic_queues_enabled: value('queue_types.classic.enabled'),
+    quorum_queues_enabled: value('queue_types.quorum.enabled'),
+    stream_queues_enabled: value('queue_types.stream.enabled'),
+    local_random_exchange_enabled: value('exchange_types.local_random.enabled'),
     definitions: tree('definitions', {
       local_path: value('definitions.local.path'),
       url: value('definitions.https.url'),

@@ -1,4 +1,4 @@
-/** Lists the keys of RabbitMQ 3.13 that no setting declares, by the reason for ignoring them. For the documentation. */
+/** Lists the keys of RabbitMQ that no setting declares, by the reason for ignoring them. For the documentation. */
 
 import { settingsOf } from '../config.ts';
 import { knownKeysOf, reasonForIgnoring } from '../known-keys.ts';

@@ -1,6 +1,7 @@
 /**
- * The names of all keys in rabbitmq.conf of RabbitMQ 3.13.7, apart from those that a built-in plugin lists. Each one is
- * either a setting of Warren or has a reason for being ignored. A running node does not load this list.
+ * The names of all keys in rabbitmq.conf of RabbitMQ 3.13.7, and the ignored keys that 4.0 to 4.3 have added, apart
+ * from those that a built-in plugin lists. Each one is either a setting of Warren or has a reason for being ignored. A
+ * running node does not load this list.
  */
 import type { PluginSettings } from '../plugin-settings.ts';
 
@@ -166,8 +167,25 @@ trust_store.ssl_options.versions.: *
 vm_memory_high_watermark.: absolute relative
 `;
 
+const IGNORED_KEYS_OF_4 = `
+: consumer_disconnected_timeout prevent_startup_if_node_was_reset
+amqp10_client.: ssl_options
+amqp10_client.ssl_options.: cacertfile certfile keyfile verify
+amqp_client.: ssl_options
+amqp_client.ssl_options.: cert key.* log_alert psk_identity reuse_sessions secure_renegotiate
+cluster_formation.: k8s.ordinal_start k8s.seed_node registration.enabled
+cluster_tags.: *
+federation.: exchanges.* queues.* shutdown.*
+http_dispatch.: access_log_dir
+log.: error_logger_format_depth summarize_process_state user.*
+message_interceptors.outgoing.timestamp.: enabled
+quorum_queue.: commands_soft_limit compress_mem_tables initial_cluster_size max_append_entries_rpc_batch_size
+quorum_queue.: segment_* snapshot_chunk_size wal_*
+shovel.: delete_after_duration_floor local.max_credit operating_mode topology.predeclared
+`;
+
 export function rabbitmqKeys(plugins: readonly PluginSettings[]): readonly string[] {
-  return [KEYS, ...plugins.flatMap((plugin) => plugin.rabbitmqKeys ?? [])]
+  return [KEYS, IGNORED_KEYS_OF_4, ...plugins.flatMap((plugin) => plugin.rabbitmqKeys ?? [])]
     .flatMap((lines) => lines.trim().split('\n'))
     .flatMap((line) => {
       const [prefix = '', words = ''] = line.split(': ');

@@ -45,17 +45,23 @@ function addBackend(backends: readonly AuthBackend[], suffix: string, text: stri
   return [...backends.filter((backend) => backend.place !== place), changed].sort((a, b) => a.place - b.place);
 }
 
+function backendList(prefix: string) {
+  const expected = `${prefix}.NUMBER, optionally followed by .authn or .authz, and ${backendName.expected}`;
+  return { key: `${prefix}.*`, prefix, suffixes: null, empty: noBackends, expected, add: addBackend };
+}
+
 export const authSettings = {
   authBackends: family<readonly AuthBackend[]>({
-    key: 'auth_backends.*',
-    prefix: 'auth_backends',
-    suffixes: null,
-    empty: noBackends,
+    ...backendList('auth_backends'),
     default: internalOnly,
     defaultText: 'internal',
-    expected: `auth_backends.NUMBER, optionally followed by .authn or .authz, and ${backendName.expected}`,
     doc: 'Backends that check logins and permissions, asked in the order of their numbers until one accepts the login: `auth_backends.1 = http`. `auth_backends.1.authn` and `auth_backends.1.authz` use different backends for passwords and for permissions. See [authentication.md](../operating/authentication.md).',
-    add: addBackend,
+  }),
+  httpAuthBackends: family<readonly AuthBackend[]>({
+    ...backendList('http_dispatch.auth_backends'),
+    default: noBackends,
+    defaultText: '`auth_backends.*`',
+    doc: 'Replaces `auth_backends.*` on the ports of the management API and of Prometheus.',
   }),
   trackAuthAttemptSource: scalar({
     key: 'track_auth_attempt_source',

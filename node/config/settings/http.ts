@@ -1,13 +1,13 @@
 /**
  * Declares the settings that the HTTP listeners of the management API and of Prometheus have in common: options of
- * connections, logins and the size of requests. The names are those of RabbitMQ 3.13, except for `proxy_protocol`.
+ * connections, logins and the size of requests. The names are those of RabbitMQ, except for `proxy_protocol`.
  *
  * The keys are explained in docs/reference/http-listeners.md.
  */
 import { problemOf, type Setting, scalar } from '../setting.ts';
 import { boolean, byteSize, filledText, integer, type ValueType } from '../values.ts';
 
-/** Options of one HTTP listener. For times and `requestsMax`, 0 means no limit. */
+/** Options of one HTTP listener. For times and maximums, 0 means no limit. */
 export interface HttpOptions {
   /** Time from a response until the headers of the next request are complete. */
   readonly idleMs: number;
@@ -17,6 +17,7 @@ export interface HttpOptions {
   readonly inactivityMs: number;
   /** Requests per connection. */
   readonly requestsMax: number;
+  readonly connectionsMax: number;
   readonly isCompressed: boolean;
   readonly backlog: number;
   readonly hasProxyProtocol: boolean;
@@ -27,6 +28,7 @@ export const defaultHttpOptions: HttpOptions = {
   requestMs: 60_000,
   inactivityMs: 60_000,
   requestsMax: 0,
+  connectionsMax: 0,
   isCompressed: true,
   backlog: 1024,
   hasProxyProtocol: false,
@@ -47,6 +49,7 @@ const keys: readonly HttpKey[] = [
   ['request_timeout', 'requestMs', limit],
   ['inactivity_timeout', 'inactivityMs', limit],
   ['max_keepalive', 'requestsMax', limit],
+  ['max_connections', 'connectionsMax', limit],
   ['compress', 'isCompressed', boolean],
   ['backlog', 'backlog', finiteLimit],
   ['proxy_protocol', 'hasProxyProtocol', boolean],

@@ -3,7 +3,7 @@
  * says otherwise.
  */
 import { family, type Setting, scalar } from '../setting.ts';
-import { byteSize, fraction, integer } from '../values.ts';
+import { boolean, byteSize, fraction, integer } from '../values.ts';
 
 /** A limit in bytes, or as a share of a size that is measured later. */
 export type Watermark =
@@ -15,12 +15,16 @@ const diskDefault: Watermark = { type: 'absolute', bytes: 50_000_000 };
 export const memoryFraction = fraction(0, 1);
 export const diskFraction = fraction(0, 1000);
 
-function countLimit(key: string, doc: string): Setting<number> {
+export function countLimit(key: string, doc: string): Setting<number> {
   const type = {
     expected: 'an integer from 0, or infinity',
     parse: (text: string) => (text === 'infinity' ? Infinity : integer(0, Number.MAX_SAFE_INTEGER).parse(text)),
   };
   return scalar({ key, type, default: Infinity, defaultText: 'infinity', doc });
+}
+
+function typeSwitch(key: string, what: string): Setting<boolean> {
+  return scalar({ key, type: boolean, default: true, doc: `Whether new ${what} can be declared through this node.` });
 }
 
 export const limitSettings = {
@@ -42,6 +46,15 @@ export const limitSettings = {
     'vhost_max',
     'Maximum number of vhosts that operators can create through this node. `load_definitions` is not limited.',
   ),
+  queuesMax: countLimit(
+    'cluster_queue_limit',
+    'Number of queues in the cluster at which this node refuses to declare more, with 406. `load_definitions` is not limited.',
+  ),
+  exchangesMax: countLimit('cluster_exchange_limit', 'The same for exchanges. The seven of each vhost count too.'),
+  allowsClassicQueues: typeSwitch('queue_types.classic.enabled', 'classic queues, including exclusive ones,'),
+  allowsQuorumQueues: typeSwitch('queue_types.quorum.enabled', 'quorum queues'),
+  allowsStreams: typeSwitch('queue_types.stream.enabled', 'streams'),
+  allowsLocalRandom: typeSwitch('exchange_types.local_random.enabled', 'exchanges of the type `x-local-random`'),
   maxMessageBytes: scalar({
     key: 'max_message_size',
     type: { ...byteSize, parse: (text) => limited(byteSize.parse(text), 512 * 1024 * 1024) },

@@ -110,16 +110,18 @@ export const networkSettings = {
   }),
   channelMax: scalar({
     key: 'channel_max',
+    aliases: ['max_channels_per_connection'],
     type: orNoLimit(integer(1, 65535)),
     default: 2047,
-    doc: 'Maximum number of open channels per connection. A client may choose a lower limit. Opening one more channel closes the connection with 530.',
+    doc: 'Maximum number of open channels per connection. A client may choose a lower limit. Opening one more channel closes the connection with 530. Also called `max_channels_per_connection`.',
   }),
   connectionMax: scalar({
     key: 'connection_max',
+    aliases: ['max_connections'],
     type: orInfinity(integer(1, 10_000_000)),
     default: null,
     defaultText: 'infinity (limited only by file descriptors)',
-    doc: 'Maximum number of client connections of this node, on all listeners together. At the limit, a new connection replaces the oldest one that has not logged in. If there is none, the new connection is closed at once.',
+    doc: 'Maximum number of client connections of this node, on all listeners together. At the limit, a new connection replaces the oldest one that has not logged in. If there is none, the new connection is closed at once. Also called `max_connections`.',
   }),
   handshakeTimeoutMs: scalar({
     key: 'handshake_timeout',

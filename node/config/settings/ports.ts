@@ -8,6 +8,7 @@ import {
   addListener,
   boolean,
   filledText,
+  headerValue,
   integer,
   type ListenAddress,
   listenAddress,
@@ -88,6 +89,12 @@ export function webSocketSettings(
       `${prefix}.allow_origins`,
       'Web pages on other hosts that [may connect](../protocols/websocket.md#origins). Each key adds one origin, such as `https://app.example.com`. `*` allows all.',
     ),
+    hsts: scalar({
+      key: `${prefix}.hsts.policy`,
+      type: headerValue,
+      default: null,
+      doc: 'Value of the header `Strict-Transport-Security` in the answers of these ports.',
+    }),
     ...webSocketLimits(prefix),
   };
 }

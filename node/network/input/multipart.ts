@@ -7,6 +7,8 @@ const BYTES_PER_TURN = 64 * 1024;
 
 export interface FormPart {
   readonly name: string;
+  /** Empty if the part has none. */
+  readonly fileName: string;
   readonly chunks: readonly Buffer[];
 }
 
@@ -18,9 +20,9 @@ export async function formParts(contentType: string, body: Buffer, partsMax: num
     isPartAFile: () => true,
   });
   const parts: FormPart[] = [];
-  parser.on('file', (name: string | undefined, stream) => {
+  parser.on('file', (name: string | undefined, stream, fileName: string | undefined) => {
     const chunks: Buffer[] = [];
-    parts.push({ name: name ?? '', chunks });
+    parts.push({ name: name ?? '', fileName: fileName ?? '', chunks });
     stream.on('error', (error) => parser.destroy(error));
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
   });

@@ -33,6 +33,8 @@ export interface NodeTlsOptions {
 }
 
 export class NodeTls {
+  /** Null until a listener needs it. */
+  trustStore: TrustStore | null = null;
   private readonly options: NodeTlsOptions;
   private readonly opened = new Set<WatchedTls>();
   private timer: TimerHandle | null = null;
@@ -86,6 +88,7 @@ export class NodeTls {
       this.trustStoreTimer = this.options.timers.after(refreshMs, () => void refresh());
     };
     await refresh();
+    this.trustStore = store;
     return store;
   }
 

@@ -13,6 +13,8 @@ export interface WebSocketEndpoint {
   readonly acceptsText: boolean;
   /** Allowed in addition to the host of the request. `*` allows all. */
   readonly origins: readonly string[];
+  /** The value of the header Strict-Transport-Security. */
+  readonly hsts: string | null;
   readonly connectionsMax: number;
   readonly requestMs: number;
   readonly idleMs: number | null;

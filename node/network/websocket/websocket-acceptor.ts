@@ -45,6 +45,8 @@ export class WebSocketAcceptor {
       maxPayload: endpoint.messageBytesMax,
       handleProtocols: (offered) => endpoint.subProtocols.find((name) => offered.has(name)) ?? false,
     });
+    const { hsts } = endpoint;
+    if (hsts !== null) this.webSockets.on('headers', (headers) => headers.push(`Strict-Transport-Security: ${hsts}`));
     this.http = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) =>
       this.answer(request, response),
     );
@@ -60,6 +62,7 @@ export class WebSocketAcceptor {
   };
 
   private answer(request: IncomingMessage, response: ServerResponse): void {
+    if (this.endpoint.hsts !== null) response.setHeader('strict-transport-security', this.endpoint.hsts);
     try {
       const { status, headers, body } = this.page.answer(request) ?? {
         status: 426,

@@ -1,5 +1,5 @@
 /**
- * Declares the settings of the management API over HTTP. The names are those of RabbitMQ 3.13.
+ * Declares the settings of the management API over HTTP. The names are those of RabbitMQ.
  */
 
 import { http, httpListeners } from '../../config/classic/classic-listeners.ts';
@@ -14,16 +14,11 @@ import { optionalText, textMap } from '../../config/setting-collections.ts';
 import { httpOptions, tlsInterface } from '../../config/settings/http.ts';
 import { tlsOptions } from '../../config/settings/tls.ts';
 import { LIMIT, toleratedTls } from '../../config/unusable-values.ts';
-import { boolean, filledText, integer, oneOf, port, secret, type ValueType } from '../../config/values.ts';
+import { boolean, filledText, headerValue, integer, oneOf, port, secret, type ValueType } from '../../config/values.ts';
 
 const pathPrefix: ValueType<string> = {
   expected: 'a path (/rabbitmq), or nothing',
   parse: (text) => (/^[\w.~@+=,/-]*$/.test(text) ? `/${text}/`.replace(/\/+/g, '/').slice(0, -1) : null),
-};
-
-const headerValue: ValueType<string> = {
-  expected: 'printable ASCII characters',
-  parse: (text) => (/^[\t -~]*$/.test(text) ? text : null),
 };
 
 function header(key: string, name: string, defaultText: string): Setting<string | null> {
@@ -122,6 +117,25 @@ export const managementSettings = {
   managementContentTypeOptions: header('management.headers.content_type_options', 'X-Content-Type-Options', 'nosniff'),
   managementFrameOptions: header('management.headers.frame_options', 'X-Frame-Options', 'DENY'),
   managementXssProtection: header('management.headers.xss_protection', 'X-XSS-Protection', 'not sent'),
+  managementReferrerPolicy: header('management.headers.referrer_policy', 'Referrer-Policy', 'same-origin'),
+  hidesAllowHeader: scalar({
+    key: 'management.http.hide_allow_header',
+    type: boolean,
+    default: false,
+    doc: 'Whether answers to `OPTIONS` omit the header `Allow`.',
+  }),
+  isReferencePrivate: scalar({
+    key: 'management.require_auth_for_api_reference',
+    type: boolean,
+    default: false,
+    doc: 'Whether the reference of the API, its OpenAPI document and the page `/cli` need a login.',
+  }),
+  needsJsonExtension: scalar({
+    key: 'management.definitions.require_json_extension',
+    type: boolean,
+    default: false,
+    doc: 'Whether a file of definitions that is uploaded in a form must have the extension `.json`.',
+  }),
   oauthBrowserEnabled: scalar({
     key: 'management.oauth_enabled',
     type: boolean,
@@ -195,11 +209,15 @@ export const settings: PluginSettings = {
         cors_max_age: value('management.cors.max_age', (term) => (term.type === 'number' ? scalarText(term) : null)),
         content_security_policy: value('management.csp.policy'),
         strict_transport_security: value('management.hsts.policy'),
-        headers: group(values('management.headers.', 'content_type_options', 'frame_options', 'xss_protection')),
+        headers: group(
+          values('management.headers.', 'content_type_options', 'frame_options', 'xss_protection', 'referrer_policy'),
+        ),
       },
       optionalRules: {
         ...statisticsRules(),
-        ...values('management.', 'load_definitions', 'login_session_timeout'),
+        ...values('management.', 'load_definitions', 'login_session_timeout', 'require_auth_for_api_reference'),
+        hide_http_allow_header: value('management.http.hide_allow_header'),
+        require_definition_json_extension: value('management.definitions.require_json_extension'),
         ...values('management.', 'oauth_enabled', 'oauth_client_id', 'oauth_client_secret', 'oauth_scopes'),
         ...values('management.', 'oauth_provider_url', 'oauth_metadata_url'),
         ...values('management.', 'oauth_initiated_logon_type', 'oauth_disable_basic_auth'),
@@ -216,6 +234,10 @@ export const settings: PluginSettings = {
       reason: SHUTDOWN_REASON,
       patterns: ['management.*.shutdown_timeout', 'management.listener.server.shutdown_timeout'],
     },
+    {
+      reason: "Warren's web UI keeps no password in the browser",
+      patterns: ['management.credential_encryption_secret'],
+    },
     { reason: MANAGEMENT_REASON, patterns: ['management.**'] },
   ],
   tolerated: [[/^management\..*(timeout|max_keepalive|backlog|max_age)$/, LIMIT], ...toleratedTls('management')],
@@ -223,7 +245,7 @@ export const settings: PluginSettings = {
 management.: db_cache_multiplier disable_basic_auth disable_stats enable_queue_totals http_log_dir load_definitions
 management.: login_session_timeout oauth_client_id oauth_client_secret oauth_disable_basic_auth oauth_enabled
 management.: oauth_initiated_logon_type oauth_metadata_url oauth_provider_url oauth_response_type oauth_scopes
-management.: path_prefix rates_mode
+management.: credential_encryption_secret delegate_count path_prefix rates_mode
 management.cors.: allow_origins max_age
 management.cors.allow_origins.: *
 management.csp.: policy

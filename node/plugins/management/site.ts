@@ -10,7 +10,7 @@ import { type ManagementSettings, managementSettings } from './settings.ts';
 
 export async function openSite(node: ServedNode, login: Login): Promise<HttpSite> {
   const values = node.config.read(managementSettings);
-  const api = apiRoutes((await Promise.all(node.added.routes.map((load) => load()))).flat());
+  const api = apiRoutes((await Promise.all(node.added.routes.map((load) => load()))).flat(), values.isReferencePrivate);
   const site = { pathPrefix: values.managementPathPrefix, browserPolicy: managementPolicy(values) };
   if (values.rabbitmqUiDir !== null) {
     const { withRabbitmqUi } = await import('./routes/rabbitmq-ui.ts');
@@ -23,6 +23,7 @@ export async function openSite(node: ServedNode, login: Login): Promise<HttpSite
 function managementPolicy(values: ManagementSettings): BrowserPolicy {
   const headers = Object.entries({
     'content-security-policy': values.managementCsp,
+    'referrer-policy': values.managementReferrerPolicy,
     'strict-transport-security': values.managementHsts,
     'x-content-type-options': values.managementContentTypeOptions,
     'x-frame-options': values.managementFrameOptions,
@@ -31,6 +32,7 @@ function managementPolicy(values: ManagementSettings): BrowserPolicy {
   return {
     allowedOrigins: values.managementCorsOrigins,
     preflightSeconds: values.managementCorsSeconds,
+    hidesAllow: values.hidesAllowHeader,
     headers: Object.fromEntries(headers.flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
   };
 }

@@ -1,4 +1,4 @@
-/** Declares the settings of MQTT and of MQTT over WebSocket. The names are those of RabbitMQ 3.13. */
+/** Declares the settings of MQTT and of MQTT over WebSocket. The names are those of RabbitMQ. */
 import { tcpPorts, webSocketPorts } from '../../config/classic/classic-listeners.ts';
 import { values } from '../../config/classic/classic-rules.ts';
 import { STORAGE_REASON } from '../../config/known-keys.ts';
@@ -6,6 +6,7 @@ import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
 import { type Setting, scalar, type ValuesOf } from '../../config/setting.ts';
 import { clusterSettings } from '../../config/settings/cluster.ts';
+import { countLimit } from '../../config/settings/limits.ts';
 import {
   ignoredProtocolKeys,
   tcpPortSettings,
@@ -14,7 +15,7 @@ import {
   webSocketSettings,
 } from '../../config/settings/ports.ts';
 import { EMPTY } from '../../config/unusable-values.ts';
-import { boolean, byteSize, filledText, integer, orInfinity, secret, text } from '../../config/values.ts';
+import { boolean, byteSize, filledText, integer, oneOf, orInfinity, secret, text } from '../../config/values.ts';
 
 export const MQTT_PORTS = [1883, 8883] as const;
 export const WEB_MQTT_PORTS = [15675, 15676] as const;
@@ -44,6 +45,28 @@ export const mqttSettings = {
     default: false,
     doc: 'A client with a verified certificate needs no password. `ssl_cert_login_from` selects its user name.',
   }),
+  clientIdFrom: scalar({
+    key: 'mqtt.ssl_cert_client_id_from',
+    type: oneOf('distinguished_name', 'subject_alternative_name'),
+    default: null,
+    doc: "The part of a client's certificate that its client id must equal. A client whose certificate lacks that part, or that has none, may use any id.",
+  }),
+  clientIdSanType: scalar({
+    key: 'mqtt.ssl_cert_login_san_type',
+    type: oneOf('dns', 'ip', 'email', 'uri', 'other_name'),
+    default: 'dns' as const,
+    doc: 'Type of the alternative name for `mqtt.ssl_cert_client_id_from`.',
+  }),
+  clientIdSanIndex: scalar({
+    key: 'mqtt.ssl_cert_login_san_index',
+    type: integer(0, 65535),
+    default: 0,
+    doc: 'Selects one of several alternative names of that type. The first one is 0.',
+  }),
+  connectionsMax: countLimit(
+    'mqtt.max_connections',
+    'Maximum number of MQTT clients on this node, including WebSockets.',
+  ),
   vhost: scalar({
     key: 'mqtt.vhost',
     type: filledText,
@@ -180,11 +203,12 @@ export const settings: PluginSettings = {
       rules: {
         ...tcpPorts('mqtt'),
         ...values('mqtt.', 'allow_anonymous', 'default_user', 'default_pass', 'ssl_cert_login', 'login_timeout'),
+        ...values('mqtt.', 'ssl_cert_client_id_from', 'ssl_cert_login_san_type', 'ssl_cert_login_san_index'),
         ...values('mqtt.', 'vhost', 'exchange', 'durable_queue_type', 'retained_message_store', 'sparkplug'),
         ...values('mqtt.', 'subscription_ttl', 'max_session_expiry_interval_seconds', 'prefetch', 'mailbox_soft_limit'),
         ...values('mqtt.', 'max_packet_size_authenticated', 'max_packet_size_unauthenticated', 'topic_alias_maximum'),
       },
-      optionalRules: values('mqtt.', 'ignore_colons_in_username'),
+      optionalRules: values('mqtt.', 'ignore_colons_in_username', 'max_connections'),
     },
     rabbitmq_web_mqtt: { rules: webSocketPorts('web_mqtt') },
   },
@@ -197,7 +221,7 @@ export const settings: PluginSettings = {
 mqtt.: allow_anonymous default_pass default_user durable_queue_type exchange login_timeout mailbox_soft_limit
 mqtt.: max_packet_size_authenticated max_packet_size_unauthenticated max_session_expiry_interval_seconds prefetch
 mqtt.: proxy_protocol retained_message_store retained_message_store_dets_sync_interval sparkplug ssl_cert_login
-mqtt.: subscription_ttl tcp_listen_options topic_alias_maximum vhost
+mqtt.: disconnect_on_unauthorized message_interceptors.* subscription_ttl tcp_listen_options topic_alias_maximum vhost
 mqtt.listeners.: ssl tcp
 mqtt.listeners.ssl.: *
 mqtt.listeners.tcp.: *

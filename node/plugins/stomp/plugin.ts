@@ -5,14 +5,7 @@ import { tcpPlans, webSocketPlans } from '../../network/ports/port-plans.ts';
 import type { BuiltIn, ClientProtocol } from '../../plugin-host/built-in.ts';
 import { alwaysOn } from '../../plugin-host/catalogue.ts';
 import { embedProtocol } from '../../plugin-host/embedding.ts';
-import {
-  STOMP_LOGIN_BYTES_MAX,
-  settings,
-  stompPorts,
-  stompSettings,
-  WEB_STOMP_PORTS,
-  webStompPorts,
-} from './settings.ts';
+import { settings, stompPorts, stompSettings, WEB_STOMP_PORTS, webStompPorts } from './settings.ts';
 
 export const stomp: BuiltIn = {
   name: 'stomp',
@@ -44,7 +37,7 @@ export function portsOf(config: ResolvedConfig): ClientProtocol['ports'] {
     subProtocols: ['v12.stomp', 'v11.stomp', 'v10.stomp', 'stomp'],
     isSubProtocolRequired: false,
     acceptsText: true,
-    loginBytesMax: STOMP_LOGIN_BYTES_MAX,
+    loginBytesMax: own.loginBytesMax,
     bodyBytesMax: Math.min(config.values.maxMessageBytes, own.frameBytesMax),
   });
   return [

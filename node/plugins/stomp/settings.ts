@@ -16,8 +16,6 @@ import { boolean, filledText, integer, oneOf, secret, text } from '../../config/
 
 export const STOMP_PORTS = [61613, 61614] as const;
 export const WEB_STOMP_PORTS = [15674, 15673] as const;
-/** The largest frame before the login. It has room for a token as the passcode. */
-export const STOMP_LOGIN_BYTES_MAX = 64 * 1024;
 
 export const stompSettings = {
   defaultUser: scalar({
@@ -89,6 +87,13 @@ export const stompSettings = {
     unit: 'bytes',
     doc: 'Largest frame from a client. `max_message_size` also applies.',
   }),
+  loginBytesMax: scalar({
+    key: 'stomp.max_frame_size_unauthenticated',
+    type: integer(1, 2 ** 30),
+    default: 64 * 1024,
+    unit: 'bytes',
+    doc: 'Largest frame before the login. The default has room for a token as the passcode.',
+  }),
   isHttpAuthUsed: scalar({
     key: 'web_stomp.use_http_auth',
     type: boolean,
@@ -112,6 +117,7 @@ const rules = {
   ...tcpPorts('stomp'),
   ...values('stomp.', 'default_vhost', 'default_topic_exchange', 'default_nack_requeue', 'ssl_cert_login'),
   ...values('stomp.', 'implicit_connect', 'hide_server_info', 'trailing_lf', 'login_timeout', 'max_frame_size'),
+  ...values('stomp.', 'max_frame_size_unauthenticated'),
   default_user: group({ login: value('stomp.default_user'), passcode: value('stomp.default_pass') }),
 };
 

@@ -7,7 +7,7 @@ import type { StreamSettings } from './settings.ts';
 export const PROTOCOL = 'stream';
 
 export interface StreamContext {
-  readonly parts: Pick<NodeParts, 'broker' | 'metadata'>;
+  readonly parts: Pick<NodeParts, 'broker' | 'config' | 'metadata'>;
   readonly node: FrontEndContext;
   readonly settings: StreamSettings;
   /** How often each response code was sent, by its number. */

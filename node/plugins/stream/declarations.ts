@@ -14,6 +14,7 @@ import type { Session } from '../../broker/session.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';
 import type { StreamContext } from './context.ts';
+import { streamSettings } from './settings.ts';
 
 export const PARTITIONS_MAX = 1000;
 const NAME_BYTES_MAX = 255;
@@ -75,7 +76,7 @@ export class Declarations {
 
   /** After a refusal, it deletes the parts that it has created. */
   async createSuper(name: string, partitions: readonly string[], keys: readonly string[], given: StreamArguments) {
-    checkPartitions(name, partitions, keys);
+    checkPartitions(name, partitions, keys, this.parts.config.read(streamSettings).partitionsMax);
     const table = argumentsOf(given);
     for (const permission of ['configure', 'read'] as const) await this.check(permission, 'exchange', name);
     for (const partition of partitions) {
@@ -182,9 +183,10 @@ function checkName(name: string): void {
   throw invalid(`invalid name '${name}': expected 1 to ${NAME_BYTES_MAX} bytes, no line end and no prefix 'amq.'`);
 }
 
-function checkPartitions(name: string, partitions: readonly string[], keys: readonly string[]): void {
+function checkPartitions(name: string, partitions: readonly string[], keys: readonly string[], limit: number): void {
   const { length } = partitions;
-  if (length < 1 || length > PARTITIONS_MAX) throw invalid(`${length} partitions, expected 1 to ${PARTITIONS_MAX}`);
+  const max = Math.min(limit, PARTITIONS_MAX);
+  if (length < 1 || length > max) throw invalid(`${length} partitions, expected 1 to ${max}`);
   if (keys.length !== length)
     throw invalid(`${keys.length} binding keys, expected one for each of ${length} partitions`);
   if (new Set(partitions).size < length) throw invalid('two partitions have the same name');

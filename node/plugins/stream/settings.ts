@@ -4,6 +4,7 @@ import { values } from '../../config/classic/classic-rules.ts';
 import { ERLANG_REASON } from '../../config/known-keys.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { scalar, type ValuesOf } from '../../config/setting.ts';
+import { countLimit } from '../../config/settings/limits.ts';
 import { tcpPortSettings, timeLimit } from '../../config/settings/ports.ts';
 import { EMPTY, keysOf, LIMIT } from '../../config/unusable-values.ts';
 import { filledText, integer } from '../../config/values.ts';
@@ -44,6 +45,25 @@ export const streamSettings = {
     unit: 'bytes',
     doc: 'Frame size that is proposed to clients; 0 for no limit.',
   }),
+  loginBytesMax: scalar({
+    key: 'stream.initial_frame_max',
+    type: integer(1, 2 ** 30),
+    default: 64 * 1024,
+    unit: 'bytes',
+    doc: 'Largest frame before the login. The default has room for a token.',
+  }),
+  connectionsMax: countLimit(
+    'stream.max_connections',
+    'Maximum number of clients of the stream protocol on this node.',
+  ),
+  partitionsMax: countLimit(
+    'stream.max_super_stream_partitions',
+    'Maximum number of partitions of a new super stream. More than 1000 are never allowed.',
+  ),
+  subEntryBytesMax: countLimit(
+    'stream.max_uncompressed_sub_entry_batch_size',
+    'Largest uncompressed size, in bytes, that a published sub-entry may announce.',
+  ),
   heartbeatSeconds: scalar({
     key: 'stream.heartbeat',
     type: integer(0, 86_400),
@@ -80,7 +100,8 @@ const rules = {
   ...tcpPorts('stream'),
   ...values('stream.', 'advertised_host', 'advertised_port', 'advertised_tls_host', 'advertised_tls_port'),
   ...values('stream.', 'frame_max', 'heartbeat', 'initial_credits', 'credits_required_for_unblocking'),
-  ...values('stream.', 'request_timeout'),
+  ...values('stream.', 'request_timeout', 'initial_frame_max', 'max_connections', 'max_super_stream_partitions'),
+  ...values('stream.', 'max_uncompressed_sub_entry_batch_size'),
 };
 
 export const settings: PluginSettings = {
@@ -97,12 +118,12 @@ export const settings: PluginSettings = {
     },
   ],
   tolerated: [
-    [keysOf('stream', /(backlog|credits|_unblocking|frame_max|heartbeat)$/), LIMIT],
+    [keysOf('stream', /(backlog|credits|_unblocking|frame_max|heartbeat|^max_\w+)$/), LIMIT],
     [keysOf('stream', /_host$/), EMPTY],
   ],
   rabbitmqKeys: `
 stream.: advertised_host advertised_port advertised_tls_host advertised_tls_port credits_required_for_unblocking
-stream.: frame_max heartbeat initial_credits ssl_cert_login tcp_listen_options
+stream.: data_dir frame_max heartbeat initial_credits read_ahead read_ahead_limit ssl_cert_login tcp_listen_options
 stream.listeners.: ssl tcp
 stream.listeners.ssl.: *
 stream.listeners.tcp.: *

@@ -446,6 +446,7 @@ export class FakeBroker implements BrokerForFrontEnds {
       },
       countOfVhost: () => open.size,
       countOfUser: () => open.size,
+      countOfProtocol: () => open.size,
     };
   }
 

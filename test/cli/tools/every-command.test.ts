@@ -1,4 +1,4 @@
-/** Calls every command of RabbitMQ 3.13's tools against one real node. */
+/** Calls every command of the tools of RabbitMQ 3.13 to 4.3 against one real node. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -53,6 +53,12 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['node_health_check'],
   ['memory_breakdown --unit bytes', /code: \d+ bytes \([\d.]+%\)/],
   ['metadata_store_status', /leader\tvoter/],
+  ['check_if_metadata_store_is_initialized', /has completed its initialization/],
+  ['check_if_metadata_store_is_initialized_with_data --formatter json', /^\{"result":"ok"\}/],
+  ['has_reached_target_cluster_size', /has been reached/],
+  ['list_trust_store_certificates', /has no trust store/, 69],
+  ['refresh_trust_store', /has no trust store/, 69],
+  ['clear_auth_backend_cache'],
   ['discover_peers', /No peers/],
   ['command_line_arguments', /node/],
   ['os_env', /WARREN_TEST_PASSWORD=\*\*\*/],
@@ -86,6 +92,15 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['update_vhost_metadata v -d other'],
   ['set_vhost_tags v a b'],
   ['list_vhosts name description tags', /v\tother\t\[a, b\]/],
+  ['enable_vhost_deletion_protection v'],
+  ['delete_vhost v', /protected from deletion/, 65],
+  ['update_vhost_metadata v --protected-from-deletion=false'],
+  ['list_vhosts name protected_from_deletion', /v\tfalse/],
+  ['update_vhost_metadata v --protected-from-deletion'],
+  ['list_vhosts name protected_from_deletion', /v\ttrue/],
+  ['update_vhost_metadata v --protected-from-deletion maybe', /expected one of true, false/, 64],
+  ['disable_vhost_deletion_protection v'],
+  ['enable_vhost_deletion_protection none', /does not exist/, 65],
   ['restart_vhost -p v'],
   ['restart_vhost -p none', /does not exist/, 65],
   ['reconcile_vhosts'],
@@ -169,6 +184,14 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['add_member q rabbit@none --membership voter', /Error/, 69],
   ['delete_member q rabbit@none'],
   ['grow NODE all'],
+  ['grow_to_count 3 all --membership voter'],
+  ['grow_to_count 3 odd', /expected all or even/, 69],
+  ['transfer_leadership q NODE'],
+  ['transfer_leadership s NODE'],
+  ['transfer_leadership q rabbit@none', /the queue has no replica on rabbit@none/, 69],
+  ['transfer_leadership c NODE', /Cannot transfer leadership of a classic queue/, 69],
+  ['check_for_quorum_queues_without_an_elected_leader --across-all-vhosts .*', /responsive/],
+  ['check_for_quorum_queues_without_an_elected_leader (', /not a valid regular expression/, 64],
   ['shrink rabbit@none'],
   ['stream_status s', /writer/],
   ['add_replica s NODE'],
@@ -211,6 +234,8 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['plugins enable rabbitmq_event_exchange'],
   ['plugins is_enabled rabbitmq_event_exchange'],
   ['plugins disable rabbitmq_event_exchange'],
+  ['plugins enable rabbitmq_queue_federation', /rabbitmq_federation/],
+  ['federation_status'],
   ['plugins set rabbitmq_mqtt'],
   ['plugins enable --offline rabbitmq_management'],
   ['plugins directories --offline', /file: .*enabled_plugins/],
@@ -274,6 +299,7 @@ test('a cluster with fewer members than its target size says so to probes', asyn
   const { node, control } = await startControlledNode(config);
   context.after(() => node.stop());
   assert.equal((await control('eval rabbit_nodes:reached_target_cluster_size().')).out, 'false\n');
+  assert.equal((await control('has_reached_target_cluster_size')).code, 69);
   for (const [settings, status] of [
     [config, 503],
     [{}, 200],

@@ -75,6 +75,7 @@ const ENDPOINT: WebSocketEndpoint = {
   isSubProtocolRequired: true,
   acceptsText: false,
   origins: ['https://app.example'],
+  hsts: null,
   connectionsMax: 1,
   requestMs: 1,
   idleMs: null,

@@ -10,6 +10,7 @@ import { Warnings } from '../../../node/alarms/warnings.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { NodeTls } from '../../../node/network/tls/node-tls.ts';
 import { FakeTimers } from '../../amqp091/support/fakes.ts';
+import { startApiNode } from '../../plugins/management/support/api.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { waitFor } from '../../support/wait-for.ts';
@@ -64,4 +65,22 @@ test('a refresh finds added and removed files, and warns of unusable ones', asyn
   timers.advance(1000);
   await waitFor(() => !store.has(fingerprint256));
   assert.deepEqual(warnings.list(), []);
+});
+
+test('operators can refresh and list the trust store', async (t) => {
+  const directory = temporaryFolder('trust-store');
+  const { certFile, keyFile } = authority.issue('server', { subject: '/CN=localhost' });
+  const config = {
+    'listeners.ssl.1': '127.0.0.1:0',
+    'ssl_options.certfile': certFile,
+    'ssl_options.keyfile': keyFile,
+    'trust_store.directory': directory,
+    'trust_store.refresh_interval': 0,
+  };
+  const { api } = await startApiNode(t, { config });
+  copyFileSync(device.certFile, join(directory, 'device.pem'));
+  assert.deepEqual(await api.ok('GET', '/api/operations/list_trust_store_certificates'), []);
+  await api.ok('POST', '/api/operations/refresh_trust_store');
+  const [{ name, subject, issuer }] = await api.ok('GET', '/api/operations/list_trust_store_certificates');
+  assert.deepEqual([name, subject, issuer], ['device.pem', 'CN=device', 'CN=device']);
 });

@@ -24,7 +24,8 @@ const GRANTS: Readonly<Record<string, readonly UserTag[]>> = {
 };
 
 /** The routes that show a monitoring user something of a virtual host without a permission. */
-const MONITORED = /^\/api\/(vhosts$|vhost-limits|connections|channels|consumers|explain\/connection)/;
+const MONITORED =
+  /^\/api\/(vhosts$|vhost-limits|connections|channels|consumers|explain\/connection|health\/checks\/quorum)/;
 
 const ODD_NAMES = ['__proto__', 'constructor', '<img src=x>"', '../\r\n\0%ü', 'n'.repeat(300), ''];
 const ODD_VALUES = [

@@ -132,3 +132,41 @@ test('behind a proxy, clients have the address in its header', async (context) =
     Array(4).fill({ peer_host: '192.0.2.1' }),
   );
 });
+
+test('mqtt.ssl_cert_client_id_from binds the client id to the certificate', async (context) => {
+  const authority = TestAuthority.create('authority');
+  const server = authority.issue('server', { subject: '/CN=localhost' });
+  const { cert, key } = authority.issue('device', { subject: '/CN=device' });
+  const config = {
+    'mqtt.listeners.ssl.1': `${host}:0`,
+    'ssl_options.certfile': server.certFile,
+    'ssl_options.keyfile': server.keyFile,
+    'ssl_options.cacertfile': authority.certFile,
+    'ssl_options.verify': 'verify_peer',
+    'mqtt.ssl_cert_client_id_from': 'distinguished_name',
+  };
+  const { node } = await startMqttNode(context, { config });
+  for (const [clientId, code] of [
+    ['CN=device', 0],
+    ['CN=other', 0x85],
+    ['', 0x85],
+  ] as const) {
+    const socket = connectTls({ cert, key, host, port: node.ports.mqtts!, rejectUnauthorized: false });
+    const client = await RawMqttClient.open(socket, 5);
+    assert.equal((await client.login({ clientId })).reasonCode, code, clientId);
+    socket.destroy();
+  }
+});
+
+test('mqtt.max_connections counts the clients of all versions and ports, and a WebSocket port sends HSTS', async (context) => {
+  const config = { 'mqtt.max_connections': 2, 'web_mqtt.hsts.policy': 'max-age=9' };
+  const { port, webSocketUrl } = await startMqttNode(context, { config });
+  const first = await RawMqttClient.connect(port);
+  await RawMqttClient.connect(await webSocketStream(webSocketUrl), { protocolVersion: 5 });
+  const codeOfNext = async () => (await (await RawMqttClient.open(port, 5)).login({})).reasonCode;
+  assert.equal(await codeOfNext(), 0x97);
+  first.socket.destroy();
+  await eventually(0, codeOfNext);
+  const { headers } = await fetch(webSocketUrl.replace('ws', 'http'));
+  assert.equal(headers.get('strict-transport-security'), 'max-age=9');
+});

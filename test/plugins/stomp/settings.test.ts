@@ -26,6 +26,7 @@ const STOMP = [
   ['trailing_lf', 'false', '{trailing_lf, false}'],
   ['login_timeout', '4', '{login_timeout, 4}'],
   ['max_frame_size', '5', '{max_frame_size, 5}'],
+  ['max_frame_size_unauthenticated', '6', '{max_frame_size_unauthenticated, 6}'],
 ] as const;
 
 const WEB_STOMP = [
@@ -45,6 +46,7 @@ const WEB_STOMP = [
   ['ws_frame', 'binary', '{ws_frame, binary}'],
   ['use_http_auth', 'true', '{use_http_auth, true}'],
   ['allow_origins.1', '*', '{allow_origins, ["*"]}'],
+  ['hsts.policy', 'max-age', '{strict_transport_security, "max-age"}'],
   ['max_connections', '5', '{max_connections, 5}'],
   ['cowboy_opts.idle_timeout', '6', '{cowboy_opts, [{idle_timeout, 6}]}'],
   ['cowboy_opts.timeout', '6', '{cowboy_opts, [{timeout, 6}]}'],

@@ -146,3 +146,24 @@ test('a client is disconnected if it answers neither heartbeats nor ConsumerUpda
   await silent.next(Key.heartbeat);
   await silent.closed();
 });
+
+test('settings limit connections, frames before the login, partitions and sub-entries', async (t) => {
+  const limited = await startStreamNode(t, {
+    'stream.max_connections': 1,
+    'stream.initial_frame_max': 1000,
+    'stream.max_super_stream_partitions': 2,
+    'stream.max_uncompressed_sub_entry_batch_size': 100,
+  });
+  const client = await RawStreamClient.connect(limited.port);
+  assert.equal(await new RawStreamClient(limited.port).logIn({}), Code.vhostAccessFailure);
+  const stranger = new RawStreamClient(limited.port);
+  stranger.socket.write(u32(1001));
+  assert.match(await stranger.closing(), /expected at most 1000/);
+  assert.match((await limited.control('add_super_stream s --partitions 3')).err, /expected 1 to 2/);
+  await client.createWithPublisher('entries');
+  const packed = (bytes: number) => subEntry(1, Buffer.from('opaque'), 4, bytes);
+  client.socket.write(publishFrame(0, 0, [packed(101), packed(100), message(Buffer.alloc(200))]));
+  assert.deepEqual([await client.errors(), await client.confirms(2)], [[[0, Code.frameTooLarge]], [1, 2]]);
+  client.socket.destroy();
+  await eventually(Code.ok, () => new RawStreamClient(limited.port).logIn({}));
+});

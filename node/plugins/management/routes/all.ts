@@ -20,15 +20,16 @@ import { taskRoutes } from './tasks.ts';
 import { warningRoutes } from './warnings.ts';
 
 /** @param added the routes of other plugins */
-export function apiRoutes(added: readonly Route[]): readonly Route[] {
+export function apiRoutes(added: readonly Route[], isReferencePrivate = false): readonly Route[] {
+  const referenceTag = isReferencePrivate ? 'management' : null;
   const routes: readonly Route[] = [
-    ...referenceRoutes(() => routes),
+    ...referenceRoutes(() => routes, referenceTag),
     ...overviewRoutes,
     ...administrationRoutes,
     ownPermissionsRoute,
     ...authRoutes,
     ...configRoutes,
-    ...cliRoutes,
+    ...cliRoutes(referenceTag),
     ...operationRoutes,
     ...added,
     ...messageRoutes,

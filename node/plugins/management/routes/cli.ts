@@ -16,12 +16,12 @@ const PAGE = `<!doctype html>
 </html>
 `;
 
-export const cliRoutes: readonly Route[] = [
+export const cliRoutes = (pageTag: Route['tag']): readonly Route[] => [
   ...['/cli', '/cli/index.html'].map(
     (path): Route => ({
       method: 'GET',
       path,
-      tag: null,
+      tag: pageTag,
       summary: 'Shows how to install rabbitmqadmin.',
       handle: () => text('text/html', PAGE),
     }),

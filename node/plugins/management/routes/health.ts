@@ -3,15 +3,18 @@
  * unless they say otherwise.
  */
 
+import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { JsonObject } from '../../../../proto/base/json.ts';
 import { listenerProtocolOf } from '../../../admin/listener-names.ts';
 import { type CriticalRule, criticalQueues } from '../../../admin/maintenance/critical-queues.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
+import { patternOf } from '../../../admin/replicas/replica-operations.ts';
 import { resourceText } from '../../../broker/refusal.ts';
 import { withSilentNodes } from '../../../http/list-query.ts';
-import { type Answer, badRequest, json, notFound, type Route } from '../../../http/route.ts';
+import { type Answer, type ApiUser, badRequest, json, notFound, type Route } from '../../../http/route.ts';
 
 const OK: JsonObject = { status: 'ok' };
+const FULL = 'node connection limit is reached';
 
 export const healthRoutes: readonly Route[] = [
   check('/api/health/checks/alarms', 'Checks that no node of the cluster has a memory or disk alarm.', async (all) => {
@@ -34,7 +37,7 @@ export const healthRoutes: readonly Route[] = [
     async ({ cluster }, params) => {
       const member = (await cluster.status()).members.find(({ name }) => name === params['node']);
       if (member === undefined) throw notFound();
-      if (member.report === null) return json({ status: 'failed', reason: `${member.name} does not answer` }, 503);
+      if (member.report === null) return failed(`${member.name} does not answer`);
       return alarmAnswer([{ node: member.name, alarms: member.report.alarms }]);
     },
   ),
@@ -47,32 +50,60 @@ export const healthRoutes: readonly Route[] = [
       if (!/^\d{1,5}$/.test(port)) throw badRequest('Invalid port');
       const ports = node.status().listeners.map((listener) => listener.port);
       if (ports.includes(Number(port))) return json({ ...OK, port: Number(port) });
-      return json({ status: 'failed', reason: 'No active listener', missing: Number(port), ports }, 503);
+      return failed('No active listener', { missing: Number(port), ports });
     },
   ),
   check(
     '/api/health/checks/protocol-listener/:protocol',
-    'Checks that this node has a listener for the protocol, such as amqp or http.',
+    'Checks that this node has a listener for each of the protocols, which are separated by commas: amqp,http.',
     ({ node }, { protocol = '' }) => {
       const protocols = [...new Set(node.status().listeners.map((listener) => listener.protocol))];
-      if (listenerProtocolOf(protocol, protocols) !== null) return json({ ...OK, protocol });
-      return json({ status: 'failed', reason: 'No active listener', missing: protocol, protocols }, 503);
+      const asked = protocol.split(',');
+      const missing = asked.filter((name) => listenerProtocolOf(name, protocols) === null);
+      if (missing.length === 0) return json({ ...OK, protocol, protocols });
+      // RabbitMQ 3.13 takes one protocol, and answers with a string.
+      return failed('No active listener', { missing: asked.length === 1 ? protocol : missing, protocols });
     },
   ),
-  {
-    ...check(
-      '/api/health/checks/reached-target-cluster-size',
-      'Checks that the cluster has as many members as cluster_formation.target_cluster_size_hint.',
-      ({ cluster }) => {
-        const { members, target } = cluster.size();
-        if (members >= target) return json(OK);
-        const online = cluster.runningNodes().length;
-        const reason = `target cluster size not reached: ${online} of ${target} nodes are online`;
-        return json({ status: 'failed', reason, online, target }, 503);
-      },
-    ),
-    tag: null, // as in RabbitMQ 4, where it is the startup probe of the cluster operator
-  },
+  probe(
+    '/api/health/checks/reached-target-cluster-size',
+    'Checks that the cluster has as many members as cluster_formation.target_cluster_size_hint.',
+    ({ cluster }) => {
+      const { members, target } = cluster.size();
+      if (members >= target) return json(OK);
+      const online = cluster.runningNodes().length;
+      return failed(`target cluster size not reached: ${online} of ${target} nodes are online`, { online, target });
+    },
+  ),
+  probe('/api/health/checks/is-in-service', 'Checks that this node is not drained.', ({ node }) =>
+    node.admission().isDrained ? failed('this rabbit node is not currently available to serve') : json(OK),
+  ),
+  probe(
+    '/api/health/checks/below-node-connection-limit',
+    'Checks that this node has fewer connections than connection_max.',
+    ({ node }) => (node.admission().isFull ? failed(FULL) : json(OK)),
+  ),
+  probe(
+    '/api/health/checks/ready-to-serve-clients',
+    'Checks that this node is not drained, accepts AMQP clients, and has fewer connections than connection_max.',
+    ({ node }) => {
+      const { isDrained, acceptsAmqp, isFull, connections } = node.admission();
+      if (isDrained) return failed('the rabbit node is not currently available to serve');
+      if (!acceptsAmqp) return failed('no active listeners for AMQP/AMQPS');
+      return isFull ? failed(FULL, { connections }) : json(OK);
+    },
+  ),
+  // The ports open after the node has loaded the metadata.
+  check('/api/health/checks/metadata-store/initialized', 'Checks that this node has its metadata.', () => json(OK)),
+  check(
+    '/api/health/checks/metadata-store/initialized/with-data',
+    'Checks that the metadata of this node has a virtual host.',
+    ({ objects }) =>
+      objects.declared.size('vhosts') > 0
+        ? json(OK)
+        : failed('Metadata store has not yet been initialized: it reports to have no virtual hosts'),
+  ),
+  ...['all-vhosts', 'all-vhosts/pattern/:pattern', 'vhost/:vhost', 'vhost/:vhost/pattern/:pattern'].map(leaderCheck),
   criticalCheck(
     '/api/health/checks/node-is-quorum-critical',
     'Checks that quorum queues and streams keep a majority if this node stops.',
@@ -101,34 +132,60 @@ function check(
   };
 }
 
+/** Returns a check that needs no login, as in RabbitMQ 4. */
+function probe(...parts: Parameters<typeof check>): Route {
+  return { ...check(...parts), tag: null };
+}
+
+function failed(reason: string, details: JsonObject = {}): Answer {
+  return json({ status: 'failed', reason, ...details }, 503);
+}
+
 function alarmAnswer(nodes: readonly { readonly node: string; readonly alarms: readonly string[] }[]): Answer {
   const alarms = nodes.flatMap(({ node, alarms }) => alarms.map((resource) => ({ node, resource })));
   if (alarms.length === 0) return json(OK);
-  return json({ status: 'failed', reason: 'There are alarms in effect in the cluster', alarms }, 503);
+  return failed('There are alarms in effect in the cluster', { alarms });
 }
 
 const QUEUES_NAMED_MAX = 100;
 
-/**
- * Returns a check for queues that depend on this node. The status covers all queues. The response names only queues
- * that the user may see.
- */
+/** Returns a check for queues that depend on this node. */
 function criticalCheck(path: string, summary: string, rule: CriticalRule, reason: string): Route {
-  const handle: Route['handle'] = async (request, operations) => {
-    const { objects, node } = operations;
+  const handle: Route['handle'] = async ({ user }, { objects, node }) => {
     if (objects.declared.size('nodes') === 1) return json({ ...OK, reason: 'single node cluster' });
-    const critical = await criticalQueues(objects, node.name, rule);
-    if (critical.length === 0) return json(OK);
-    const queues = critical
-      .filter(({ vhost }) => request.user.maySee(vhost))
-      .slice(0, QUEUES_NAMED_MAX)
-      .map(({ name, vhost, type }) => ({
-        name,
-        readable_name: resourceText('queue', name, vhost),
-        virtual_host: vhost,
-        type,
-      }));
-    return json({ status: 'failed', reason, queues }, 503);
+    return queuesAnswer(await criticalQueues(objects, node.name, rule), user, reason);
   };
   return { method: 'GET', path, tag: 'management', summary, handle };
+}
+
+function leaderCheck(selection: string): Route {
+  return {
+    method: 'GET',
+    path: `/api/health/checks/quorum-queues-without-elected-leaders/${selection}`,
+    tag: 'management',
+    takesVisibleVhost: true,
+    summary: 'Checks that the selected quorum queues have a leader that answers and has a majority.',
+    handle: async ({ params: { vhost, pattern = '' }, user }, { objects, node }) => {
+      const names = patternOf(pattern);
+      const isMeant = (queue: QueueDefinition): boolean =>
+        queue.type === 'quorum' && queue.vhost === (vhost ?? queue.vhost) && names.test(queue.name) === 'match';
+      const queues = await criticalQueues(objects, node.name, 'leaderless', isMeant);
+      return queuesAnswer(queues, user, 'Detected quorum queues without an elected leader');
+    },
+  };
+}
+
+/** The status covers all failing queues. The response names only those that the user may see. */
+function queuesAnswer(failing: readonly QueueDefinition[], user: ApiUser, reason: string): Answer {
+  if (failing.length === 0) return json(OK);
+  const queues = failing
+    .filter(({ vhost }) => user.maySee(vhost))
+    .slice(0, QUEUES_NAMED_MAX)
+    .map(({ name, vhost, type }) => ({
+      name,
+      readable_name: resourceText('queue', name, vhost),
+      virtual_host: vhost,
+      type,
+    }));
+  return failed(reason, { queues });
 }

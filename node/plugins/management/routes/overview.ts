@@ -1,4 +1,4 @@
-/** `GET /api/overview`: versions, totals, listeners and exchange types of the cluster. */
+/** `GET /api/overview` and `/api/version`: versions, totals, listeners and exchange types of the cluster. */
 
 import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
@@ -12,6 +12,13 @@ import { listedVhosts } from '../objects/requests.ts';
 import { managementSettings } from '../settings.ts';
 
 export const overviewRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/version',
+    tag: null,
+    summary: 'Returns the version of RabbitMQ that the node is compatible with.',
+    handle: () => json(rabbitmqVersion),
+  },
   {
     method: 'GET',
     path: '/api/overview',

@@ -34,7 +34,7 @@ import type { MqttContext } from '../context.ts';
 import { expectedError } from '../reason-codes.ts';
 import { MqttClient } from './client.ts';
 import { MissingExchange } from './exchange-check.ts';
-import { loginOf, vhostOfPort } from './login.ts';
+import { checkClientId, loginOf, vhostOfPort } from './login.ts';
 import { connackProperties, type Terms, termsOf } from './terms.ts';
 
 /** A client is considered dead after this many keep-alive intervals without input (MQTT 5, section 3.1.2.10). */
@@ -95,6 +95,7 @@ export class MqttConnection extends StreamConnection implements PacketSink, Newc
     // Checked before the session is taken over. A client that accepts CONNACK also accepts every acknowledgement.
     const oversized = this.sizeError(connack(false));
     if (oversized !== null) throw oversized;
+    checkClientId(this.context, this.socket, connect.clientId);
     const login = loginOf(this.context, this.socket, connect);
     const relay = node.relay.current;
     if (relay !== null && (await relay.take(node, this, this.greetingOf(connect, login)))) return;
@@ -129,6 +130,11 @@ export class MqttConnection extends StreamConnection implements PacketSink, Newc
   /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */
   private enterVhost(identity: Identity, terms: Terms, mechanism: string): MqttClient {
     const { broker } = this.context.node;
+    const { connectionsMax } = this.context.settings;
+    const labels = [...new Set(Object.values(PROTOCOL_LABELS))];
+    if (labels.reduce((sum, label) => sum + broker.connections.countOfProtocol(label), 0) >= connectionsMax) {
+      throw new MqttError(ReasonCode.quotaExceeded, `mqtt.max_connections (${connectionsMax}) is reached`);
+    }
     try {
       this.client = new MqttClient(this, broker.openSession(identity), terms, mechanism);
     } catch (error) {

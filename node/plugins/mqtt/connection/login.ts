@@ -10,6 +10,7 @@ import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { Connect } from '../../../../proto/mqtt/packets.ts';
 import type { ClientSocket } from '../../../network/client-socket.ts';
 import { type Credentials, certificateCredentials } from '../../../network/login.ts';
+import { certificateUser } from '../../../network/tls/certificate-user.ts';
 import type { MqttContext } from '../context.ts';
 
 const PORT_MAPPING = 'mqtt_port_to_vhost_mapping';
@@ -39,6 +40,17 @@ export function loginOf(context: MqttContext, socket: ClientSocket, connect: Con
   }
   const problem = 'the client gave no credentials, and mqtt.allow_anonymous is false';
   return { mechanism: 'ANONYMOUS', user: '', problem, vhost };
+}
+
+/** Checks `mqtt.ssl_cert_client_id_from`, so that a device cannot take over the session of another. @throws MqttError */
+export function checkClientId({ settings }: MqttContext, socket: ClientSocket, clientId: string): void {
+  const { clientIdFrom: from, clientIdSanType: sanType, clientIdSanIndex: sanIndex } = settings;
+  if (from === null) return;
+  const certificate = socket.peerNames();
+  const expected = certificate === null ? null : certificateUser(certificate, { from, sanType, sanIndex });
+  if (expected === null || expected === clientId) return;
+  const text = `client id ${JSON.stringify(clientId)}: expected ${JSON.stringify(expected)}, as in the certificate`;
+  throw new MqttError(ReasonCode.clientIdNotValid, text);
 }
 
 export function vhostOfPort(context: MqttContext, port: number): string {

@@ -21,7 +21,6 @@ import type { LeftInput, Newcomer } from '../../../network/relay.ts';
 import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { StompContext } from '../context.ts';
 import type { Headers } from '../mapping/header-values.ts';
-import { STOMP_LOGIN_BYTES_MAX } from '../settings.ts';
 import { StompClient } from './client.ts';
 import { credentialsOf, type Terms, termsOf, vhostOf } from './login.ts';
 
@@ -42,7 +41,7 @@ export class StompConnection extends StreamConnection implements FrameSink, Newc
   constructor(context: StompContext, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.input = new StreamInput(context.node, new FrameParser(this, STOMP_LOGIN_BYTES_MAX), this);
+    this.input = new StreamInput(context.node, new FrameParser(this, context.settings.loginBytesMax), this);
   }
 
   // Input.

@@ -17,8 +17,6 @@ import type { StreamContext } from '../context.ts';
 import type { Client } from './client.ts';
 import { Handshake } from './handshake.ts';
 
-/** The largest frame before Open. It has room for a token as the password. */
-const LOGIN_BYTES_MAX = 64 * 1024;
 /** The largest frame other than Publish. */
 const REQUEST_BYTES_MAX = 1024 * 1024;
 /** Room for the other fields of a Publish with the largest message. */
@@ -52,7 +50,7 @@ export class Connection extends StreamConnection implements FrameSink {
   constructor(context: StreamContext, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.input = new StreamInput(context.node, new FrameParser(this, LOGIN_BYTES_MAX), this);
+    this.input = new StreamInput(context.node, new FrameParser(this, context.settings.loginBytesMax), this);
     this.handshake = new Handshake(this);
   }
 

@@ -156,15 +156,19 @@ export class Handshake {
 
   private async open(login: AcceptedLogin, correlationId: number, vhost: string): Promise<void> {
     const { connection } = this;
-    const { node, parts } = connection.context;
+    const { node, parts, settings } = connection.context;
     const identity = identityOf(node, connection.socket, login, { vhost, protocol: PROTOCOL });
     try {
       // The vhost may just have been added through another node.
       if (parts.metadata.view.get('vhosts', vhost) === null) await parts.metadata.catchUp();
       // The limits are checked and the client is registered in one step, so that concurrent logins cannot exceed them.
-      await whenDecided(
-        () => connection.isEnded || connection.run(new Client(connection, node.broker.openSession(identity))),
-      );
+      await whenDecided(() => {
+        if (connection.isEnded) return;
+        if (node.broker.connections.countOfProtocol(PROTOCOL) >= settings.connectionsMax) {
+          throw new Refusal('limit-reached', `stream.max_connections (${settings.connectionsMax}) is reached`);
+        }
+        connection.run(new Client(connection, node.broker.openSession(identity)));
+      });
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       return this.refuse(Key.open, correlationId, Code.vhostAccessFailure, error.message);

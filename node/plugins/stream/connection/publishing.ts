@@ -80,9 +80,9 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher {
    * @throws StreamError if the frame is invalid; Undecided
    */
   publish(version: number, bytes: Buffer, start: number, end: number): Promise<void> | null {
-    const { node } = this.client.context;
+    const { node, settings } = this.client.context;
     if (node.broker.alarms.reason !== null) return this.block(node.broker.alarms.reason);
-    const frame = readPublish(version, bytes, start, end, node.settings.maxMessageBytes);
+    const frame = readPublish(version, bytes, start, end, node.settings.maxMessageBytes, settings.subEntryBytesMax);
     const { publisherId, places, filterValues, refused } = frame;
     const publisher = this.publishers.get(publisherId);
     const peerAlarm = publisher === undefined ? null : this.peerAlarmOf(publisher.stream);

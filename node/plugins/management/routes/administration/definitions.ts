@@ -4,6 +4,7 @@ import type { ImportPreview } from '../../../../admin/definitions/definition-ope
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { jsonPieces } from '../../../../http/json-output.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../../../http/route.ts';
+import { managementSettings } from '../../settings.ts';
 import { checkVhostExists } from './answers.ts';
 
 const FILE_NAME_CHARS_MAX = 200;
@@ -60,13 +61,16 @@ function exportDefinitions(
   return { ...answer, headers: { 'content-disposition': `attachment; filename="${fileName}"` } };
 }
 
-async function importDefinitions(request: ApiRequest, { definitions, records }: BrokerOperations): Promise<Answer> {
+async function importDefinitions(
+  request: ApiRequest,
+  { definitions, node, records }: BrokerOperations,
+): Promise<Answer> {
   const { vhost } = request.params;
   if (vhost !== undefined) checkVhostExists(records, vhost);
   const isDryRun = queryFlag(request, 'dry_run');
   const options = { vhost, skipsUnsupported: queryFlag(request, 'skip_unsupported') };
   const { uploadedText } = await import('./upload.ts');
-  const text = await uploadedText(request);
+  const text = await uploadedText(request, node.config.read(managementSettings).needsJsonExtension);
   if (isDryRun) return jsonText(previewPieces(await definitions.preview(text, options)));
   const { length } = (await definitions.import(text, options)) ?? [];
   return length === 0 ? NO_CONTENT : { ...NO_CONTENT, headers: { 'x-skipped-items': String(length) } };

@@ -8,10 +8,13 @@ import { formParts } from '../../../../network/input/multipart.ts';
 export const PARTS_MAX = 16;
 
 /** @throws ApiError 400 for an invalid form or encoding */
-export async function uploadedText({ headers, rawBody }: Pick<ApiRequest, 'headers' | 'rawBody'>): Promise<string> {
+export async function uploadedText(
+  { headers, rawBody }: Pick<ApiRequest, 'headers' | 'rawBody'>,
+  needsJsonExtension = false,
+): Promise<string> {
   const contentType = String(headers['content-type'] ?? '');
   const isForm = /^multipart\/form-data/i.test(contentType);
-  const file = isForm ? await fileOfForm(contentType, rawBody).catch(refuseForm) : rawBody;
+  const file = isForm ? await fileOfForm(contentType, rawBody, needsJsonExtension).catch(refuseForm) : rawBody;
   if (encodingOf(file) === 'utf8' && !isUtf8(file)) throw badRequest('not_json: expected UTF-8 or UTF-16');
   return fileText(file);
 }
@@ -21,9 +24,12 @@ function refuseForm(error: Error): never {
   throw badRequest(`invalid multipart form: ${error.message}`);
 }
 
-async function fileOfForm(contentType: string, body: Buffer): Promise<Buffer> {
-  const parts = await formParts(contentType, body, PARTS_MAX);
-  const chunks = parts.flatMap((part) => (part.name === 'file' ? part.chunks : []));
+async function fileOfForm(contentType: string, body: Buffer, needsJsonExtension: boolean): Promise<Buffer> {
+  const files = (await formParts(contentType, body, PARTS_MAX)).filter(({ name }) => name === 'file');
+  if (needsJsonExtension && files.some(({ fileName }) => !/\.json$/i.test(fileName))) {
+    throw new Error('expected a file with the extension .json');
+  }
+  const chunks = files.flatMap((file) => file.chunks);
   if (chunks.length === 0) throw new Error("expected a file in the form field 'file'");
   return Buffer.concat(chunks);
 }

@@ -9,6 +9,8 @@ import { managementSettings } from '../../settings.ts';
 import { existing, putAnswer, sortedByName } from './answers.ts';
 import { optionalTags, optionalText, requiredTexts } from './fields.ts';
 
+const PROTECTED = 'Protected users cannot be modified via the HTTP API';
+
 export const userRoutes: readonly Route[] = [
   {
     method: 'GET',
@@ -60,10 +62,21 @@ export const userRoutes: readonly Route[] = [
     handle: putUser,
   },
   {
+    method: 'DELETE',
+    path: '/api/users/:user',
+    tag: 'administrator',
+    summary: 'Deletes a user and its permissions, and closes its connections.',
+    handle: async ({ params: { user = '' } }, operations) => {
+      if (isProtected(user, operations)) throw badRequest(PROTECTED);
+      await operations.users.delete(user);
+      return NO_CONTENT;
+    },
+  },
+  {
     method: 'POST',
     path: '/api/users/bulk-delete',
     tag: 'administrator',
-    summary: 'Deletes several users. Unknown names are ignored.',
+    summary: 'Deletes several users. Unknown names and users with the tag protected are ignored.',
     body: { users: { type: 'array', isRequired: true, text: 'The names.' } },
     handle: deleteUsers,
   },
@@ -76,20 +89,25 @@ export const userRoutes: readonly Route[] = [
   },
 ];
 
-async function putUser({ params: { user = '' }, body }: ApiRequest, { users }: BrokerOperations): Promise<Answer> {
+function isProtected(name: string, { records }: BrokerOperations): boolean {
+  return records.get('users', name)?.tags.includes('protected') === true;
+}
+
+async function putUser({ params: { user = '' }, body }: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  if (isProtected(user, operations)) throw badRequest(PROTECTED);
   const tags = optionalTags(body);
   if (tags === null) throw badRequest('tags_not_present');
   const password = optionalText(body, 'password') ?? '';
   const passwordHash = optionalText(body, 'password_hash') ?? '';
   if (password !== '' && passwordHash !== '') throw badRequest('both_password_and_password_hash_are_provided');
   const hashingAlgorithm = optionalText(body, 'hashing_algorithm') ?? '';
-  return putAnswer(await users.put(user, { tags, password, passwordHash, hashingAlgorithm }));
+  return putAnswer(await operations.users.put(user, { tags, password, passwordHash, hashingAlgorithm }));
 }
 
-async function deleteUsers({ body }: ApiRequest, { users }: BrokerOperations): Promise<Answer> {
+async function deleteUsers({ body }: ApiRequest, operations: BrokerOperations): Promise<Answer> {
   for (const name of requiredTexts(body, 'users')) {
     try {
-      await users.delete(name);
+      if (!isProtected(name, operations)) await operations.users.delete(name);
     } catch (error) {
       // A refusal is expected for an unknown name.
       if (!(error instanceof AdminRefusal && error.kind === 'no-user')) throw error;

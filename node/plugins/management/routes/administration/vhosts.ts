@@ -59,6 +59,8 @@ export const vhostRoutes: readonly Route[] = [
     },
     handle: putVhost,
   },
+  deletionProtection('POST', 'Protects a virtual host: its deletion is refused with status 412.'),
+  deletionProtection('DELETE', 'Allows the deletion of a protected virtual host.'),
   {
     method: 'POST',
     path: '/api/vhosts/:vhost/start/:node',
@@ -70,6 +72,14 @@ export const vhostRoutes: readonly Route[] = [
     },
   },
 ];
+
+function deletionProtection(method: 'POST' | 'DELETE', summary: string): Route {
+  const handle: Route['handle'] = async ({ params: { vhost = '' } }, { vhosts }) => {
+    await vhosts.setProtected(vhost, method === 'POST');
+    return NO_CONTENT;
+  };
+  return { method, path: '/api/vhosts/:vhost/deletion/protection', tag: 'administrator', summary, handle };
+}
 
 function listVhosts({ user, query }: ApiRequest, operations: BrokerOperations): Promise<Answer> {
   const silent = new Set<string>();
@@ -135,6 +145,7 @@ async function withStatistics(
     return {
       ...vhostJson(vhost),
       default_queue_type: vhost.defaultQueueType ?? NO_QUEUE_TYPE,
+      protected_from_deletion: vhost.isProtected === true,
       tracing: vhost.isTracing,
       cluster_state: clusterState,
       ...counterFields(counters),

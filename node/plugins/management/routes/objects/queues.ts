@@ -37,6 +37,11 @@ export const queueRoutes: readonly Route[] = [
   queueList('/api/queues', 'Lists the queues of all virtual hosts in which the user has a permission.', 'brief'),
   queueList('/api/queues/detailed', 'Lists the queues with all keys.', 'detailed'),
   queueList('/api/queues/:vhost', 'Lists the queues of a virtual host.', 'brief'),
+  queueList(
+    '/api/users/:user/queues',
+    'Lists the queues that a user has declared, as far as the caller may see them.',
+    'brief',
+  ),
   {
     method: 'GET',
     path: QUEUE,
@@ -113,9 +118,11 @@ export async function listedQueues(
 function queueList(path: string, summary: string, form: QueueForm): Route {
   const handle: Route['handle'] = async (request, operations) => {
     const reader = new ObjectReader(request.query, operations);
+    const queues = await listedQueues(request, operations);
+    const { user } = request.params;
     return listAnswer(
       {
-        rows: await listedQueues(request, operations),
+        rows: user === undefined ? queues : queues.filter((queue) => queue.user === user),
         silentNodes: reader.silentNodes,
         nameOf: ({ name }) => name,
         valueOf: (queue, column) => (column === 'name' || column === 'vhost' ? queue[column] : undefined),
