@@ -22,10 +22,10 @@ const positive = (what: string): WorkKey => ({
   expected: `${what} above 0`,
   isValid: (value) => Number.isSafeInteger(value) && Number(value) > 0,
 });
-const oneOf = (names: readonly string[], pattern = new RegExp(`^(${names.join('|')})$`)): WorkKey => ({
+const oneOf = (names: readonly string[], pattern?: RegExp): WorkKey => ({
   kind: 'string',
   expected: `${names.slice(0, -1).join(', ')} or ${names.at(-1)}`,
-  isValid: (value) => typeof value === 'string' && pattern.test(value),
+  isValid: (value) => typeof value === 'string' && (pattern?.test(value) ?? names.includes(value)),
 });
 const COUNT = positive('an integer');
 const TIME = positive('whole milliseconds');

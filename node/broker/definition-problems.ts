@@ -77,7 +77,7 @@ function ignoredArgument(queue: QueueDefinition): string | null {
 function ignoredWorkArgument(queue: QueueDefinition): string | null {
   const [key] = Object.keys(workArguments(queue.arguments));
   if (key === undefined) return null;
-  if (isExemptFromWork(queue)) return `the argument x-${key} has no effect on streams and the queues of MQTT clients`;
+  if (isExemptFromWork(queue)) return `the argument x-${key} has no effect on streams and the queues of subscriptions`;
   const [invalid] = invalidWorkArguments(queue.arguments);
   return invalid === undefined ? null : `the argument ${invalid[0]} has no effect: ${invalid[1]}`;
 }

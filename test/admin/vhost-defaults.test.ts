@@ -18,12 +18,13 @@ const config = {
   'default_policies.operator.short.vhost_pattern': '^team',
   'default_policies.operator.short.message_ttl': '1m30s',
   'default_policies.operator.short.max_length_bytes': '1MB',
+  'default_policies.operator.short.max_unacked': 9,
   'default_users.anna.vhost_pattern': '^team',
   'default_users.anna.password': 's3cret',
   'default_users.anna.tags': 'monitoring, policymaker',
   'default_users.anna.write': '^$',
 };
-const TEAM = [{ 'max-queues': 5 }, { 'message-ttl': 90_000, 'max-length-bytes': 1_048_576 }, '^$'];
+const TEAM = [{ 'max-queues': 5 }, { 'message-ttl': 90_000, 'max-length-bytes': 1_048_576, 'max-unacked': 9 }, '^$'];
 
 async function defaultsOf(api: ApiClient, vhost: string): Promise<readonly unknown[]> {
   const get = async (path: string) => (await api.request('GET', `/api/${path}`)).json;

@@ -19,7 +19,7 @@ export async function setPaused(
   const queue = metadata.view.get('queues', rowKey(vhost, name));
   if (queue === null || isInternalQueue(queue)) throw new AdminRefusal('no-queue', `no ${text}`);
   if (isExemptFromWork(queue)) {
-    const kind = queue.type === 'stream' ? 'is a stream' : 'belongs to MQTT clients';
+    const kind = queue.type === 'stream' ? 'is a stream' : 'holds the messages of a subscription';
     throw new AdminRefusal('invalid', `${text} cannot be paused: it ${kind}`);
   }
   if (!hasFeature(metadata.view, 'work_queues')) {

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL, levelOf, needsFeature } from '../../../cluster/metadata/features.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
-import { missingPolicyFeature, whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
+import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
+import { settingProblems } from '../../../node/admin/definitions/checks.ts';
+import { PolicyOperations } from '../../../node/admin/vhosts/policy-operations.ts';
 import { MetadataWarnings } from '../../../node/alarms/metadata-warnings.ts';
 import { Warnings } from '../../../node/alarms/warnings.ts';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
@@ -133,13 +135,24 @@ test('below the feature, policies are refused, and arguments wait with a warning
   const { queue } = world.broker.topology.vhosts.get('/')!.queues.get('q')!;
   const pause = { type: 'pause-queue', queue: { vhost: '/', name: 'q', id: queue.id }, isPaused: true } as const;
   const needs = needsFeature('work_queues');
-  assert.equal(missingPolicyFeature(metadata.view, RETRY), `delayed-retry-type ${needs}`);
-  assert.equal(missingPolicyFeature(metadata.view, { 'delivery-limit': -1 }), `delivery-limit -1 ${needs}`);
+  const set = () =>
+    new PolicyOperations(metadata, new Map()).set(
+      { ...policy({ pattern: '^r' }), definition: JSON.stringify(RETRY) },
+      false,
+    );
+  await assert.rejects(set(), /delayed-retry-type needs the feature flag work_queues/);
+  const imported = {
+    type: 'put-policy',
+    policy: policy({ definition: { 'delivery-limit': -1 } }),
+    isOperator: true,
+  } as const;
+  assert.deepEqual(settingProblems(imported, metadata.view, new Map()), [`delivery-limit -1 ${needs}`]);
   assert.deepEqual([queue.settings.maxUnacked, metadata.apply(pause).type], [null, 'refused']);
   assert.match(warnings.list().join(), /x-max-unacked of queue 'q' in vhost '\/' has no effect yet: it needs/);
 
   metadata.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
-  assert.deepEqual([queue.settings.maxUnacked, missingPolicyFeature(metadata.view, RETRY)], [2, null]);
+  assert.equal(queue.settings.maxUnacked, 2);
+  await set();
   assert.match(warnings.list().join('\n'), /^.*queue 'q'.* x-delayed-retry-type has no effect: expected disabled.*$/);
   for (const values of [stored, {}, { 'max-unacked': 3 }]) assert.equal(await declare('q', values), 'ok');
 });
