@@ -81,6 +81,7 @@ export class Blocked {
     this.tally(waiting, 1);
     item.dueAtMs = 0;
     this.contents.setAside.add(item);
+    item.message?.own(); // it may outlast all the messages that were read with it
     if (waiting.inLine.previous === null) this.readAhead(waiting.line);
   }
 

@@ -2,7 +2,7 @@
  * Finds the key of a message's group in its raw bytes, and hashes it. Hot path: nothing is decoded.
  *
  * An integer is the same key as its decimal digits, because clients choose different types for one value. A missing or
- * empty value is no key. AMQP 1.0 and MQTT put a correlation id that does not fit the property into a header.
+ * empty value is no key. Other protocols put a correlation id that does not fit the property into a header.
  */
 import { isUtf8 } from 'node:buffer';
 import { findHeader } from '../../../proto/amqp091/header-walk.ts';

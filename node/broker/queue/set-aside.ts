@@ -172,6 +172,7 @@ export class SetAside {
         const item = sweep.pop()!;
         if (!this.isWorthReading(item)) continue;
         item.message = contents.get(item.position) ?? null;
+        item.message?.own();
         this.countContent(item, 1);
       }
     });

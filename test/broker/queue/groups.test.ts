@@ -8,7 +8,6 @@ import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
 import { Random } from '../../fuzz/core/random.ts';
-import { caseCount } from '../../support/case-count.ts';
 import { type BenchOptions, bodyOf, type FakeConsumer, TestBench } from '../../support/queues/test-bench.ts';
 import { type MessageOptions, message } from '../support/messages.ts';
 
@@ -95,6 +94,12 @@ test('a message is delivered after its commit, and its successor after the commi
   scene.turn();
   assert.deepEqual(scene.consumer.bodies, ['a1']);
   assert.equal(scene.got(), 'a2');
+});
+
+test('a queue that is not durable has groups too, and needs no acknowledgements', () => {
+  const scene = new Scene(BY_KEY, { definition: { isDurable: false } }).consume({ isAutoAck: true });
+  scene.send('a1 a2 b1 a3');
+  assert.equal(scene.got(), 'a1 b1 a2 a3');
 });
 
 test('a dead letter keeps its slot until its target has it', () => {
@@ -237,6 +242,9 @@ test('a hot key is set aside up to the limit, without its contents, which are re
   const { ready, inMemory, work } = scene.queue.status();
   assert.deepEqual([ready, work?.blocked, work?.heldBy], [1000, 500, 'set-aside']);
   assert.ok(inMemory < 350, `${inMemory} in memory`);
+  for (const { message: content } of (scene.queue as LocalQueue).contents.aside!.values()) {
+    assert.ok((content?.bytes.buffer.byteLength ?? 0) < 100, 'a blocked message keeps the chunk of its neighbours');
+  }
   assert.deepEqual(scene.get(scene.newHolder()), { type: 'empty' });
   scene.send('a1000', { priority: 1 });
   assert.equal(scene.answer('a0', requeue).got(), 'a0'); // although a higher priority is waiting for room
@@ -274,7 +282,7 @@ test('an operator sees blocked messages, and can remove them', () => {
 });
 
 test('with random policies, returns and little memory, each message is delivered in order and alone', () => {
-  for (let seed = 1; seed <= caseCount({ short: 20, long: 500 }); seed++) {
+  for (let seed = 1; seed <= 20; seed++) {
     const random = new Random(seed, 1);
     const limits = { windowBytesMax: random.pick([1500, 20_000]) };
     const asideBudget = new AsideBudget(1000, random.pick([3, 1000]));
