@@ -5,7 +5,14 @@
 // An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
 
 /** Files that run in both commands: with a sample of their cases in `npm test`. See test/support/case-count.ts. */
-export const sampledTests = ['crash/kill', 'crash/plug', 'fuzz/parsers', 'fuzz/sessions', 'storage/database/damage'];
+export const sampledTests = [
+  'crash/kill',
+  'crash/plug',
+  'fuzz/parsers',
+  'fuzz/sessions',
+  'sim/jobs',
+  'storage/database/damage',
+];
 
 /** Files of `npm test` that need a process of their own, because they measure its heap or count its timers. */
 export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 'storage/messages/backlog'];

@@ -125,7 +125,7 @@ async function declareAll(world: BrokerWorld, random: Random, more: Random, hasS
   await declareMissing(world);
 }
 
-async function declareMissing(world: BrokerWorld): Promise<void> {
+export async function declareMissing(world: BrokerWorld): Promise<void> {
   for (const plan of world.plans) {
     if (world.definitionOf(plan.name) === null) await awaited(world, world.declare(plan, world.connect()!));
   }
@@ -142,7 +142,7 @@ async function awaited<T>(world: BrokerWorld, promise: Promise<T>): Promise<T> {
   return promise;
 }
 
-function deadPlan(): QueuePlan {
+export function deadPlan(): QueuePlan {
   const policy = { 'ha-mode': 'all', 'ha-sync-mode': 'manual' };
   return { name: 'dead', type: 'classic', policy, arguments: [], isLossy: false, deadLetters: null, purgedUntilMs: -1 };
 }
@@ -220,7 +220,12 @@ function startClients(world: BrokerWorld, random: Random, largeOneIn: number, ha
   return { publishers, takers, receivers, operators };
 }
 
-function fault(world: BrokerWorld, random: Random, nodes: readonly SimNode[], excluded: readonly string[]): void {
+export function fault(
+  world: BrokerWorld,
+  random: Random,
+  nodes: readonly SimNode[],
+  excluded: readonly string[],
+): void {
   const known = FAULTS.filter(
     ([name]) => name !== 'empty disk' && (!world.ledger.isCalm || CALM_FAULTS.includes(name)),
   );
@@ -246,10 +251,7 @@ const DISK_DELAY_MS_MAX = 2;
 const leaving = new WeakSet<SimNode>();
 
 const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: readonly SimNode[]) => void])[] = [
-  [
-    'kill of a leader',
-    (world, nodes) => restartLater(world, leaderOfSome(world) ?? pick(world, nodes), nodes, (node) => node.kill()),
-  ],
+  ['kill of a leader', killLeader],
   [
     'stop in good order',
     (world, nodes) => {
@@ -341,17 +343,17 @@ export const FAULT_NAMES: readonly string[] = [...FAULTS, ...BROKER_FAULTS]
   .map(([name]) => name)
   .filter((name) => name !== 'empty disk');
 
+export function killLeader(world: BrokerWorld, nodes: readonly SimNode[]): void {
+  restartLater(world, leaderOfSome(world) ?? pick(world, nodes), nodes, (node) => node.kill());
+}
+
 function leaderOfSome(world: BrokerWorld): SimNode | null {
   const leader = world.definitionOf(world.random.pick([...world.plans, ...world.streams]).name)?.leader;
   return world.nodes.find((node) => node.nodeId === leader) ?? null;
 }
 
-/** Repairs all faults. All queues must then recover automatically and contain the expected messages. */
-async function settle(
-  world: BrokerWorld,
-  nodes: readonly SimNode[],
-  { publishers, takers, receivers, operators }: Clients,
-): Promise<void> {
+/** Ends all faults, and waits until every node serves. */
+export async function repair(world: BrokerWorld, nodes: readonly SimNode[]): Promise<void> {
   world.network.unblockAll();
   world.network.delayMs = 0.3;
   for (const node of nodes) {
@@ -367,6 +369,15 @@ async function settle(
     20_000,
     'rest',
   );
+}
+
+/** Repairs all faults. All queues must then recover automatically and contain the expected messages. */
+async function settle(
+  world: BrokerWorld,
+  nodes: readonly SimNode[],
+  { publishers, takers, receivers, operators }: Clients,
+): Promise<void> {
+  await repair(world, nodes);
   for (const client of [...publishers, ...operators]) client.stop();
   await declareMissing(world);
   const first = (): Copy | undefined => publishers.find((publisher) => !publisher.isIdle)?.firstUnanswered ?? undefined;

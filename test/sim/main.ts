@@ -1,6 +1,6 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|moves|streams|tasks] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|moves|streams|tasks|jobs] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
@@ -16,6 +16,7 @@ import {
   moves,
   streams,
 } from './broker-scenario.ts';
+import { jobs } from './job-scenario.ts';
 import { SCENARIOS } from './metadata-scenario.ts';
 import { replicas } from './replication-scenario.ts';
 import { lastTexts } from './support/broker-world.ts';
@@ -36,6 +37,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   departures,
   moves,
   tasks,
+  jobs,
 };
 
 const seeds = Number(argument('--seeds', '100'));

@@ -28,12 +28,13 @@ const EVENTS = [
   'log from before the cluster adopted',
   'record damaged',
   'task moved',
+  'retry kept by a new leader',
   'move to the same leader',
   'frame in the lane for large publishes',
   'frame in the lane for large deliveries',
 ];
 /** These scenarios run one after the other, beside `brokers`. */
-const RARE_SCENARIOS = ['adoption', 'cancels', 'credits', 'damage', 'deferrals', 'moves', 'streams', 'tasks'];
+const RARE_SCENARIOS = ['adoption', 'cancels', 'credits', 'damage', 'deferrals', 'jobs', 'moves', 'streams', 'tasks'];
 const RARE_ONE_IN = 20;
 /** An event that is missing after this many rounds of lives counts as impossible. */
 const ROUNDS_MAX = 20;

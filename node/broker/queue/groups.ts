@@ -6,7 +6,7 @@
  * committed; otherwise, a new leader could deliver the message again after its successor. Nothing is stored: claims
  * and stored retries take their slots again, and the other messages follow in the order of their lanes.
  *
- * Source: docs/internals/replication.md, message groups.
+ * Source: replication rules 51 and 52.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';

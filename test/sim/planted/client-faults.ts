@@ -245,4 +245,18 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     to: '',
     by: { test: 'network/credit-subscription.test.js' },
   },
+  {
+    name: 'a slot is free only after the commit of its settle (rule 51)',
+    file: 'node/broker/queue/groups.js',
+    from: 'this.contents.log.barrier(this, this.lastToken, isPatient);',
+    to: 'this.onBarrier(this.lastToken);',
+    by: { lives: 'jobs' },
+  },
+  {
+    name: 'a claimed message takes the slot of its group (rule 52)',
+    file: 'node/broker/led/led-queue.js',
+    from: 'this.queue.contents?.groups?.occupy(item);',
+    to: ';',
+    by: { lives: 'jobs' },
+  },
 ];

@@ -5,7 +5,18 @@
 /** The fastest check that must detect the broken rule. */
 export type Catcher =
   /** Lives of the simulator: `test/sim/main`. */
-  | { readonly lives: 'brokers' | 'cancels' | 'credits' | 'damage' | 'deferrals' | 'moves' | 'replicas' | 'tasks' }
+  | {
+      readonly lives:
+        | 'brokers'
+        | 'cancels'
+        | 'credits'
+        | 'damage'
+        | 'deferrals'
+        | 'jobs'
+        | 'moves'
+        | 'replicas'
+        | 'tasks';
+    }
   /** Walks of the replication model in this configuration: `test/cluster/replication/walk-main`. */
   | { readonly walks: string }
   /** A test below dist/test. Used for rules that rarely matter in random lives. */

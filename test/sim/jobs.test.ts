@@ -1,0 +1,19 @@
+/** Work queues in simulated clusters. `job-scenario` has the events, and `support/job-world` the checks. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { caseCount } from '../support/case-count.ts';
+import { jobs } from './job-scenario.ts';
+
+const EVENTS = ['worker crashed', 'retry on time', 'retry kept by a new leader', 'poison job dead-lettered'];
+
+test('keys stay in order, retries back off and no job is lost, while workers and leaders fail', async () => {
+  const seen = new Set<string>();
+  for (let seed = 1; seed <= caseCount({ short: 3, long: 10 }); seed++) {
+    const { counts } = await jobs(seed).catch((error: unknown) => {
+      const how = `node dist/test/sim/main.js --scenario jobs --seeds 1 --trace --from ${seed}`;
+      throw new Error(`a life has failed; to repeat it, run ${how}`, { cause: error });
+    });
+    for (const [what, count] of counts) if (count > 0) seen.add(what);
+  }
+  for (const what of EVENTS) assert.ok(seen.has(what), `there was no '${what}'`);
+});
