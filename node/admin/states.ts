@@ -21,6 +21,8 @@ const TONES = {
   stuck: 'bad',
   'requeue loop': 'bad',
   'nearly full': 'warn',
+  paused: 'warn',
+  'held back': 'warn',
   'no consumers': 'warn',
   'no retention': 'warn',
   lagging: 'warn',

@@ -108,7 +108,7 @@ export class NodeExplainOperations implements ExplainOperations {
     return JSON.stringify(await this.explainer.answer(question));
   }
 
-  async queue(vhostName: string, name: string, user: string | null): Promise<Explanation> {
+  async queue(vhostName: string, name: string, user: string | null, seesContent = false): Promise<Explanation> {
     const { view, policies, clock } = this.parts;
     const vhost = this.vhost(vhostName);
     const definition = view.get('queues', rowKey(vhostName, name));
@@ -141,6 +141,7 @@ export class NodeExplainOperations implements ExplainOperations {
       ),
       alarms,
       permission,
+      seesContent,
     });
     const tasks = explanation.findings.some(blamesConsumer) ? await this.parts.tasks({ skipsGauges: true }) : [];
     const findings = explanation.findings.map((found) => blameTask(found, definition, tasks, clock.wallMs()));

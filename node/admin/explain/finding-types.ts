@@ -33,6 +33,7 @@ export type Fix = {
   readonly action:
     | 'close-connection'
     | 'raise-limit'
+    | 'resume'
     | 'synchronise'
     | 'add-binding'
     | 'correct-binding'

@@ -51,9 +51,10 @@ export interface ExplainOperations {
   /**
    * Explains a queue.
    * @param user if not null, the result also says what this user may do with the queue
+   * @param seesContent the caller may read the messages of the queue, and so the keys of its groups
    * @throws AdminRefusal no-queue, no-vhost, no-user
    */
-  queue(vhost: string, name: string, user: string | null): Promise<Explanation>;
+  queue(vhost: string, name: string, user: string | null, seesContent?: boolean): Promise<Explanation>;
   /** @param connection its name or pid, as in the list of connections. @throws AdminRefusal no-connection */
   connection(connection: string): Promise<Explanation>;
   /** Explains the policy and the operator policy with this name. @throws AdminRefusal no-parameter, no-vhost */

@@ -44,6 +44,16 @@ export function raiseLimit({ policy, isOperator, key, raised }: LimitPolicy, uni
   };
 }
 
+export function resume(vhost: string, queue: string): Fix {
+  return {
+    action: 'resume',
+    label: 'Resume the queue',
+    consequences: ['The consumers of the queue get its messages again, beginning with the oldest one.'],
+    requests: [request('PUT', ['queues', vhost, queue, 'resume'])],
+    tag: 'management',
+  };
+}
+
 export function synchronise(vhost: string, queue: string): Fix {
   return {
     action: 'synchronise',

@@ -22,11 +22,13 @@ const STATES: States = {
   'node-down': 'down',
   'node-drained': 'drained',
   'node-silent': 'no answer',
+  paused: 'paused',
   'publishers-paused': 'throttled',
   'replicas-filling': 'not in sync',
   'replicas-missing': 'replica down',
   'requeue-loop': 'requeue loop',
   'session-down': 'down',
+  'set-aside-limit': 'held back',
   'store-down': 'down',
   'task-blocked': 'blocked',
   'task-failed': 'failed',
@@ -35,7 +37,14 @@ const STATES: States = {
   'window-closed': 'stuck',
 };
 const STATES_BY_SEVERITY: Readonly<Record<Severity, States>> = {
-  problem: { ...STATES, 'consumer-paused': 'stuck', full: 'full', 'no-credit': 'stuck', prefetch: 'stuck' },
+  problem: {
+    ...STATES,
+    'consumer-paused': 'stuck',
+    full: 'full',
+    'max-unacked': 'stuck',
+    'no-credit': 'stuck',
+    prefetch: 'stuck',
+  },
   warning: { ...STATES, full: 'nearly full' },
   note: {},
 };
@@ -63,6 +72,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'consumer-timeout': 'Near timeout',
     'credit-withheld': 'Throttled',
     'features-disabled': 'Upgrade open',
+    'group-blocked': 'Slow',
     'no-credit': 'No credit',
     'not-examined': 'Incomplete',
     prefetch: 'Slow',

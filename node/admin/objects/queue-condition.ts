@@ -27,13 +27,16 @@ export function conditionOf(row: QueueRow): State | null {
   if (definition.type === 'stream') {
     if (queue?.consumers().some(({ isActive, stream }) => isActive && (stream?.lag ?? 0) >= FAR_BEHIND))
       return 'lagging';
-  } else if (status.ready > 0) {
+  } else if (status.ready + (status.work?.delayed ?? 0) > 0) {
     const used = usedShare(row, status);
     if (used >= 1) return 'full';
-    if (status.consumers > 0 && queue?.consumers().every(isStalled)) return 'stuck';
+    if (definition.isPaused) return 'paused';
+    if (status.ready > 0 && status.consumers > 0 && isStuck(status, queue?.consumers() ?? [])) return 'stuck';
     if (used >= NEARLY_FULL) return 'nearly full';
+    if (status.work?.heldBy === 'set-aside') return 'held back';
     if (status.consumers === 0 && !isSubscriptionQueue(definition) && !isDelayQueue(row)) return 'no consumers';
   }
+  if (definition.isPaused) return 'paused';
   if (status.state === 'flow') return 'flow';
   if (replicas?.rows.some(({ isRunning }) => !isRunning)) return 'replica down';
   if (replicas?.rows.some(({ isInSync }) => !isInSync)) return 'unsynchronised';
@@ -46,10 +49,11 @@ export function keepsAll({ maxAgeMs, maxBytes }: StreamSettings): boolean {
   return maxAgeMs === null && maxBytes === null;
 }
 
-/** Returns how full the queue is: the largest fraction of a length limit that the ready messages use. */
-function usedShare({ definition, policies }: QueueRow, { ready, readyBytes }: QueueStatus): number {
+/** Returns how full the queue is: the largest fraction of a length limit that ready and delayed messages use. */
+function usedShare({ definition, policies }: QueueRow, { ready, readyBytes, work }: QueueStatus): number {
   const { maxLength, maxBytes } = effectiveSettings(definition, policies.definition);
-  return Math.max(maxLength ? ready / maxLength : 0, maxBytes ? readyBytes / maxBytes : 0);
+  const [length, bytes] = [ready + (work?.delayed ?? 0), readyBytes + (work?.delayedBytes ?? 0)];
+  return Math.max(maxLength ? length / maxLength : 0, maxBytes ? bytes / maxBytes : 0);
 }
 
 /** Returns true if messages leave the queue only as dead letters, when their TTL ends. */
@@ -61,6 +65,18 @@ function isDelayQueue({ definition, policies, queue }: QueueRow): boolean {
 /** Counts the messages that clients have acknowledged, or have received without acknowledgements. */
 export function acknowledged({ ack, deliverNoAck, getNoAck }: QueueCounters): number {
   return ack + deliverNoAck + getNoAck;
+}
+
+function isStuck({ work }: QueueStatus, consumers: readonly ConsumerStatus[]): boolean {
+  return work?.heldBy === 'max-unacked'
+    ? areAllSlow(consumers.map(({ oldestUnsettledMs }) => oldestUnsettledMs))
+    : consumers.every(isStalled);
+}
+
+/** @param oldestMs for each consumer, the age of its oldest unsettled delivery; null if it has none */
+export function areAllSlow(oldestMs: readonly (number | null)[]): boolean {
+  const ages = oldestMs.filter((ms) => ms !== null);
+  return ages.length > 0 && ages.every((ms) => ms >= SLOW_MS);
 }
 
 function isStalled({ isActive, isOpen, prefetch, unsettled, oldestUnsettledMs, noCreditMs }: ConsumerStatus): boolean {

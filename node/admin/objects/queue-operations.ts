@@ -4,23 +4,24 @@
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
+import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { MOVED_RETRIES_MAX, MOVED_RETRY_MS, replyTo } from '../../network/consuming/ask-queue.ts';
 
 /** Where live queues are found. */
-export interface QueueFinder {
+export interface QueueFinder<Q extends Queue = LiveQueue> {
   /** Returns null if the queue does not exist. */
-  find(vhost: string, name: string): Queue | null;
+  find(vhost: string, name: string): Q | null;
 }
 
 const ANSWER_MS_MAX = 30_000;
 
 export class QueueOperations {
-  private readonly queues: QueueFinder;
+  private readonly queues: QueueFinder<Queue>;
 
-  constructor(queues: QueueFinder) {
+  constructor(queues: QueueFinder<Queue>) {
     this.queues = queues;
   }
 

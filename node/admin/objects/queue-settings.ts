@@ -2,15 +2,17 @@
  * The settings of a queue with their sources: its arguments, its policy and its operator policy.
  *
  * If both an argument and a policy set a number, the lower one applies. For other values, the argument takes precedence
- * (behaviour 151). For a stream, the policy always takes precedence.
+ * (behaviour 151). For a stream and for the type of retry, the policy always takes precedence.
  */
 
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
 import { isKeyForType } from '../../../cluster/metadata/policy-rules.ts';
+import { slowerOf, stricterLimit } from '../../../cluster/metadata/work-keys.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { queueArguments } from '../../broker/queue/arguments.ts';
+import { workArguments } from '../../broker/queue/work-settings.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 
 interface SourcedValue {
@@ -38,7 +40,8 @@ export function sourcedSettings(queue: QueueDefinition, policies: EffectivePolic
     const declared = { value, source: 'declared', policy: null } as const;
     // An unknown argument has no effect, even if it has the name of a policy key.
     if (key === null) settings.set(`argument ${argument}`, { name: argument, ...declared, overridden: [] });
-    else settings.set(key, withArgument(queue, key, declared, settings.get(key)));
+    else
+      settings.set(key, withArgument(key, declared, settings.get(key), overridesArgument(queue, key, value, policies)));
   }
   return [...settings.values()];
 }
@@ -58,15 +61,28 @@ function policySetting(name: string, { policy, operatorPolicy, definition }: Eff
   return { name, ...winner, value, overridden: values.filter((candidate) => candidate !== winner) };
 }
 
+/** Returns whether the policies' value of a key applies instead of the declared one. */
+export function overridesArgument(
+  queue: QueueDefinition,
+  key: string,
+  declared: unknown,
+  { definition }: EffectivePolicy,
+): boolean {
+  const [own, value] = [Number(declared), definition[key]];
+  if (queue.type === 'stream' || key === 'delayed-retry-type') return true;
+  if (key.startsWith('delivery-rate')) return slowerOf(workArguments(queue.arguments), definition) === definition;
+  return typeof value === 'number' && (key === 'delivery-limit' ? stricterLimit(own, value) !== own : value < own);
+}
+
 function withArgument(
-  { type }: QueueDefinition,
   name: string,
   declared: SourcedValue,
   ofPolicies: SourcedSetting | undefined,
+  isOverridden: boolean,
 ): SourcedSetting {
   if (ofPolicies === undefined) return { name, ...declared, overridden: [] };
   const { value, source, policy, overridden } = ofPolicies;
-  return type === 'stream' || (typeof value === 'number' && value < Number(declared.value))
+  return isOverridden
     ? { ...ofPolicies, overridden: [declared, ...overridden] }
     : { name, ...declared, overridden: [{ value, source, policy }, ...overridden] };
 }

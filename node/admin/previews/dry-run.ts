@@ -18,7 +18,7 @@ import { comparePermissions } from './permission-preview.ts';
 import { comparePolicies } from './policy-preview.ts';
 import type { Preview } from './preview.ts';
 
-const COPIED_TABLES = ['vhosts', 'users', 'permissions', 'policies', 'operatorPolicies'] as const;
+const COPIED_TABLES = ['cluster', 'vhosts', 'users', 'permissions', 'policies', 'operatorPolicies'] as const;
 
 export interface PreviewableOperations {
   readonly policies: BrokerOperations['policies'];

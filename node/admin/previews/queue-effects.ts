@@ -6,6 +6,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isKeyForType } from '../../../cluster/metadata/policy-rules.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import { findField } from '../../../proto/amqp091/field-table.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count, duration } from '../../base/words.ts';
 import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
@@ -13,8 +14,12 @@ import { effectiveSettings, type QueueSettings, streamSettings } from '../../bro
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
+import { workEffects, workValues } from './work-effects.ts';
 
-export const CONTENT_COLUMNS = ['state', 'messages', 'messages_ready', 'message_bytes_ready', 'consumers'];
+export const CONTENT_COLUMNS = [
+  ...['state', 'consumers', 'messages', 'messages_ready', 'messages_unacknowledged', 'messages_delayed'],
+  ...['message_bytes_ready', 'message_bytes_delayed'],
+];
 
 const UNKNOWN = effect('problem', 'unknown', 'The queue is down. It may lose messages when it returns.');
 
@@ -56,7 +61,12 @@ export function queueOutcome(
       : 'Loses its mirrors.';
     effects.push(effect('warning', 'unmirrored', text));
   }
-  const declared = Object.keys(policy.after).filter((key) => key in values && values[key] !== policy.after[key]);
+  const hasTarget = after.deadLetterExchange !== null && hasExchange(after.deadLetterExchange);
+  effects.push(...workEffects(queue, { before, after }, contents, hasTarget));
+  const declared = Object.keys(policy.after).filter(
+    (key) =>
+      (values[key] ?? policy.after[key]) !== policy.after[key] && findField(queue.arguments, `x-${key}`) !== null,
+  );
   if (declared.length > 0) effects.push(effect('note', 'argument', `Keeps its declared ${declared.join(', ')}.`));
   return { changes, effects, ...counts };
 }
@@ -115,7 +125,7 @@ function lossOf(
     const sentence = isKept ? `Dead-letters ${share} to exchange '${exchange}'.` : `Drops ${share}.`;
     effects.push(effect('problem', excess.isEstimate ? 'drops-estimated' : 'drops', sentence));
   }
-  let expiring = ttlMs === null ? 0 : ready - dropped;
+  let expiring = ttlMs === null ? 0 : ready + Number(contents['messages_delayed']) - dropped;
   if (ttlMs !== null) {
     const waiting = expiring === 0 ? '' : `, including ${count(expiring, 'waiting message')}`;
     effects.push(
@@ -148,6 +158,7 @@ function byPolicyKey({ type }: QueueDefinition, policy: Settings, settings: Queu
     'dead-letter-routing-key': settings.deadLetterRoutingKey,
     'delivery-limit': settings.deliveryLimit,
     'consumer-timeout': settings.consumerTimeoutMs,
+    ...workValues(settings),
   };
 }
 
@@ -158,14 +169,15 @@ function lowered(before: number | null, after: number | null): number | null {
 
 /**
  * Returns how many ready messages exceed the length limits, or null if the queue has room. The excess over a limit in
- * bytes is estimated from the average size, because the sizes may be on disk.
+ * bytes is estimated from the average size, because the sizes may be on disk. Delayed messages count, but stay.
  */
 function excessOf(settings: QueueSettings, contents: Fields): { count: number; isEstimate: boolean } | null {
   const ready = Number(contents['messages_ready']);
   const bytes = Number(contents['message_bytes_ready']);
-  const excessCount = ready - (settings.maxLength ?? Infinity);
-  const excessBytes = bytes - (settings.maxBytes ?? Infinity);
+  const excessCount = ready + Number(contents['messages_delayed']) - (settings.maxLength ?? Infinity);
+  const excessBytes = bytes + Number(contents['message_bytes_delayed']) - (settings.maxBytes ?? Infinity);
   if (excessCount < 0 && excessBytes < 0) return null;
   const isEstimate = excessBytes > 0;
-  return { count: Math.max(excessCount, isEstimate ? Math.ceil((excessBytes * ready) / bytes) : 0), isEstimate };
+  const excess = Math.max(excessCount, isEstimate ? Math.ceil((excessBytes * ready) / Math.max(1, bytes)) : 0);
+  return { count: Math.min(excess, ready), isEstimate };
 }

@@ -175,7 +175,7 @@ export const adminMethods: Readonly<Record<string, AdminMethod>> = {
   ExplainNode: question(({ explain }, { name }: Named) => explain.node(name)),
   ExplainExchange: question(({ explain }, { vhost, name }: InVhost) => explain.exchange(vhost, name, null)),
   ExplainQueue: question(({ explain }, { vhost, name, user }: InVhost & Texts<'user'>) =>
-    explain.queue(vhost, name, user || null),
+    explain.queue(vhost, name, user || null, true),
   ),
   ExplainConnection: question(({ explain }, { name }: Named) => explain.connection(name)),
   ExplainPolicy: question(({ explain }, { vhost, name }: InVhost) => explain.policy(vhost, name)),

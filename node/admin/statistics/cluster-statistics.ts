@@ -70,7 +70,13 @@ export class ClusterStatistics implements StatisticsOperations {
     const { messageStats, counters } = this.shown(statisticsOf(layouts.vhosts, measured, times));
     return {
       messageStats: messageStats ?? {},
-      queueTotals: only(counters, ['messages', 'messages_ready', 'messages_unacknowledged', 'messages_in_streams']),
+      queueTotals: only(counters, [
+        'messages',
+        'messages_ready',
+        'messages_unacknowledged',
+        'messages_delayed',
+        'messages_in_streams',
+      ]),
       objectTotals: { ...this.declared(vhosts), ...clientsOf(measured) },
       churnRates: churn ?? {},
       silentNodes: questions.silentNodes,

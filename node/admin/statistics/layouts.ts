@@ -31,7 +31,7 @@ export interface Layout {
 const publishing = ['publish', 'confirm', 'return_unroutable', 'drop_unroutable'] as const;
 const delivering = ['deliver', 'deliver_no_ack', 'get', 'get_no_ack', 'get_empty', 'redeliver', 'ack'] as const;
 const disk = ['disk_reads', 'disk_writes'] as const;
-const lengths = ['messages_ready', 'messages_unacknowledged'] as const;
+const lengths = ['messages_ready', 'messages_unacknowledged', 'messages_delayed'] as const;
 const data = ['recv_oct', 'send_oct', 'recv_cnt', 'send_cnt'] as const;
 const levels = ['mem_used', 'disk_free', 'fd_used', 'sockets_used', 'proc_used'] as const;
 const runtime = ['gc_num', 'context_switches'] as const;

@@ -25,6 +25,7 @@ export function readQueue(queue: LiveQueue, row: Row): void {
   row[9] = counters.diskWrites;
   row[10] = queue.readyCount;
   row[11] = queue.unsettledCount;
+  row[12] = queue.delayedCount ?? 0;
 }
 
 export function readExchange(counters: ExchangeCounters, row: Row): void {

@@ -114,8 +114,10 @@ function counterOf({ columns }: CounterSpec, measured: Measured, times: SampleTi
   const counter = { value: sum(measured.values), rate: sum(measured.rates) };
   if (times === null) return counter;
   const samples: { sample: number; timestamp: number }[] = [];
-  for (let i = 0; i < times.count; i++) {
-    const parts = columns.map((column) => measured.samples[column]![i] ?? null);
+  // An older release has no samples of a newer column. A sum then consists of its other columns.
+  const histories = columns.map((column) => measured.samples[column]!).filter(({ length }) => length > 0);
+  for (let i = 0; i < times.count && histories.length > 0; i++) {
+    const parts = histories.map((history) => history[i] ?? null);
     if (parts.includes(null)) continue;
     const sample = parts.reduce<number>((total, part) => total + (part ?? 0), 0);
     samples.push({ sample, timestamp: times.untilMs - i * times.incrementMs });

@@ -33,7 +33,7 @@ export interface SampleRange {
 
 /** Which counters get a history. Null: only the value and the rate. */
 export interface History {
-  /** `lengths_age`, `lengths_incr`: messages, messages_ready, messages_unacknowledged. */
+  /** `lengths_age`, `lengths_incr`: messages, messages_ready, messages_unacknowledged, messages_delayed. */
   readonly lengths: SampleRange | null;
   /** `msg_rates_age`, `msg_rates_incr`: everything in message_stats. */
   readonly messageRates: SampleRange | null;
@@ -62,7 +62,7 @@ export interface ObjectStatisticsResult {
 export interface TotalStatistics {
   /** Empty until the first message has been counted. */
   readonly messageStats: Counters;
-  /** messages, messages_ready, messages_unacknowledged. */
+  /** messages, messages_ready, messages_unacknowledged, messages_delayed, messages_in_streams. */
   readonly queueTotals: Counters;
   readonly objectTotals: {
     readonly connections: number;

@@ -15,6 +15,7 @@ export const vhostColumns = {
   diskCounters: columnOf('vhosts', 'disk_reads'),
   ready,
   unacknowledged: ready + 1,
+  delayed: ready + 2,
   inStreams: columnOf('vhosts', 'messages_in_streams'),
   connections: columnOf('vhosts', 'connections'),
   channels: columnOf('vhosts', 'channels'),
@@ -25,6 +26,7 @@ export const vhostColumns = {
 export const levelColumns = [
   vhostColumns.ready,
   vhostColumns.unacknowledged,
+  vhostColumns.delayed,
   vhostColumns.inStreams,
   vhostColumns.connections,
   vhostColumns.channels,
@@ -51,6 +53,7 @@ export function addDiskChange(row: Row, queueChange: Row): void {
 export function addQueueLevels(row: Row, queueRow: Row, queue: LiveQueue): void {
   row[vhostColumns.ready]! += queueRow[queueReady]!;
   row[vhostColumns.unacknowledged]! += queueRow[queueReady + 1]!;
+  row[vhostColumns.delayed]! += queueRow[queueReady + 2]!;
   if (queue.definition.type === 'stream') row[vhostColumns.inStreams]! += queueRow[queueReady]!;
   row[vhostColumns.consumers]! += queue.consumerCount;
 }

@@ -20,7 +20,17 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { exchangeProblem, queueProblem } from '../../broker/definition-problems.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
-import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
+import type { QueueSettings } from '../../broker/queue/arguments.ts';
+import type { LiveQueue } from '../../broker/queue/live-queue.ts';
+import {
+  type ConsumerStatus,
+  messageBytesOf,
+  messageCountOf,
+  type Queue,
+  type QueueCounters,
+  type QueueStatus,
+  type WorkStatus,
+} from '../../broker/queue/queue.ts';
 import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
@@ -44,7 +54,7 @@ export interface ColumnSet<T> {
 /** The data for one row of the queue list. `status` is null if the queue's node does not answer. */
 export interface QueueRow {
   readonly definition: QueueDefinition;
-  readonly queue: Queue | null;
+  readonly queue: LiveQueue | null;
   readonly status: QueueStatus | null;
   /** The leader's node. */
   readonly nodeName: string;
@@ -67,6 +77,24 @@ const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
 
 const ofStream = (read: (stream: StreamStatus) => number | null) => (row: QueueRow) =>
   row.status?.stream === undefined ? null : read(row.status.stream);
+
+const ofSettings = (read: (settings: QueueSettings) => Cell) => (row: QueueRow) =>
+  row.queue === null || row.definition.type === 'stream' ? null : read(row.queue.settings);
+
+/** Has the format of RabbitMQ 4.3. */
+function retryText({ retry }: QueueSettings): string {
+  return retry === null ? 'disabled' : `${retry.type} (min: ${retry.minMs}ms, max: ${retry.maxMs}ms)`;
+}
+
+const GROUP_KEY_LENGTH_MAX = 100;
+
+/** A publisher chooses the key of a group, so it can have any length, and characters that control a terminal. */
+function withPrintableKey(work: WorkStatus | undefined): WorkStatus | null {
+  if (!work?.hotGroup?.key) return work ?? null;
+  const { key } = work.hotGroup;
+  const short = key.length > GROUP_KEY_LENGTH_MAX ? `${key.slice(0, GROUP_KEY_LENGTH_MAX)}…` : key;
+  return { ...work, hotGroup: { ...work.hotGroup, key: short.replace(/\p{C}/gu, '\ufffd') } };
+}
 
 /** Returns a column for a counter. Counting starts when the current leader takes over. */
 const total = (read: (counters: QueueCounters) => number) => (row: QueueRow) =>
@@ -116,7 +144,7 @@ function pidOf(nodeName: string, { id }: QueueDefinition): string {
 /** Returns the column `state`. An idle queue is shown as running, as in rabbitmqctl. */
 function stateOf({ status, replicas, definition }: QueueRow): string {
   if (status === null || status.state === 'down') return unservedState(definition, replicas);
-  const ofReplicas = replicas === null ? null : replicaState(replicas, definition, status.ready + status.unsettled);
+  const ofReplicas = replicas === null ? null : replicaState(replicas, definition, messageCountOf(status));
   return ofReplicas ?? (status.state === 'idle' ? 'running' : status.state);
 }
 
@@ -138,14 +166,17 @@ export const queueColumns: ColumnSet<QueueRow> = {
     single_active_consumer_tag: (row) => row.status?.singleActiveConsumerTag ?? null,
     messages_ready: count((status) => status.ready),
     messages_unacknowledged: count((status) => status.unsettled),
-    messages: count((status) => status.ready + status.unsettled),
+    messages: count(messageCountOf),
+    messages_delayed: count(({ work }) => work?.delayed ?? 0),
+    messages_blocked: count(({ work }) => work?.blocked ?? 0),
     messages_ready_ram: count((status) => Math.min(status.inMemory, status.ready)),
     messages_unacknowledged_ram: count((status) =>
       Math.max(0, Math.min(status.inMemory - status.ready, status.unsettled)),
     ),
     messages_ram: count((status) => status.inMemory),
     messages_persistent: count((status) => status.persistent),
-    message_bytes: count((status) => status.readyBytes + status.unsettledBytes),
+    message_bytes: count(messageBytesOf),
+    message_bytes_delayed: count(({ work }) => work?.delayedBytes ?? 0),
     message_bytes_ready: count((status) => status.readyBytes),
     message_bytes_unacknowledged: count((status) => status.unsettledBytes),
     message_bytes_ram: count((status) => status.memoryBytes),
@@ -176,6 +207,14 @@ export const queueColumns: ColumnSet<QueueRow> = {
     condition: conditionOf,
     oldest_ready_ms: (row) => row.status?.oldestReadyMs ?? null,
     requeue_loop: (row) => row.status?.requeueLoop ?? null,
+    next_delayed_at: (row) => row.status?.work?.nextDelayedAtMs ?? null,
+    last_delayed_at: (row) => row.status?.work?.lastDelayedAtMs ?? null,
+    delayed_retry: ofSettings(retryText),
+    delivery_limit: ofSettings(({ deliveryLimit }) => deliveryLimit ?? 'unlimited'),
+    message_groups: count(({ work }) => work?.groups ?? 0),
+    paused: (row) => row.definition.isPaused === true,
+    held_by: (row) => row.status?.work?.heldBy ?? null,
+    work: (row) => withPrintableKey(row.status?.work),
     effective_settings: (row) => sourcedSettings(row.definition, row.policies),
     replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
     sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,

@@ -16,7 +16,8 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../../broker/front-end.ts';
-import type { Queue, QueueStatus } from '../../broker/queue/queue.ts';
+import type { LiveQueue } from '../../broker/queue/live-queue.ts';
+import type { QueueStatus } from '../../broker/queue/queue.ts';
 import { listedUser } from '../access/user-operations.ts';
 import { featureFlags } from '../feature-operations.ts';
 import type { QueueFinder } from '../objects/queue-operations.ts';
@@ -60,7 +61,7 @@ export type SharedKind = 'queues' | 'consumers' | 'connections' | 'channels';
  */
 export interface LocalRows {
   /** @param queue one that this node leads */
-  ofQueue(kind: 'queues' | 'consumers', queue: Queue, columns: readonly string[]): Iterable<readonly Cell[]>;
+  ofQueue(kind: 'queues' | 'consumers', queue: LiveQueue, columns: readonly string[]): Iterable<readonly Cell[]>;
   ofConnection(
     kind: 'connections' | 'channels',
     connection: ClientConnection,
@@ -158,7 +159,7 @@ export class BrokerTableOperations implements LocalTables {
     return namesOf<never>(sharedColumns[kind], columns);
   }
 
-  ofQueue(kind: 'queues' | 'consumers', queue: Queue, columns: readonly string[]): Iterable<readonly Cell[]> {
+  ofQueue(kind: 'queues' | 'consumers', queue: LiveQueue, columns: readonly string[]): Iterable<readonly Cell[]> {
     if (kind === 'queues') {
       return cellsOf(queueColumns, columns, [this.queueRow(queue.definition, queue, this.nodeName)]);
     }
@@ -188,7 +189,7 @@ export class BrokerTableOperations implements LocalTables {
     }
   }
 
-  private queueRow(definition: QueueDefinition, queue: Queue | null, nodeName: string): QueueRow {
+  private queueRow(definition: QueueDefinition, queue: LiveQueue | null, nodeName: string): QueueRow {
     return new LazyQueueRow(this.policyNames, this.replicas, definition, queue, nodeName);
   }
 
@@ -263,7 +264,7 @@ export class BrokerTableOperations implements LocalTables {
 /** Finds policies and replicas when the first column needs them. */
 class LazyQueueRow implements QueueRow {
   readonly definition: QueueDefinition;
-  readonly queue: Queue | null;
+  readonly queue: LiveQueue | null;
   readonly status: QueueStatus | null;
   readonly nodeName: string;
   private readonly policyNames: PolicyNames;
@@ -275,7 +276,7 @@ class LazyQueueRow implements QueueRow {
     policyNames: PolicyNames,
     replicaRows: ReplicaRows | null,
     definition: QueueDefinition,
-    queue: Queue | null,
+    queue: LiveQueue | null,
     nodeName: string,
   ) {
     this.definition = definition;

@@ -20,6 +20,8 @@ export interface LiveQueue extends Queue {
   readonly readyCount: number;
   readonly unsettledCount: number;
   readonly consumerCount: number;
+  /** Messages that wait for their retry. Absent for a stream. */
+  readonly delayedCount?: number;
 
   /** Makes recovered messages ready and starts the deadlines. Called once, before any other call. */
   start(): void;

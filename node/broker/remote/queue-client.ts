@@ -99,6 +99,10 @@ export class QueueClient implements LiveQueue {
     return this.led?.readyCount ?? 0;
   }
 
+  get delayedCount(): number {
+    return this.led?.delayedCount ?? 0;
+  }
+
   get unsettledCount(): number {
     return this.led?.unsettledCount ?? 0;
   }

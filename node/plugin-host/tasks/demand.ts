@@ -17,7 +17,7 @@ export async function askDemand({ broker, nodeId, questions }: TaskContext, vhos
 
 export function ledDemand({ topology }: Broker, { queueId }: DemandQuestion): { readonly hasDemand: boolean } {
   const queue = ledQueueOf(topology.queuesById.get(queueId)?.queue ?? null);
-  if (queue === null || queue.status().ready > 0) return { hasDemand: false };
+  if (queue === null || queue.definition.isPaused || queue.status().ready > 0) return { hasDemand: false };
   const hasDemand = queue
     .consumers()
     .some(

@@ -4,68 +4,16 @@ import { test } from 'node:test';
 import type { Severity } from '../../../node/admin/explain/finding.ts';
 import { tooFewCopies } from '../../../node/admin/explain/queue/explain-copies.ts';
 import { explainQueue } from '../../../node/admin/explain/queue/explain-queue.ts';
-import type {
-  ConsumerState,
-  DeadLetterTarget,
-  QueueNumbers,
-  QueueState,
-} from '../../../node/admin/explain/queue/queue-state.ts';
-import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
+import type { ConsumerState, DeadLetterTarget, QueueState } from '../../../node/admin/explain/queue/queue-state.ts';
+import { consumer, healthy, numbers, settings } from './queue-states.ts';
 
 const MINUTE = 60_000;
-const noSettings = effectiveSettings({ arguments: [] } as never, null); // only the arguments are read
-
-function numbers(change: Partial<QueueNumbers> = {}): QueueNumbers {
-  return { ready: 100, unsettled: 0, readyBytes: 5000, state: 'running', totals: null, ...change };
-}
-
-function consumer(change: Partial<ConsumerState> = {}): ConsumerState {
-  return {
-    consumerTag: 'c1',
-    connection: 'X',
-    user: 'alice',
-    isAutoAck: false,
-    isActive: true,
-    prefetch: 50,
-    unsettled: 0,
-    oldestMs: null,
-    timeoutMs: 0,
-    isOpen: true,
-    noCreditMs: null,
-    ...change,
-  };
-}
-
-function settings(change: Partial<QueueSettings>): Pick<QueueState, 'settings'> {
-  return { settings: { ...noSettings, ...change } };
-}
 
 function letters(change: Partial<DeadLetterTarget> = {}): Pick<QueueState, 'deadLetter'> {
   return {
     deadLetter: { exchange: 'dlx', routingKey: 'k', exists: true, queues: ['dead'], cycle: null, ...change },
   };
 }
-
-const healthy: QueueState = {
-  vhost: '/',
-  name: 'q',
-  type: 'classic',
-  definitionProblem: null,
-  leader: 'rabbit@a',
-  numbers: numbers(),
-  consumers: [consumer()],
-  settings: noSettings,
-  origins: {},
-  limitPolicies: [],
-  deadLetter: null,
-  isDeadLetterStore: false,
-  replicas: [],
-  isSyncStopped: false,
-  missingCopies: [],
-  policies: [],
-  alarms: [],
-  permission: null,
-};
 
 const replica = (nodeName: string, isInSync: boolean, isRunning: boolean) => ({ nodeName, isInSync, isRunning });
 

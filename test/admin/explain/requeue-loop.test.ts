@@ -27,16 +27,13 @@ test('a loop of requeues is a finding until its message leaves the queue', async
     await on.close();
   };
 
-  for (const [type, remedy] of [
-    ['classic', /use a quorum queue/],
-    ['quorum', /set a policy with delivery-limit/],
-  ] as const) {
+  for (const type of ['classic', 'quorum']) {
     await context.test(`basic.nack in a ${type} queue`, async () => {
       await declare(type, 1, type);
       const held = await requeue(channel, type, 20);
       const { sentence = '', advice = '', label } = (await loopOf(type)) ?? {};
       assert.match(sentence, /20 times so far, last by consumer 'worker' of connection 127/);
-      assert.match(advice, remedy);
+      assert.match(advice, /add \{"delayed-retry-type":"all",.*"delivery-limit":10\} to the policy/);
       const { condition } = await api.ok('GET', `/api/queues/%2F/${type}?columns=condition`);
       assert.deepEqual([label, condition], ['Requeue loop', 'requeue loop']);
       channel.ack(held);

@@ -36,7 +36,7 @@ function rowOf({
   }));
   const known: QueueReplicas = { rows, minInSync: Math.floor(rows.length / 2) + 1, isShort, isSyncStopped };
   return {
-    definition: { id: 7, type, owner: null } as QueueDefinition, // only the members that the columns read
+    definition: { id: 7, name: 'q', type, owner: null } as QueueDefinition, // only the members that the columns read
     queue: null,
     status: { state: 'idle', ready: 9, unsettled: 1 } as QueueStatus,
     nodeName: 'a',

@@ -35,7 +35,12 @@ test('queues, exchanges, channels, connections, vhosts and the cluster count wha
   assert.deepEqual([...queues.byKey.keys()], [rowKey('/', 'work')]);
   const queue = queues.byKey.get(rowKey('/', 'work'));
   assert.deepEqual(valuesOf(queue?.messageStats), { publish: 10, ...got, deliver_get: 4 });
-  assert.deepEqual(valuesOf(queue?.counters), { messages_ready: 6, messages_unacknowledged: 1, messages: 7 });
+  assert.deepEqual(valuesOf(queue?.counters), {
+    messages_ready: 6,
+    messages_unacknowledged: 1,
+    messages_delayed: 0,
+    messages: 7,
+  });
 
   const exchanges = await statistics.objects('exchanges', 'all', null);
   const direct = exchanges.byKey.get(rowKey('/', 'amq.direct'));
@@ -53,7 +58,13 @@ test('queues, exchanges, channels, connections, vhosts and the cluster count wha
 
   const totals = await statistics.totals(null, null);
   assert.deepEqual(totals.objectTotals, { connections: 1, channels: 1, exchanges: 7, queues: 1, consumers: 0 });
-  const lengths = { messages: 7, messages_ready: 6, messages_unacknowledged: 1, messages_in_streams: 0 };
+  const lengths = {
+    messages: 7,
+    messages_ready: 6,
+    messages_unacknowledged: 1,
+    messages_delayed: 0,
+    messages_in_streams: 0,
+  };
   assert.deepEqual(valuesOf(totals.queueTotals), lengths);
   assert.equal(totals.churnRates['queue_created']?.value, 1);
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { columnOf, layouts } from '../../../node/admin/statistics/layouts.ts';
-import { addMeasured, nothingMeasured } from '../../../node/admin/statistics/measured.ts';
+import { addMeasured, nothingMeasured, statisticsOf } from '../../../node/admin/statistics/measured.ts';
 
 const LONG = { value: 30, samples: [30, 20, 10, null] };
 const SHORT = { value: 905, samples: [905, 900, null, null] };
@@ -30,3 +30,14 @@ for (const [claim, name, other, expected] of [
     }
   });
 }
+
+test('the history of all messages includes a node whose release has no column for delayed ones', () => {
+  const measured = nothingMeasured(layouts.queues);
+  measured.samples[columnOf('queues', 'messages_ready')] = [5];
+  measured.samples[columnOf('queues', 'messages_unacknowledged')] = [2];
+  const lengths = { untilMs: 1000, incrementMs: 1000, count: 1 };
+  const times = { lengths, messageRates: null, dataRates: null, nodeStats: null };
+  const { counters } = statisticsOf(layouts.queues, measured, times);
+  assert.deepEqual(counters['messages']?.samples, [{ sample: 7, timestamp: 1000 }]);
+  assert.deepEqual(counters['messages_delayed']?.samples, []);
+});

@@ -34,6 +34,7 @@ const URGENT_CODES: readonly string[] = [
   'task-blocked',
   'requeue-loop',
   'prefetch',
+  'max-unacked',
 ];
 
 interface Entry {

@@ -92,7 +92,7 @@ export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<s
  */
 function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
   const { type, replication } = queue.definition;
-  if (type === 'stream' || queue.readyCount + queue.unsettledCount + queue.counters.deadLettersLost > 0) return false;
+  if (type === 'stream' || lengthOf(queue) + queue.counters.deadLettersLost > 0) return false;
   // A quorum queue does not count a requeued message until its new position is committed.
   if (queue.counters.redeliver > 0 && queue.status().requeueLoop !== undefined) return false;
   return (
@@ -116,10 +116,13 @@ function examine(
   const reported = findings.filter((finding) => isReported(finding, waitMs));
   const object = { kind: 'queue', vhost: vhost.name, name: queue.definition.name } as const;
   for (const finding of reported) {
-    if (finding.severity === reported[0]!.severity)
-      groups.add(finding, object, queue.readyCount + queue.unsettledCount);
+    if (finding.severity === reported[0]!.severity) groups.add(finding, object, lengthOf(queue));
   }
   return findings.some(({ code }) => PARKED.has(code)) ? 0 : waitMs;
+}
+
+function lengthOf({ readyCount, unsettledCount, delayedCount = 0 }: LiveQueue): number {
+  return readyCount + unsettledCount + delayedCount;
 }
 
 function isReported({ severity, code }: Finding, waitMs: number): boolean {

@@ -8,6 +8,7 @@ import { SLOW_MS } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
 import { sessionOffline } from './explain-session.ts';
+import { deliverableOf } from './explain-work.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
 /** A consumer whose deliveries are all younger than this is assumed to be working. */
@@ -16,6 +17,9 @@ const QUICK_MS = 5000;
 const NEAR_TIMEOUT = 0.75;
 /** A warning is given if a consumer without a prefetch limit has more unacknowledged messages than this. */
 const UNLIMITED_MAX = 10_000;
+
+const START_CONSUMER = 'Start the application that consumes from this queue, and check its log for errors.';
+const RETRY_POLICY = { 'delayed-retry-type': 'all', 'delayed-retry-min': 1000, 'delivery-limit': 10 };
 
 type Rule = (queue: QueueState, active: readonly ConsumerState[]) => Finding | null;
 
@@ -38,26 +42,34 @@ const rules: readonly Rule[] = [
   delivering,
 ];
 
-function requeueLoop({ type, numbers }: QueueState): Finding | null {
+function requeueLoop({ numbers, settings }: QueueState): Finding | null {
   if (numbers?.requeueLoop === undefined) return null;
   const { count: times, agoMs, consumer } = numbers.requeueLoop;
   const by = consumer === null ? '' : `, last by consumer '${consumer.tag}' of connection ${consumer.connection}`;
   const limit =
-    type === 'quorum'
-      ? 'Or set a policy with delivery-limit. With quorum_queue_behaviour 4.3, that does not count basic.nack.'
-      : 'Or use a quorum queue with the policy key delivery-limit, which classic queues ignore.';
+    settings.retry === null
+      ? `Or retry it later, and only a few times: add ${JSON.stringify(RETRY_POLICY)} to the policy of the queue.`
+      : 'Or end its retries with the policy key delivery-limit.';
+  const uncounted = settings.behaviour.countsOnlyFailures
+    ? ' With quorum_queue_behaviour 4.3, that limit does not count basic.nack.'
+    : '';
   return problem(
     'requeue-loop',
     `A message is requeued without end: ${times} times so far${by}.`,
     [`last requeued ${duration(agoMs)} ago`],
-    `The application rejects the message with requeue, or closes its channel without acknowledging it. Make it reject such a message without requeue. ${limit} In both cases, only a dead-letter exchange keeps the message.`,
+    `The application rejects the message with requeue, or closes its channel without acknowledging it. Make it reject such a message without requeue. ${limit}${uncounted} In both cases, only a dead-letter exchange keeps the message.`,
   );
 }
 
-function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
+function noConsumers(queue: QueueState): Finding | null {
+  const { name, numbers, consumers, settings, isDeadLetterStore, isPaused } = queue;
   if (consumers.length > 0) return null;
   const ready = numbers?.ready ?? 0;
   if (isSubscriptionQueue({ name })) return sessionOffline(ready);
+  if (isPaused) return note('no-consumers', 'The queue has no consumers.');
+  if (ready === 0 && numbers?.work?.delayed) {
+    return warning('no-consumers', 'The queue has no consumers for its retries.', [], START_CONSUMER);
+  }
   if (ready === 0) return note('no-consumers', 'The queue has no consumers and no messages to deliver.');
   if (isDeadLetterStore) {
     const advice = 'Look at them, and return them to their queues when the cause is fixed.';
@@ -67,10 +79,9 @@ function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: 
   if (settings.messageTtlMs !== null && settings.deadLetterExchange !== null && numbers?.totals?.acknowledged === 0) {
     return note('delayed', text, [], 'This is normal for a queue that delays messages. Otherwise, start a consumer.');
   }
-  const advice = 'Start the application that consumes from this queue, and check its log for errors.';
   // Consumers are absent for a moment whenever their application restarts.
   const finding = (numbers?.oldestReadyMs ?? SLOW_MS) < SLOW_MS ? warning : problem;
-  return finding('no-consumers', text, [], advice);
+  return finding('no-consumers', text, [], START_CONSUMER);
 }
 
 function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolean {
@@ -83,7 +94,7 @@ function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolea
  */
 function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const full = active.filter(isAtPrefetch);
-  if ((numbers?.ready ?? 0) === 0 || full.length === 0 || full.length < active.length) return null;
+  if (deliverableOf(numbers) === 0 || full.length === 0 || full.length < active.length) return null;
   const first = full[0]!;
   const isSame = full.every(({ prefetch, unsettled }) => prefetch === first.prefetch && unsettled === first.unsettled);
   const state = isSame
@@ -110,7 +121,7 @@ function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Fin
 function noCredit({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const empty = active.filter(({ noCreditMs }) => noCreditMs !== null).sort((a, b) => limitedMs(b) - limitedMs(a));
   const [longest] = empty;
-  if ((numbers?.ready ?? 0) === 0 || longest === undefined) return null;
+  if (deliverableOf(numbers) === 0 || longest === undefined) return null;
   const text = `The receiver of connection ${longest.connection} has given no credit for ${duration(limitedMs(longest))}.`;
   const evidence = empty.slice(0, 5).map((each) => `${describe(each)}, no credit for ${duration(limitedMs(each))}`);
   if (active.some((each) => limitedMs(each) < QUICK_MS)) {
@@ -157,7 +168,7 @@ function describe({ consumerTag, connection, unsettled, prefetch, oldestMs }: Co
  */
 function unread({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const closed = active.filter((consumer) => !consumer.isOpen && !isLimited(consumer));
-  if ((numbers?.ready ?? 0) === 0 || closed.length === 0) return null;
+  if (deliverableOf(numbers) === 0 || closed.length === 0) return null;
   const who =
     closed.length === active.length ? 'No consumer' : `${closed.length} of ${count(active.length, 'consumer')}`;
   const rest = closed.length === active.length ? 'can take more messages' : 'cannot take more messages';
@@ -184,7 +195,7 @@ function nearTimeout(_queue: QueueState, active: readonly ConsumerState[]): Find
 
 function slow({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   // `blocked` reports this
-  if ((numbers?.ready ?? 0) > 0 && active.length > 0 && active.every(isAtPrefetch)) return null;
+  if (deliverableOf(numbers) > 0 && active.length > 0 && active.every(isAtPrefetch)) return null;
   const late = active.filter(({ oldestMs }) => oldestMs !== null && oldestMs >= SLOW_MS);
   const oldest = oldestOf(late);
   if (oldest === null) return null;
@@ -225,6 +236,7 @@ function singleActive({ settings, consumers }: QueueState, active: readonly Cons
 function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const free = active.filter((consumer) => consumer.isOpen && !isLimited(consumer));
   if (free.length === 0 || numbers === null) return null;
+  if (numbers.ready > 0 && deliverableOf(numbers) === 0) return null; // `explainWork` gives the reason
   const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
   return note('delivering', text);
 }

@@ -6,7 +6,8 @@ import { duration, names, share } from '../../../base/words.ts';
 import { NEARLY_FULL } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { raiseLimit } from '../fixes.ts';
-import type { QueueState } from './queue-state.ts';
+import { remedyOf } from './explain-work.ts';
+import { originOf, type QueueState } from './queue-state.ts';
 
 /** A queue counts as full at this fraction of a limit. */
 const FULL = 1;
@@ -18,9 +19,10 @@ export function explainLimits(queue: QueueState): (Finding | null)[] {
 function length(queue: QueueState): Finding | null {
   const { numbers, settings } = queue;
   if (numbers === null) return null;
+  const { delayed = 0, delayedBytes = 0 } = numbers.work ?? {};
   const limits = [
-    { name: 'x-max-length', used: numbers.ready, max: settings.maxLength, unit: 'messages' },
-    { name: 'x-max-length-bytes', used: numbers.readyBytes, max: settings.maxBytes, unit: 'bytes' },
+    { name: 'x-max-length', used: numbers.ready + delayed, max: settings.maxLength, unit: 'messages' },
+    { name: 'x-max-length-bytes', used: numbers.readyBytes + delayedBytes, max: settings.maxBytes, unit: 'bytes' },
   ];
   const reached = limits.filter(({ used, max }) => max !== null && used >= max * FULL);
   for (const { name, used, max, unit } of reached.length > 0 ? reached : limits) {
@@ -28,7 +30,7 @@ function length(queue: QueueState): Finding | null {
     const isFull = used >= max * FULL;
     const origin = originOf(queue, name);
     const text = `The queue is ${isFull ? 'full' : 'nearly full'}: ${share(used, max)} ${unit}. ${fate(queue, isFull)}`;
-    const advice = `Add consumers, or raise the limit (${origin}).`;
+    const advice = `${remedyOf(queue)}, or raise the limit (${origin}).`;
     const fixes = queue.limitPolicies.filter(({ key }) => `x-${key}` === name).map((limit) => raiseLimit(limit, unit));
     return (isFull ? problem : warning)('full', text, [`limit set by ${origin}`], advice, fixes);
   }
@@ -73,7 +75,7 @@ function messageTtl(queue: QueueState): Finding | null {
 
 function expiry(queue: QueueState): Finding | null {
   const { expiresMs } = queue.settings;
-  if (expiresMs === null) return null;
+  if (expiresMs === null || queue.isPaused) return null;
   const evidence = [`set by ${originOf(queue, 'x-expires')}`];
   const isUnused = queue.consumers.length === 0 && queue.numbers !== null;
   const text = `The queue is deleted with its messages after ${duration(expiresMs)} without consumers, declarations and basic.get.`;
@@ -116,8 +118,4 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
           'This is intended for retries with a delay. A message that comes back without a rejection in between is deleted, so that it does not circle for ever.',
         ),
   ];
-}
-
-function originOf({ origins }: QueueState, argument: string): string {
-  return Object.hasOwn(origins, argument) ? origins[argument]! : `argument ${argument}`;
 }

@@ -13,6 +13,7 @@ import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
 import { sessionDown } from './explain-session.ts';
 import { explainStream } from './explain-stream.ts';
+import { explainWork } from './explain-work.ts';
 import type { QueueState } from './queue-state.ts';
 
 export function explainQueue(queue: QueueState): Explanation {
@@ -25,9 +26,9 @@ export function explainQueue(queue: QueueState): Explanation {
     ...missingCopies,
     ...replicas(queue),
     ...(retention === undefined
-      ? [...explainConsumers(queue), ...explainLimits(queue)]
+      ? [...explainWork(queue), ...explainConsumers(queue), ...explainLimits(queue)]
       : explainStream(queue, retention)),
-    paused(queue),
+    throttled(queue),
     explainAlarms(queue.alarms),
     explainPermission(queue),
     retention === undefined ? totals(queue) : null,
@@ -100,7 +101,7 @@ function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueS
   ];
 }
 
-function paused({ numbers }: QueueState): Finding | null {
+function throttled({ numbers }: QueueState): Finding | null {
   if (numbers?.state !== 'flow') return null;
   const text = 'Publishers of the queue are throttled: messages arrive faster than they are stored.';
   return warning('publishers-paused', text, [], 'Check the disk of the leader. Publishers continue by themselves.');
@@ -110,8 +111,9 @@ function paused({ numbers }: QueueState): Finding | null {
 function totals({ numbers }: QueueState): Finding | null {
   const all = numbers?.totals ?? null;
   if (numbers === null || all === null) return null;
-  const kept = `${numbers.ready} ready, ${numbers.unsettled} unacknowledged`;
-  if (all.published === 0 && numbers.ready + numbers.unsettled === 0) {
+  const delayed = numbers.work?.delayed ?? 0;
+  const kept = `${numbers.ready} ready, ${numbers.unsettled} unacknowledged${delayed > 0 ? `, ${delayed} delayed` : ''}`;
+  if (all.published === 0 && numbers.ready + numbers.unsettled + delayed === 0) {
     const text = 'No message has arrived in the queue since its leader started.';
     return note('nothing-published', text, [], 'Check the way to the queue with explain route.');
   }

@@ -9,9 +9,10 @@ import { isObject } from '../../../../proto/base/json.ts';
 import { queueProblem } from '../../../broker/definition-problems.ts';
 import { queueArguments, streamSettings } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
-import type { RequeueLoop } from '../../../broker/queue/queue.ts';
+import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
+import { overridesArgument } from '../../objects/queue-settings.ts';
 import { isMinority } from '../../objects/replica-rows.ts';
 import type { Cell } from '../../operations.ts';
 import type { ExplainParts } from '../explain-operations.ts';
@@ -37,6 +38,7 @@ export const numberColumns = [
   'first_offset',
   'disk_bytes',
   'requeue_loop',
+  'work',
 ] as const;
 
 export const consumerStateColumns = [
@@ -63,7 +65,7 @@ interface LeaderRows {
 
 /** Returns the state of a queue without policy verdicts, alarms and permissions. */
 export function queueStateOf(
-  { view, policies, replicas }: Pick<ExplainParts, 'view' | 'policies' | 'replicas'>,
+  { view, policies, replicas, clock }: Pick<ExplainParts, 'view' | 'policies' | 'replicas' | 'clock'>,
   vhost: Vhost,
   queue: LiveQueue,
   { numbers, consumers }: LeaderRows,
@@ -77,6 +79,9 @@ export function queueStateOf(
     name: definition.name,
     type: definition.type,
     definitionProblem: queueProblem(definition),
+    isPaused: definition.isPaused === true,
+    seesContent: false,
+    wallMs: clock.wallMs(),
     leader: leaderNameOf(view, definition),
     numbers: numbers === null ? null : numbersOf(numbers),
     consumers: consumers.map(consumerOf),
@@ -130,7 +135,7 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 function numbersOf(cells: readonly Cell[]): QueueNumbers {
   const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
   const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
-  const [firstOffset, diskBytes, loop] = cells.slice(numberColumns.indexOf('first_offset'));
+  const [firstOffset, diskBytes, loop, work] = cells.slice(numberColumns.indexOf('first_offset'));
   const totals = {
     published: numberOf(published),
     acknowledged: acknowledged ?? 0,
@@ -146,6 +151,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
     ...(typeof oldestReadyMs === 'number' && { oldestReadyMs }),
     ...(typeof firstOffset === 'number' && { stream: { firstOffset, diskBytes: numberOf(diskBytes) } }),
     ...(isObject(loop) && { requeueLoop: loop as RequeueLoop }), // the leader has read it from `QueueStatus`
+    ...(isObject(work) && { work: work as WorkStatus }), // the same
     state: String(state),
     totals: typeof published === 'number' ? totals : null,
   };
@@ -179,14 +185,13 @@ function numberOf(cell: Cell | undefined): number {
 /** Returns the source of the effective value of each argument that is set. */
 export function originsOf(queue: QueueDefinition, policies: EffectivePolicy): Readonly<Record<string, string>> {
   const origins: Record<string, string> = {};
-  for (const { name, policyKey, kind } of queueArguments) {
+  for (const { name, policyKey } of queueArguments) {
     const argument = findField(queue.arguments, name);
     const fromPolicy = policyKey === null ? undefined : policies.definition[policyKey];
     const own = argument !== null && 'v' in argument ? argument.v : undefined;
     if (own === undefined && fromPolicy === undefined) continue;
     const isOwn =
-      fromPolicy === undefined ||
-      (own !== undefined && queue.type !== 'stream' && (kind !== 'number' || Number(own) <= Number(fromPolicy)));
+      fromPolicy === undefined || (own !== undefined && !overridesArgument(queue, policyKey ?? '', own, policies));
     origins[name] = isOwn ? `argument ${name}` : policyText(policies, policyKey ?? '', fromPolicy);
   }
   return origins;

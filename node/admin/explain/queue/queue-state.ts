@@ -4,7 +4,7 @@
  */
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
-import type { RequeueLoop } from '../../../broker/queue/queue.ts';
+import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
 import type { Finding } from '../finding-types.ts';
 
 export interface ConsumerState {
@@ -38,7 +38,8 @@ export interface QueueNumbers {
   readonly oldestReadyMs?: number;
   readonly stream?: { readonly firstOffset: number; readonly diskBytes: number };
   readonly requeueLoop?: RequeueLoop;
-  /** running, flow, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
+  readonly work?: WorkStatus;
+  /** running, flow, paused, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;
   /** Totals since the current leader took over. Null if the leader runs an older release. */
   readonly totals: {
@@ -100,6 +101,10 @@ export interface QueueState {
   readonly type: 'classic' | 'quorum' | 'stream';
   /** The error in its definition, or null. */
   readonly definitionProblem: string | null;
+  readonly isPaused: boolean;
+  /** The asking user may read the messages of the queue, and so the keys of its groups. */
+  readonly seesContent: boolean;
+  readonly wallMs: number;
   /** Name of the leader's node, or null if there is no leader. */
   readonly leader: string | null;
   /** Null: the leader does not answer. */
@@ -123,4 +128,8 @@ export interface QueueState {
   /** Nodes with a memory or disk alarm. */
   readonly alarms: readonly { readonly nodeName: string; readonly alarms: readonly string[] }[];
   readonly permission: PermissionState | null;
+}
+
+export function originOf({ origins }: QueueState, argument: string): string {
+  return Object.hasOwn(origins, argument) ? origins[argument]! : `argument ${argument}`;
 }

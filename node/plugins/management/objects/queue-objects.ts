@@ -63,7 +63,13 @@ const GENERAL_KEYS: readonly QueueKey[] = [
   ...['policy', 'operator_policy'].map(nullable),
 ];
 
-const TOTAL_KEYS = ['messages', 'messages_ready', 'messages_unacknowledged'].map(reported);
+const TOTAL_KEYS = [
+  'messages',
+  'messages_ready',
+  'messages_unacknowledged',
+  'messages_delayed',
+  'messages_blocked',
+].map(reported);
 
 const STATISTICS_KEYS: readonly QueueKey[] = [
   ...[
@@ -81,6 +87,10 @@ const STATISTICS_KEYS: readonly QueueKey[] = [
     'message_bytes_ram',
     'message_bytes_ready',
     'message_bytes_unacknowledged',
+    'next_delayed_at',
+    'last_delayed_at',
+    'delayed_retry',
+    'delivery_limit',
   ].map(reported),
   ...['exclusive_consumer_tag', 'single_active_consumer_tag', 'head_message_timestamp'].map(nullable),
   pagedOut('messages_paged_out', 'messages', 'messages_ram'),
@@ -88,9 +98,10 @@ const STATISTICS_KEYS: readonly QueueKey[] = [
 ];
 
 /** Keys that RabbitMQ does not have. A response has them only if the request names them. */
-const ADDITIONAL_KEYS = ['condition', 'oldest_ready_ms', 'effective_settings', 'replicas', 'sync_stopped'].map(
-  reported,
-);
+const ADDITIONAL_KEYS = [
+  ...['condition', 'oldest_ready_ms', 'effective_settings', 'replicas', 'sync_stopped'],
+  ...['paused', 'held_by', 'message_groups', 'message_bytes_delayed'],
+].map(reported);
 
 export async function queueObjects(
   reader: ObjectReader,

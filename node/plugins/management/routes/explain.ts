@@ -73,7 +73,8 @@ export const explainRoutes: readonly Route[] = [
     query: { user: USER },
     handle: async (request, operations) => {
       const { vhost = '', queue = '' } = request.params;
-      return answerOf(await operations.explain.queue(vhost, queue, askedUser(request)));
+      const seesContent = await whenDecided(() => request.user.rights.isAllowed(vhost, 'read', 'queue', queue));
+      return answerOf(await operations.explain.queue(vhost, queue, askedUser(request), seesContent));
     },
   },
   {

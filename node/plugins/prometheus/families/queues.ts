@@ -1,6 +1,6 @@
 /** The metrics of a queue. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
 import type { ReplicasStatus } from '../../../../cluster/replicas/replicas-status.ts';
-import type { QueueStatus } from '../../../broker/queue/queue.ts';
+import { messageBytesOf, messageCountOf, type QueueStatus, type WorkStatus } from '../../../broker/queue/queue.ts';
 import { type ObjectMetric, objectCounter, objectGauge } from '../object-metric.ts';
 import type { QueueRow } from '../rows.ts';
 import type { Totals } from '../totals.ts';
@@ -36,12 +36,16 @@ function ofReplicas(
   );
 }
 
-const messageCount = ({ ready, unsettled }: QueueStatus): number => ready + unsettled;
-const bodyBytes = ({ readyBytes, unsettledBytes }: QueueStatus): number => readyBytes + unsettledBytes;
+/** A queue without retries, groups or limits on its deliveries has no such series. */
+function ofWork(name: string, help: string, value: (work: WorkStatus) => number | boolean): QueueMetric {
+  return objectGauge(`warren_queue_${name}`, help, ({ status: { work } }) => (work ? Number(value(work)) : null));
+}
+
+const isLimited = ({ heldBy }: WorkStatus): boolean => heldBy === 'rate' || heldBy === 'max-unacked';
 const readyInMemory = ({ inMemory, ready }: QueueStatus): number => Math.min(inMemory, ready);
 const unsettledInMemory = (status: QueueStatus): number =>
   Math.min(status.inMemory - readyInMemory(status), status.unsettled);
-const pagedOut = (status: QueueStatus): number => Math.max(0, messageCount(status) - status.inMemory);
+const pagedOut = (status: QueueStatus): number => Math.max(0, messageCountOf(status) - status.inMemory);
 const headSeconds = ({ headTimestamp }: QueueStatus): number | null =>
   headTimestamp === null ? null : Number(headTimestamp);
 const capacity = ({ consumerCapacity }: QueueStatus): number => consumerCapacity;
@@ -49,7 +53,12 @@ const capacity = ({ consumerCapacity }: QueueStatus): number => consumerCapacity
 export const queueCoarseMetrics: readonly QueueMetric[] = [
   ofStatus('messages_ready', 'Messages that wait for delivery', ({ ready }) => ready),
   ofStatus('messages_unacked', 'Delivered messages that wait for an acknowledgement', ({ unsettled }) => unsettled),
-  ofStatus('messages', 'Ready and unacknowledged messages', messageCount),
+  ofStatus('messages', 'Ready, unacknowledged and delayed messages', messageCountOf),
+  ofWork('messages_delayed', 'Messages that wait for their retry', ({ delayed }) => delayed),
+  ofWork('messages_blocked', 'Ready messages that wait for a slot of their group', ({ blocked }) => blocked),
+  ofWork('paused', 'Paused queues', ({ heldBy }) => heldBy === 'paused'),
+  ofWork('limited', 'Queues whose messages wait for delivery-rate or max-unacked', isLimited),
+  ofWork('held_back', 'Queues at the limit of delayed and blocked messages', ({ heldBy }) => heldBy === 'set-aside'),
 ];
 
 export const queueConsumers = ofStatus('consumers', 'Consumers of the queue', ({ consumers }) => consumers);
@@ -59,7 +68,7 @@ export const queueMetrics: readonly QueueMetric[] = [
   ofStatus('consumer_capacity', 'Share of time in which consumers could take more messages', capacity, 'none'),
   ofStatus('consumer_utilisation', 'Older name of the consumer capacity', capacity),
   ofStatus('process_memory_bytes', 'Memory that the queue uses for messages', ({ memoryBytes }) => memoryBytes),
-  ofStatus('messages_bytes', 'Body size of ready and unacknowledged messages', bodyBytes),
+  ofStatus('messages_bytes', 'Body size of ready, unacknowledged and delayed messages', messageBytesOf),
   ofStatus('messages_ready_bytes', 'Body size of ready messages', ({ readyBytes }) => readyBytes),
   ofStatus('messages_unacked_bytes', 'Body size of unacknowledged messages', ({ unsettledBytes }) => unsettledBytes),
   ofStatus('messages_ram', 'Messages whose content is in memory', ({ inMemory }) => inMemory),
@@ -70,6 +79,7 @@ export const queueMetrics: readonly QueueMetric[] = [
   ofStatus('messages_persistent', 'Messages that survive a restart', ({ persistent }) => persistent),
   ofStatus('messages_persistent_bytes', 'Body size of persistent messages', ({ persistentBytes }) => persistentBytes),
   ofStatus('head_message_timestamp', 'Timestamp property of the first ready message', headSeconds, 'none'),
+  ofWork('message_groups', 'Message groups that occupy a slot', ({ groups }) => groups),
   objectGauge('rabbitmq_stream_segments', 'Segment files of streams', ({ status }) => status.stream?.segments ?? null),
   ofCounter('rabbitmq_queue_disk_reads_total', 'Messages that the queue read from disk', 'diskReads'),
   ofCounter('rabbitmq_queue_disk_writes_total', 'Messages that the queue passed to the store', 'diskWrites'),

@@ -1,0 +1,122 @@
+/**
+ * Explains why a queue keeps messages from consumers that could take them: a pause, a limit on its deliveries, message
+ * groups, or retries. Pure.
+ */
+
+import { count, duration } from '../../../base/words.ts';
+import { areAllSlow, SLOW_MS } from '../../objects/queue-condition.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
+import { closeConnection, resume } from '../fixes.ts';
+import { originOf, type QueueNumbers, type QueueState } from './queue-state.ts';
+
+export function explainWork(queue: QueueState): (Finding | null)[] {
+  return [paused, setAside, regrouping, maxUnacked, rate, groups, retries].map((rule) => rule(queue));
+}
+
+/** Counts the messages that a further consumer would get at once. */
+export function deliverableOf(numbers: QueueNumbers | null): number {
+  return numbers === null || numbers.work?.heldBy ? 0 : numbers.ready - (numbers.work?.blocked ?? 0);
+}
+
+/** Returns the beginning of an advice: what makes the queue shorter. */
+export function remedyOf({ numbers, isPaused }: QueueState): string {
+  const work = numbers?.work;
+  if (isPaused) return 'Resume the queue';
+  if (work?.heldBy === 'rate') return 'Raise delivery-rate';
+  if (work?.heldBy === 'max-unacked') return 'Raise max-unacked';
+  if (work === undefined || deliverableOf(numbers) >= work.delayed + work.blocked) return 'Add consumers';
+  return work.delayed >= work.blocked ? 'Find out why its messages fail' : 'Speed up its largest groups';
+}
+
+function paused({ vhost, name, isPaused, numbers, settings }: QueueState): Finding | null {
+  if (!isPaused) return null;
+  const evidence = [
+    ...(numbers === null ? [] : [`${count(numbers.ready, 'message')} ready`]),
+    ...(settings.messageTtlMs === null ? [] : ['messages still expire']),
+    ...((settings.maxLength ?? settings.maxBytes) === null ? [] : ['the length limit still applies']),
+  ];
+  const text = 'The queue is paused: it accepts messages, but delivers none.';
+  return warning('paused', text, evidence, 'Run resume_queue when the consumers are ready.', [resume(vhost, name)]);
+}
+
+function setAside({ numbers }: QueueState): Finding | null {
+  if (numbers?.work?.heldBy !== 'set-aside') return null;
+  const { delayed, blocked } = numbers.work;
+  const text =
+    'No further message gets its first delivery: the queue or its node has reached the limit of delayed and blocked messages.';
+  const cause =
+    delayed >= blocked
+      ? 'Find out why the messages fail.'
+      : 'Speed up the largest group, or choose a key with more values.';
+  const advice = `${cause} Deliveries continue when these messages leave; more consumers do not help.`;
+  return warning('set-aside-limit', text, [`${delayed} delayed, ${blocked} blocked`], advice);
+}
+
+function regrouping({ numbers }: QueueState): Finding | null {
+  if (numbers?.work?.heldBy !== 'regrouping') return null;
+  const text = 'The key of the message groups has changed. Deliveries continue when the earlier ones are settled.';
+  return note('regrouping', text, [`${numbers.unsettled} unacknowledged`]);
+}
+
+function maxUnacked(queue: QueueState): Finding | null {
+  const { numbers, settings, consumers } = queue;
+  if (numbers?.work?.heldBy !== 'max-unacked') return null;
+  const text = `The queue has reached its limit of ${count(settings.maxUnacked ?? 0, 'unacknowledged message')}.`;
+  const evidence = [`set by ${originOf(queue, 'x-max-unacked')}`];
+  if (!areAllSlow(consumers.map(({ oldestMs }) => oldestMs))) {
+    return note('max-unacked', text, evidence, 'If the queue grows, raise max-unacked; more consumers do not help.');
+  }
+  const holder = consumers.reduce((most, one) => (one.unsettled > most.unsettled ? one : most));
+  const held = `${holder.unsettled} by connection ${holder.connection}, the oldest for ${duration(holder.oldestMs ?? 0)}`;
+  const advice = 'Check why the application does not acknowledge. If it only needs more time, raise max-unacked.';
+  return problem('max-unacked', text, [...evidence, held], advice, [closeConnection(holder, consumers)]);
+}
+
+function rate(queue: QueueState): Finding | null {
+  const { numbers, settings } = queue;
+  if (numbers?.work?.heldBy !== 'rate' || settings.rate === null) return null;
+  const { count: allowed, periodMs } = settings.rate;
+  const evidence = [
+    `set by ${originOf(queue, 'x-delivery-rate')}`,
+    `${count(numbers.ready, 'ready message')}, enough for ${duration((numbers.ready * periodMs) / allowed)}`,
+  ];
+  const text = `The queue delivers at most ${count(allowed, 'message')} in ${duration(periodMs)}.`;
+  return note('delivery-rate', text, evidence, 'If the queue grows, raise delivery-rate; more consumers do not help.');
+}
+
+function groups(queue: QueueState): Finding | null {
+  const work = queue.numbers?.work;
+  if (!work?.hotGroup || work.blocked === 0) return null;
+  const { key, blocked, consumer } = work.hotGroup;
+  const group = key !== null && queue.seesContent ? `group '${key}'` : 'one group';
+  const text = `${count(work.blocked, 'message')} ${work.blocked === 1 ? 'waits' : 'wait'} for earlier messages with the same key, ${blocked} of them in ${group}.`;
+  const holder = queue.consumers.find(
+    ({ consumerTag, connection }) => consumerTag === consumer?.tag && connection === consumer.connection,
+  );
+  const evidence = [
+    consumer === null
+      ? 'no consumer has the current message of this group: it may wait for a retry, or basic.get has taken it'
+      : `consumer '${consumer.tag}' of connection ${consumer.connection} has the current message of this group`,
+    `${count(work.groups, 'group')} in progress, by ${originOf(queue, 'x-message-group-by')}`,
+  ];
+  if (holder !== undefined && (holder.oldestMs ?? 0) >= SLOW_MS) {
+    const advice = `That consumer has kept a message for ${duration(holder.oldestMs ?? 0)}. Check why it does not acknowledge.`;
+    return warning('group-blocked', text, evidence, advice, [closeConnection(holder, queue.consumers)]);
+  }
+  const advice =
+    'More consumers do not speed up a group. Choose a key with more values, or raise message-group-concurrency if order does not matter.';
+  return note('group-blocked', text, evidence, advice);
+}
+
+function retries({ numbers, settings, wallMs }: QueueState): Finding | null {
+  if (!numbers?.work?.delayed) return null;
+  const { delayed, nextDelayedAtMs, lastDelayedAtMs } = numbers.work;
+  const within = (atMs: number | null): string => duration(Math.max(0, (atMs ?? 0) - wallMs));
+  const text = `${count(delayed, 'message')} ${delayed === 1 ? 'waits' : 'wait'} for a retry; the next one is due in ${within(nextDelayedAtMs)}.`;
+  const { deliveryLimit } = settings;
+  const evidence = [
+    ...(delayed > 1 ? [`the last one is due in ${within(lastDelayedAtMs)}`] : []),
+    deliveryLimit === null ? 'no delivery-limit ends the retries' : `the delivery limit is ${deliveryLimit}`,
+  ];
+  return note('retry-waiting', text, evidence, 'Consumers have returned these messages. Their logs may say why.');
+}

@@ -1,0 +1,84 @@
+/** Describes how changed retries, message groups and limits on deliveries affect one queue. Pure. */
+
+import { isDeepStrictEqual } from 'node:util';
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { count, duration } from '../../base/words.ts';
+import type { QueueSettings } from '../../broker/queue/arguments.ts';
+import type { GroupSettings } from '../../broker/queue/work-settings.ts';
+import type { Fields } from '../objects/cluster-survey.ts';
+import { effect, type Settings } from './outcome.ts';
+import type { Effect } from './preview.ts';
+
+const RETRIED = {
+  all: 'Returned messages',
+  failed: 'Failed messages',
+  returned: 'Messages that are returned without a failure',
+};
+
+/** Returns the values in force, by policy key. */
+export function workValues({ retry, groups, rate, maxUnacked }: QueueSettings): Settings {
+  return {
+    'delayed-retry-type': retry?.type,
+    'delayed-retry-min': retry?.minMs,
+    'delayed-retry-max': retry?.maxMs,
+    'delayed-retry-backoff': retry?.backoff,
+    'message-group-by': groups && keyOf(groups),
+    'message-group-concurrency': groups?.concurrency,
+    'delivery-rate': rate?.count,
+    'delivery-rate-period': rate?.periodMs,
+    'max-unacked': maxUnacked,
+  };
+}
+
+/** @param hasTarget dead letters of the queue reach an exchange */
+export function workEffects(
+  { type }: QueueDefinition,
+  { before, after }: Record<'before' | 'after', QueueSettings>,
+  contents: Fields,
+  hasTarget: boolean,
+): Effect[] {
+  const effects: Effect[] = [];
+  const add = (...given: Parameters<typeof effect>): void => void effects.push(effect(...given));
+  const isChanged = (key: keyof QueueSettings): boolean => !isDeepStrictEqual(before[key], after[key]);
+  const [ready, delayed] = [Number(contents['messages_ready']), Number(contents['messages_delayed'])];
+  const { retry, groups, rate, maxUnacked, deliveryLimit } = after;
+  if (isChanged('retry') && retry !== null) {
+    const range = duration(retry.minMs) + (retry.maxMs > retry.minMs ? ` to ${duration(retry.maxMs)}` : '');
+    const kept = delayed > 0 ? ' Those that already wait keep their due time.' : '';
+    add('note', 'retry', `${RETRIED[retry.type]} wait ${range} for their retry.${kept}`);
+  } else if (isChanged('retry') && delayed > 0) {
+    add('warning', 'retry-released', `Makes ${count(delayed, 'delayed message')} ready at once.`);
+  }
+  if (deliveryLimit !== null && deliveryLimit < (before.deliveryLimit ?? Infinity)) {
+    const fate = `${hasTarget ? 'dead-letters' : 'drops'} a message that is returned more than ${count(deliveryLimit, 'time')}`;
+    const isNew = type === 'classic' && before.deliveryLimit === null;
+    const subject = isNew ? 'Begins to honour delivery-limit, although it is a classic queue: it' : 'It';
+    add('warning', 'delivery-limit', `${subject} ${fate}.`);
+  }
+  if (isChanged('groups') && groups !== null) {
+    add(
+      'note',
+      'groups',
+      `Delivers ${count(groups.concurrency, 'message')} at a time for each value of ${keyOf(groups)}.`,
+    );
+  } else if (isChanged('groups')) {
+    add('warning', 'ungrouped', 'Messages with the same key can be processed at the same time.');
+  }
+  if (groups !== null && deliveryLimit === null && (isChanged('groups') || isChanged('deliveryLimit'))) {
+    add('warning', 'endless-group', 'Without delivery-limit, a message that always fails keeps its slot for ever.');
+  }
+  if (isChanged('rate') && rate !== null) {
+    const backlog = ready > 0 ? `: ${duration((ready * rate.periodMs) / rate.count)} for its ready messages` : '';
+    add('note', 'rate', `Delivers at most ${count(rate.count, 'message')} in ${duration(rate.periodMs)}${backlog}.`);
+  }
+  if (isChanged('maxUnacked') && maxUnacked !== null) {
+    const unsettled = Number(contents['messages_unacknowledged']);
+    const excess = unsettled > maxUnacked ? ` It has ${unsettled}, and takes none back.` : '';
+    add('note', 'max-unacked', `Stops delivering at ${count(maxUnacked, 'unacknowledged message')}.${excess}`);
+  }
+  return effects;
+}
+
+function keyOf({ by, header }: GroupSettings): string {
+  return header === null ? by : `${by}:${header}`;
+}

@@ -1,0 +1,67 @@
+/** Findings about queues that hold messages back, and the advice that other findings must not give for them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { explainQueue } from '../../../node/admin/explain/queue/explain-queue.ts';
+import type { QueueState } from '../../../node/admin/explain/queue/queue-state.ts';
+import type { WorkStatus } from '../../../node/broker/queue/queue.ts';
+import { NO_WORK } from '../../../node/broker/queue/queue-status.ts';
+import { consumer, healthy, numbers, settings } from './queue-states.ts';
+
+const work = (change: Partial<WorkStatus>, ready = 100) => ({
+  numbers: numbers({ ready, work: { ...NO_WORK, ...change } }),
+});
+const holding = (oldestMs: number, unsettled = 1) => ({ consumers: [consumer({ unsettled, oldestMs })] });
+const paused = { ...work({ heldBy: 'paused' }), isPaused: true };
+const rate = { ...work({ heldBy: 'rate' }), ...settings({ rate: { count: 5, periodMs: 1000 } }) };
+const hot = work({ blocked: 100, hotGroup: { key: 'k', blocked: 90, consumer: { tag: 'c1', connection: 'X' } } });
+const SLOW = 'warning slow-acknowledgement';
+
+const situations: readonly (readonly [what: string, Partial<QueueState>, findings: string, text: RegExp])[] = [
+  ['a pause without consumers', { ...paused, consumers: [] }, 'warning paused,note no-consumers', /resume_queue/],
+  ['a pause with x-expires', { ...paused, ...settings({ expiresMs: 1 }) }, 'warning paused', /delivers none/],
+  [
+    'a pause at the length limit',
+    { ...paused, ...settings({ maxLength: 9 }) },
+    'problem full,warning paused',
+    /Resume the queue, or/,
+  ],
+  ['a rate with busy consumers', { ...rate, ...holding(10, 50) }, 'note delivery-rate', /enough for 20 seconds/],
+  ['a rate with a stuck consumer', { ...rate, ...holding(90_000, 50) }, `${SLOW},note delivery-rate`, /90 seconds/],
+  ['max-unacked', { ...work({ heldBy: 'max-unacked' }), ...holding(10) }, 'note max-unacked', /raise max-unacked/],
+  [
+    'max-unacked with a stuck consumer',
+    { ...work({ heldBy: 'max-unacked' }), ...holding(90_000) },
+    `problem max-unacked,${SLOW}`,
+    /"Stuck".*close-connection/,
+  ],
+  ['a busy group', { ...hot, ...holding(10) }, 'note group-blocked', /90 of them in group 'k'/],
+  ['a stuck group', { ...hot, ...holding(90_000) }, `warning group-blocked,${SLOW}`, /close-connection/],
+  ['a changed key', work({ heldBy: 'regrouping' }), 'note regrouping', /has changed/],
+  [
+    'too many retries',
+    work({ heldBy: 'set-aside', delayed: 100_000 }),
+    'warning set-aside-limit,note retry-waiting',
+    /"Held back".*why the messages fail/,
+  ],
+  [
+    'retries without consumers',
+    { ...work({ delayed: 1, nextDelayedAtMs: 5000 }, 0), consumers: [] },
+    'warning no-consumers,note retry-waiting',
+    /due in 5 seconds/,
+  ],
+  [
+    'a limit that retries fill',
+    { ...work({ delayed: 9 }, 0), ...settings({ maxLength: 9 }) },
+    'problem full,note retry-waiting,note delivering',
+    /9 of 9 .*why its messages fail, or/,
+  ],
+];
+
+for (const [what, change, expected, text] of situations) {
+  test(`explain queue: ${what}`, () => {
+    const { findings } = explainQueue({ ...healthy, ...change });
+    assert.equal(findings.map(({ severity, code }) => `${severity} ${code}`).join(), expected);
+    assert.match(JSON.stringify(findings), text);
+    assert.doesNotMatch(JSON.stringify(findings), /add consumers/i);
+  });
+}
