@@ -116,6 +116,23 @@ test('the page publishes, purges and deletes, and shows the message count when i
   await page.getByText('This queue does not exist').waitFor();
 });
 
+test('the page says why messages wait, and pauses and resumes the queue', async () => {
+  const retry = { 'x-delayed-retry-type': 'all', 'x-delayed-retry-min': 3_600_000 };
+  await declare('jobs', 5, { ...retry, 'x-message-group-by': 'routing-key' });
+  await channel.consume('jobs', (message) => message && channel.nack(message));
+  await open('#/queues/%2F/jobs');
+  await page.getByText('4 messages wait for earlier messages with the same key').waitFor();
+  for (const text of ['Blocked by their group', 'Next retry']) await page.getByText(text).waitFor();
+  await button('Pause…').click();
+  await button('Pause', dialog).click();
+  await page.getByText('The queue is paused').waitFor();
+  await button('Resume').click();
+  await eventually('running', () => read('jobs', 'state'));
+  await button('Purge…').first().click();
+  await dialog.getByText('4 ready messages and 1 delayed message will be lost').waitFor();
+  await page.keyboard.press('Escape');
+});
+
 test('the synchronisation of mirrors can be cancelled and started', async () => {
   await declare('mirrored', 0);
   // Publish more than the leader keeps in memory for new replicas.
@@ -168,6 +185,7 @@ test('a user with few rights sees no member actions, and learns which deletions 
   const replicas = ann.getByRole('region', { name: 'Replicas' });
   await see(replicas, 'leader');
   assert.equal(await replicas.locator('a, button').count(), 0);
+  await ann.getByTitle("You need the configure permission for queue 'rights-other'.").getByText('Pause…').waitFor();
   await open('#/queues?name=rights', ann);
   await ann.getByLabel('Select all on this page').check();
   await button('Delete…', ann).click();

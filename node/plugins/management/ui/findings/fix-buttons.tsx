@@ -10,7 +10,7 @@ import { Loaded } from '../components/page.tsx';
 import { currentUser, hasTag } from '../state/user.ts';
 import { CloseLoss, type ClosePreview } from './close-loss.tsx';
 import { Sentence } from './finding-text.tsx';
-import { bindingRefusal } from './permissions.ts';
+import { bindingRefusal, refusalOf } from './permissions.ts';
 
 const DESTRUCTIVE: readonly Fix['action'][] = ['close-connection', 'correct-binding', 'enable-features', 'remove-node'];
 
@@ -36,11 +36,12 @@ export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[];
   );
 }
 
-/** Only fixes that change a binding need permissions besides a tag. */
-function fixRefusal({ requests }: Fix): string {
-  const [list, vhost = '', , source = '', kind, destination = ''] = belowApi(requests[0]!.path)
+/** Only fixes that change a binding or resume a queue need permissions besides a tag. */
+function fixRefusal({ action, requests }: Fix): string {
+  const [list, vhost = '', queue = '', source = '', kind, destination = ''] = belowApi(requests[0]!.path)
     .split('/')
     .map(decodeURIComponent);
+  if (action === 'resume') return refusalOf('configure', vhost, 'queue', queue);
   return list === 'bindings' ? bindingRefusal(vhost, source, kind === 'q' ? 'queue' : 'exchange', destination) : '';
 }
 

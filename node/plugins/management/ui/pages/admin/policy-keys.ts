@@ -17,6 +17,20 @@ const key = (
   isForOperators = false,
 ): PolicyKey => ({ of, name, label, type, hint, isForOperators });
 
+/** Each of these is also a queue argument, with `x-`. */
+export const WORK_KEYS: readonly PolicyKey[] = [
+  key('queues', 'delivery-limit', 'Delivery limit', 'number', 'redeliveries; -1 for none', true),
+  key('queues', 'delayed-retry-type', 'Retry type', 'string', 'all, failed, returned, disabled', true),
+  key('queues', 'delayed-retry-min', 'Retry min delay', 'number', 'milliseconds', true),
+  key('queues', 'delayed-retry-max', 'Retry max delay', 'number', 'milliseconds', true),
+  key('queues', 'delayed-retry-backoff', 'Retry back-off', 'string', 'linear, exponential', true),
+  key('queues', 'message-group-by', 'Group by', 'string', 'routing-key, header:NAME, correlation-id, group-id', true),
+  key('queues', 'message-group-concurrency', 'Group concurrency', 'number', 'messages of one group at a time', true),
+  key('queues', 'delivery-rate', 'Delivery rate', 'number', 'deliveries per period', true),
+  key('queues', 'delivery-rate-period', 'Rate period', 'number', 'milliseconds; default 1000', true),
+  key('queues', 'max-unacked', 'Max unacked', 'number', 'messages of all consumers', true),
+];
+
 const KEYS: readonly PolicyKey[] = [
   key('queues', 'max-length', 'Max length', 'number', 'ready messages', true),
   key('all', 'max-length-bytes', 'Max length bytes', 'number', 'bytes of ready messages', true),
@@ -26,13 +40,13 @@ const KEYS: readonly PolicyKey[] = [
   key('queues', 'dead-letter-exchange', 'Dead letter exchange', 'string', 'exchange'),
   key('queues', 'dead-letter-routing-key', 'Dead letter routing key', 'string', 'routing key'),
   key('queues', 'consumer-timeout', 'Consumer timeout', 'number', 'milliseconds'),
+  ...WORK_KEYS,
   key('all', 'queue-leader-locator', 'Leader locator', 'string', 'client-local, balanced'),
   key('classic', 'ha-mode', 'HA mode', 'string', 'all, exactly, nodes', true),
   key('classic', 'ha-params', 'HA params', 'number', 'count, or list of nodes', true),
   key('classic', 'ha-sync-mode', 'HA sync mode', 'string', 'manual, automatic', true),
   key('classic', 'ha-min-in-sync', 'HA minimum in sync', 'number', 'replicas'),
   key('classic', 'ha-promote-on-failure', 'HA promotion on failure', 'string', 'when-synced, always'),
-  key('quorum', 'delivery-limit', 'Delivery limit', 'number', 'redeliveries', true),
   key('quorum', 'dead-letter-strategy', 'Dead letter strategy', 'string', 'at-most-once, at-least-once'),
   key('quorum', 'target-group-size', 'Target group size', 'number', 'replicas', true),
   key('stream', 'max-age', 'Max age', 'string', 'such as 7D or 12h'),

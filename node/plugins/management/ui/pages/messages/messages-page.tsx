@@ -153,7 +153,7 @@ function Summary({ peek, filter, counts, selection }: SummaryProps) {
       </>
     );
   }
-  const { messages_ready: ready, messages_unacknowledged: unacknowledged = 0 } = counts;
+  const { messages_ready: ready, messages_unacknowledged: unacknowledged = 0, messages_delayed: delayed = 0 } = counts;
   if (ready === undefined || peek.error !== null) return null;
   const isComplete = !peek.isSearching && peek.next === null && queryValue('cursor') === '';
   const matches = isComplete ? plural(peek.items.length, 'match', 'matches') : 'Matches';
@@ -162,6 +162,7 @@ function Summary({ peek, filter, counts, selection }: SummaryProps) {
       <b>
         {hasConditions(filter) && `${matches} in `}
         {plural(ready, 'ready message')}
+        {delayed > 0 && ` and ${formatCount(delayed)} delayed`}
       </b>
       <span class="dim">
         {unacknowledged > 0 && `Not shown: ${formatCount(unacknowledged)} unacknowledged. `}

@@ -42,8 +42,9 @@ export async function countMessages(question: CountQuestion, stopped: AbortSigna
   const { vhost, queue, scope, countMax, isToOrigin } = question;
   const source = path`queues/${vhost}/${queue}`;
   if (!isToOrigin && scope.ids === undefined && scope.filter === undefined) {
-    const { messages_ready } = await api.get<{ readonly messages_ready?: number }>(`${source}?columns=messages_ready`);
-    if (messages_ready !== undefined) return { matched: Math.min(messages_ready, countMax), unroutable: 0 };
+    const counts = await api.get<Partial<Record<string, number>>>(`${source}?columns=messages_ready,messages_delayed`);
+    const { messages_ready: ready, messages_delayed: delayed = 0 } = counts;
+    if (ready !== undefined) return { matched: Math.min(ready + delayed, countMax), unroutable: 0 };
   }
   // Of all actions, only `delete` can be counted before the user has chosen a target.
   const body = { ...scope, count: countMax, dry_run: true, ...(isToOrigin && { target: { origin: true } }) };

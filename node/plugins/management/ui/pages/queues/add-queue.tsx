@@ -7,6 +7,7 @@ import { useApi } from '../../api/use-api.ts';
 import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
 import { CheckField, Form, SelectField, TextField, VhostField } from '../../components/form.tsx';
 import { refusalOf } from '../../findings/permissions.ts';
+import { WORK_KEYS } from '../admin/policy-keys.ts';
 import { useRunningNodes } from './replicas.tsx';
 import type { Queue } from './types.ts';
 
@@ -20,6 +21,7 @@ const COMMON_PRESETS: readonly Preset[] = [
   { name: 'x-dead-letter-routing-key', type: 'string', label: 'Dead letter routing key' },
   { name: 'x-single-active-consumer', type: 'boolean', label: 'Single active consumer' },
   { name: 'x-consumer-timeout', type: 'number', label: 'Consumer timeout', hint: 'milliseconds' },
+  ...WORK_KEYS.map((key) => ({ ...key, name: `x-${key.name}` })),
 ];
 
 const LEADER_LOCATOR: Preset = {
@@ -37,7 +39,6 @@ const PRESETS: Readonly<Record<Queue['type'], readonly Preset[]>> = {
   ],
   quorum: [
     ...COMMON_PRESETS,
-    { name: 'x-delivery-limit', type: 'number', label: 'Delivery limit', hint: 'redeliveries' },
     { name: 'x-quorum-initial-group-size', type: 'number', label: 'Initial cluster size', hint: 'replicas' },
     {
       name: 'x-dead-letter-strategy',

@@ -54,10 +54,17 @@ export const queueColumns: readonly Column<Queue>[] = [
     sort: 'operator_policy',
     cell: ({ vhost, operator_policy: name }) => name && <PolicyLink vhost={vhost} name={name} isOperator />,
   }),
-  { title: 'State', sort: 'condition', fields: ['condition', 'state'], cell: (queue) => <QueueState queue={queue} /> },
+  {
+    title: 'State',
+    sort: 'condition',
+    fields: ['condition', 'state', 'held_by'],
+    cell: (queue) => <QueueState queue={queue} />,
+  },
   summed('Ready', 'messages_ready'),
   { ...summed('Unacked', 'messages_unacknowledged'), priority: 2 },
+  { ...summed('Delayed', 'messages_delayed'), priority: 3 },
   ...[
+    summed('Blocked', 'messages_blocked'),
     summed('In memory', 'messages_ram'),
     summed('Persistent', 'messages_persistent'),
     summed('Total', 'messages'),

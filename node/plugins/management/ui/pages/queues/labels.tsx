@@ -5,9 +5,16 @@ import { StateBadge } from '../../findings/state-badge.tsx';
 import { hasTag } from '../../state/user.ts';
 import type { Queue, RateName } from './types.ts';
 
+/** These limits are no problem, but they explain a backlog. */
+const LIMITS: Readonly<Record<string, string>> = {
+  rate: 'rate limit',
+  'max-unacked': 'unacked limit',
+  regrouping: 'regrouping',
+};
+
 /** Returns the state of a queue. A leader of an older release reports no condition. */
-export function stateOf({ condition, state }: Queue): string {
-  return condition ?? state;
+export function stateOf({ condition, state, held_by = '' }: Queue): string {
+  return condition ?? LIMITS[held_by] ?? state;
 }
 
 export function QueueState({ queue }: { readonly queue: Queue }) {

@@ -10,11 +10,12 @@ import { Badge, Name } from '../../components/text.tsx';
 import { refusalOf } from '../../findings/permissions.ts';
 import { PublishForm } from '../exchanges/publish-form.tsx';
 import { flagsOf } from './labels.tsx';
+import { PauseButton } from './pause.tsx';
 import { RemovalButtons } from './removal.tsx';
 import type { QueueDetails, QueueName } from './types.ts';
 
 const FIELDS =
-  'name,vhost,type,state,durable,auto_delete,exclusive,messages,messages_ready,messages_unacknowledged,consumers';
+  'name,vhost,type,state,paused,durable,auto_delete,exclusive,messages,messages_ready,messages_unacknowledged,messages_delayed,consumers';
 
 interface QueueFrameProps extends QueueName {
   readonly api: string;
@@ -45,6 +46,7 @@ export function QueueFrame({ vhost, name, api, command, fields = [], query, chil
       <DialogButton text="Publish" title="Publish a message" isWide refusal={refusalOf('write', vhost, 'exchange', '')}>
         <PublishForm vhost={vhost} queue={name} />
       </DialogButton>
+      {queue.data.type !== 'stream' && <PauseButton queue={queue.data} />}
       <RemovalButtons queues={[queue.data]} onDeleted={() => navigate('#/queues')} />
     </>
   );

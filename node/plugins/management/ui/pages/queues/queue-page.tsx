@@ -23,6 +23,7 @@ import type { QueueDetails, QueueName } from './types.ts';
 const PARTS = [
   ['Ready', '_ready'],
   ['Unacknowledged', '_unacknowledged'],
+  ['Delayed', '_delayed'],
   ['Total', ''],
   ['Persistent', '_persistent'],
   ['In memory', '_ram'],
@@ -32,6 +33,7 @@ const PARTS = [
 const FIELDS = [
   ...PARTS.map(([, suffix]) => `messages${suffix},message_bytes${suffix}`),
   'message_stats,messages_details,messages_ready_details,messages_unacknowledged_details',
+  'messages_delayed_details,messages_blocked,message_groups,next_delayed_at,held_by',
   'condition,oldest_ready_ms,idle_since,consumer_capacity,consumer_details,owner_pid_details',
   'arguments,effective_policy_definition,effective_settings',
   'first_offset,committed_offset,first_timestamp,segments,disk_bytes',
@@ -108,7 +110,11 @@ function queueFigures(queue: QueueDetails): readonly Fact[] {
   return [
     ['State', <QueueState queue={queue} />],
     ['Ready', <Count value={queue.messages_ready} />],
+    ['Blocked by their group', queue.messages_blocked ? formatCount(queue.messages_blocked) : null],
     ['Unacknowledged', <Count value={queue.messages_unacknowledged} />],
+    ['Groups in progress', queue.message_groups ? formatCount(queue.message_groups) : null],
+    ['Delayed', queue.messages_delayed ? formatCount(queue.messages_delayed) : null],
+    ['Next retry', queue.next_delayed_at ? formatTime(queue.next_delayed_at) : null],
     ['Oldest ready message', formatDuration(queue.oldest_ready_ms)],
     ['Consumers', <Count value={queue.consumers} />],
     ['Consumer capacity', queue.consumers ? formatShare(queue.consumer_capacity) : null],

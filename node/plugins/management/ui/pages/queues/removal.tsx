@@ -11,7 +11,7 @@ import { refusalOf } from '../../findings/permissions.ts';
 import { plural } from '../../format.ts';
 import type { Queue, QueueName } from './types.ts';
 
-const COUNTS = ['messages', 'messages_ready', 'messages_unacknowledged', 'consumers'] as const;
+const COUNTS = ['messages', 'messages_ready', 'messages_unacknowledged', 'messages_delayed', 'consumers'] as const;
 const NAMES_MAX = 5;
 
 type CountName = (typeof COUNTS)[number];
@@ -52,13 +52,15 @@ export function RemovalButtons({ queues, onDeleted }: Props) {
 
 async function confirmPurge(queues: readonly QueueName[]): Promise<void> {
   const { sumOf, isComplete } = await readCounts(queues);
-  const lost = isComplete ? plural(sumOf('messages_ready'), 'ready message') : 'An unknown number of messages';
+  const [ready, delayed] = [sumOf('messages_ready'), sumOf('messages_delayed')];
+  const known = plural(ready, 'ready message') + (delayed === 0 ? '' : ` and ${plural(delayed, 'delayed message')}`);
+  const lost = isComplete ? known : 'An unknown number of messages';
   const held = sumOf('messages_unacknowledged');
   const kept = held === 0 ? '' : `${plural(held, 'unacknowledged message')} will remain.`;
   confirmAction({
     title: `Purge ${subjectOf(queues)}?`,
     text: <Consequences queues={queues} text={`${lost} will be lost. ${kept}`} />,
-    button: isComplete ? `Purge ${plural(sumOf('messages_ready'), 'message')}` : 'Purge',
+    button: isComplete ? `Purge ${plural(ready + delayed, 'message')}` : 'Purge',
     run: deleterOf(queues, '/contents'),
     done: `${plural(queues.length, 'queue')} purged`,
   });

@@ -6,7 +6,14 @@ import { formatBytes, formatDuration } from '../../format.ts';
 import { PolicyLink } from './labels.tsx';
 import type { QueueDetails, Setting, SourcedValue } from './types.ts';
 
-const DURATIONS = ['message-ttl', 'expires', 'consumer-timeout'];
+const DURATIONS = [
+  'message-ttl',
+  'expires',
+  'consumer-timeout',
+  'delayed-retry-min',
+  'delayed-retry-max',
+  'delivery-rate-period',
+];
 
 export function Settings({ queue }: { readonly queue: QueueDetails }) {
   const columns: readonly Column<Setting>[] = [

@@ -9,7 +9,10 @@ export interface QueueName {
 export type RateName = 'publish' | 'deliver_get' | 'redeliver' | 'ack';
 
 export type FigureName =
-  | `${'messages' | 'message_bytes'}${'' | '_ready' | '_unacknowledged' | '_ram' | '_persistent' | '_paged_out'}`
+  | `${'messages' | 'message_bytes'}${'' | '_ready' | '_unacknowledged' | '_delayed' | '_ram' | '_persistent' | '_paged_out'}`
+  | 'messages_blocked'
+  | 'message_groups'
+  | 'next_delayed_at'
   | 'consumers'
   | 'consumer_capacity'
   | 'oldest_ready_ms'
@@ -24,6 +27,8 @@ export interface Queue extends QueueName, Readonly<Partial<Record<FigureName, nu
   readonly node: string;
   readonly state: string;
   readonly condition?: string;
+  readonly paused?: boolean;
+  readonly held_by?: string;
   readonly durable: boolean;
   readonly auto_delete: boolean;
   readonly exclusive: boolean;
