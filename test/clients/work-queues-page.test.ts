@@ -1,0 +1,79 @@
+/**
+ * Runs the commands of docs/getting-started/work-queues.md as a reader does. The tests check only the order of events
+ * and lower bounds of times, so that a slow machine cannot fail them.
+ */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { Program } from '../clients-apt/program.ts';
+import { startWithChannel } from '../plugins/management/messages/support.ts';
+import { warrenctl } from '../support/broker/warrenctl.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { eventually } from '../support/wait-for.ts';
+
+const sections = readFileSync(join(repositoryRoot, 'docs/getting-started/work-queues.md'), 'utf8').split(/^## /m);
+/** The clocks of the node and of the program are rounded. */
+const ROUNDING_MS = 15;
+
+/** Returns the arguments of each command in a section. */
+function commandsOf(title: string): string[][] {
+  const lines = sections.find((text) => text.startsWith(title))!.matchAll(/^ {4}\S+ ([^#\n]*)/gm);
+  return [...lines].map(([, line]) => [...line!.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word));
+}
+
+test('the page on work queues', async (context) => {
+  const dataDir = temporaryFolder('work-queues');
+  const { api, amqpUrl, node } = await startWithChannel(context, { dataDir, admin: true });
+  const address = ['--address', `127.0.0.1:${node.ports.admin}`, '--cookie-file', join(dataDir, '.erlang.cookie')];
+  const control = (words: readonly string[]) => warrenctl([...address, ...words]);
+  const start = (t: TestContext, [file, ...words]: readonly string[]) =>
+    new Program(t, process.execPath, [join(repositoryRoot, file!), ...words], { environment: { AMQP_URL: amqpUrl } });
+  const run = async (t: TestContext, title: string) => {
+    const [command, program] = commandsOf(title);
+    await control(command!);
+    const lines = (await start(t, program!).finish()).map((line) => line.split(' ms: '));
+    const timesOf = (event: string) => lines.filter(([, text]) => text!.startsWith(event)).map(([ms]) => Number(ms));
+    return { events: lines.map(([, text]) => text!), timesOf };
+  };
+
+  await context.test('a retry waits twice as long as the one before, and another job passes', async (t) => {
+    const { events, timesOf } = await run(t, 'Retry with back-off');
+    assert.deepEqual([events.slice(0, 2), events.at(-1)], [['start flaky', 'start welcome'], 'done flaky']);
+    const waits = timesOf('failed flaky').map((ms, i) => timesOf('start flaky')[i + 1]! - ms + ROUNDING_MS);
+    assert.ok(waits.length === 2 && waits[0]! >= 200 && waits[1]! >= 400, String(waits));
+  });
+
+  await context.test('the jobs of one customer run in order, and those of others meanwhile', async (t) => {
+    const { events } = await run(t, 'Order per key');
+    assert.deepEqual(
+      events.filter((event) => event.startsWith('start')),
+      ['start anna-1', 'start ben-1', 'start anna-2'],
+    );
+    assert.ok(events.indexOf('done anna-1') < events.indexOf('start anna-2'), String(events));
+  });
+
+  await context.test('a job waits beside a free consumer until its queue is resumed', async (t) => {
+    const [pause, program, resume] = commandsOf('Pause and resume');
+    await control(pause!);
+    const worker = start(t, program!);
+    await eventually({ state: 'paused', consumers: 1, messages_ready: 1 }, () =>
+      api.ok('GET', '/api/queues/%2F/mail?columns=state,consumers,messages_ready'),
+    );
+    await control(resume!);
+    assert.match((await worker.finish()).join(), /start invoice.*done invoice/);
+  });
+
+  await context.test('a rate spaces the jobs', async (t) => {
+    const starts = (await run(t, 'Delivery rate')).timesOf('start');
+    assert.ok(starts.length === 3 && starts.every((ms, i) => ms + ROUNDING_MS >= 200 * i), String(starts));
+  });
+
+  await context.test('max-unacked limits the jobs in progress', async (t) => {
+    let running = 0;
+    const { events } = await run(t, 'Limit of unacknowledged messages');
+    const levels = events.map((event) => (event.startsWith('start') ? ++running : --running));
+    assert.deepEqual([levels.length, Math.max(...levels)], [8, 2]);
+  });
+});
