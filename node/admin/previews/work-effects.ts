@@ -50,7 +50,8 @@ export function workEffects(
     add('warning', 'retry-released', `Makes ${count(delayed, 'delayed message')} ready at once.`);
   }
   if (deliveryLimit !== null && deliveryLimit < (before.deliveryLimit ?? Infinity)) {
-    const fate = `${hasTarget ? 'dead-letters' : 'drops'} a message that is returned more than ${count(deliveryLimit, 'time')}`;
+    const counted = after.behaviour.countsOnlyFailures ? 'fails' : 'is returned';
+    const fate = `${hasTarget ? 'dead-letters' : 'drops'} a message that ${counted} more than ${count(deliveryLimit, 'time')}`;
     const isNew = type === 'classic' && before.deliveryLimit === null;
     const subject = isNew ? 'Begins to honour delivery-limit, although it is a classic queue: it' : 'It';
     add('warning', 'delivery-limit', `${subject} ${fate}.`);

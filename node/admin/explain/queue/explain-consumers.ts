@@ -180,14 +180,16 @@ function unread({ numbers }: QueueState, active: readonly ConsumerState[]): Find
   ]);
 }
 
-function nearTimeout(_queue: QueueState, active: readonly ConsumerState[]): Finding | null {
+function nearTimeout({ settings }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const near = active.filter(
     ({ timeoutMs, oldestMs }) => timeoutMs > 0 && oldestMs !== null && oldestMs >= timeoutMs * NEAR_TIMEOUT,
   );
   const oldest = oldestOf(near);
   if (oldest === null) return null;
   const leftMs = Math.max(0, oldest.timeoutMs - (oldest.oldestMs ?? 0));
-  const text = `In ${duration(leftMs)}, the channel of consumer '${oldest.consumerTag}' is closed, because it has kept a message for too long.`;
+  const who = `consumer '${oldest.consumerTag}'`;
+  const end = settings.behaviour.cancelsOnTimeout ? `${who} is cancelled` : `the channel of ${who} is closed`;
+  const text = `In ${duration(leftMs)}, ${end}, because it has kept a message for too long.`;
   const advice =
     'Acknowledge sooner, or raise consumer_timeout, x-consumer-timeout or the policy key consumer-timeout.';
   return warning('consumer-timeout', text, [`timeout ${duration(oldest.timeoutMs)}`, describe(oldest)], advice);
