@@ -56,6 +56,8 @@ class Receiver extends CreditSubscription {
 
 async function setUp(node: 'a' | 'b', count: number, values: Parameters<typeof tableOf>[0] = {}, windowBytesMax = 1e6) {
   const two = new TwoBrokers({ windowBytesMax });
+  for (const { metadata } of [two.a, two.b]) metadata.view.put('cluster', { clusterId: 'c', name: 'c' });
+  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   await two.a.session().declareQueue(queueRequest('dead'));
   await two.a.session().declareQueue(queueRequest('q', { isDurable: true, arguments: tableOf(values) }));
   const client = new Client(two.a);
@@ -99,8 +101,6 @@ for (const [node, where] of [
 ] as const) {
   test(`a drain ends when the queue may deliver no more, ${where}`, async () => {
     const { two, client, attach, grant } = await setUp(node, 3, { 'x-max-unacked': 1 });
-    for (const { metadata } of [two.a, two.b]) metadata.view.put('cluster', { clusterId: 'c', name: 'c' });
-    two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
     const receiver = attach();
     assert.deepEqual(grant(receiver, 3, 'drain'), ['1', 'available 2, drained 2']);
     two.apply({ type: 'pause-queue', queue: { vhost: '/', name: 'q', id: client.queue().id }, isPaused: true });

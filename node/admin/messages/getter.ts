@@ -53,10 +53,7 @@ export class Getter implements TakenMessages {
 
   async finish(outcome: keyof typeof SettleOutcome): Promise<boolean> {
     if (this.isFinished) return false;
-    for (const { epoch, position } of this.messages) {
-      this.queue.settle(this.holder, epoch, position, SettleOutcome[outcome]);
-    }
-    this.release();
+    this.release(outcome === 'requeue' ? SettleOutcome.unsent : SettleOutcome[outcome]);
     await replyOf((sink) => this.queue.barrier(sink, 0)); // so that the next request sees the result on any node
     return true;
   }
@@ -86,8 +83,9 @@ export class Getter implements TakenMessages {
     if (this.session.isTraced) this.session.traceDelivery(0, this.queue.definition.name, message, isRedelivered);
   }
 
-  /** Requeues the messages that were not settled. */
-  private release(): void {
+  /** Settles the messages. By default, they return uncounted and without a delay, because no consumer has failed. */
+  private release(outcome: SettleOutcome = SettleOutcome.unsent): void {
+    for (const { epoch, position } of this.messages) this.queue.settle(this.holder, epoch, position, outcome);
     this.isFinished = true;
     clearTimeout(this.timer);
     this.queue.release(this.holder);

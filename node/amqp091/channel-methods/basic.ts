@@ -122,7 +122,7 @@ class GetQuestion implements LeaderQuestion {
     });
     const { outbox, frameMax } = host;
     const content = withJoinedData(message);
-    if (queue.definition.type === 'quorum') {
+    if (queue.definition.type === 'quorum' || got.deliveryCount > 0) {
       const { deliveryCount, failedCount } = got;
       writeCountedMessage(outbox, channel.number, frameMax, content, behaviourOf(queue), deliveryCount, failedCount);
     } else {

@@ -14,7 +14,7 @@ import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
-import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
+import { FAILURE, type HolderId, type Modification, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
 import {
   DeliveryTags,
   SETTLES_PER_TURN_MAX,
@@ -148,7 +148,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     const template = consumer.templates.templateFor(message.address);
     const { outbox, frameMax } = host;
     const content = withJoinedData(message);
-    if (consumer.showsDeliveryCount) {
+    if (consumer.showsDeliveryCount || deliveryCount > 0) {
       writeDeliverMethod(outbox, template, tag, isRedelivered);
       writeCountedMessage(outbox, number, frameMax, content, behaviourOf(consumer.queue), deliveryCount, failedCount);
     } else {
@@ -201,7 +201,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (!isMultiple) {
       const entry = this.unsettled.take(tag);
       if (entry === null) throw unknownDeliveryTag(tag, methodId);
-      this.settleEntry(entry, outcome);
+      const isFailure = methodId === MethodId.basicReject && outcome === SettleOutcome.requeue;
+      this.settleEntry(entry, outcome, isFailure ? FAILURE : undefined);
     } else {
       if (tag !== 0 && !this.unsettled.has(tag)) throw unknownDeliveryTag(tag, methodId);
       this.settleThrough(tag === 0 ? this.unsettled.lastTag : tag, outcome, null);
@@ -231,16 +232,16 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     });
   }
 
-  private settleEntry(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
+  private settleEntry(entry: UnsettledEntry<Holding>, outcome: SettleOutcome, change?: Modification): void {
     const { transaction } = this.channel.publishing;
-    if (transaction !== null) transaction.addSettle(entry, outcome);
-    else this.apply(entry.holding!, entry.epoch, entry.position, outcome);
+    if (transaction !== null) transaction.addSettle(entry, outcome, change);
+    else this.apply(entry.holding!, entry.epoch, entry.position, outcome, change);
   }
 
   /** Passes a settle to the queue. Also called by tx.commit. */
-  apply(holding: Holding, epoch: number, position: number, outcome: SettleOutcome): void {
+  apply(holding: Holding, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
     if (outcome === SettleOutcome.accept) this.channel.counters.ack++;
-    holding.queue.settle(holding.holder, epoch, position, outcome);
+    holding.queue.settle(holding.holder, epoch, position, outcome, change);
     if (holding.isLimited) this.limitedCount--;
     if (--holding.unsettledCount === 0) holding.onAllSettled();
   }
@@ -419,7 +420,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   /** Requeues a delivery for a consumer that the client no longer knows. */
   private giveBack(consumer: Consumer, epoch: number, position: number): void {
-    if (!consumer.isAutoAck) consumer.queue.settle(consumer.holder, epoch, position, SettleOutcome.requeue);
+    if (!consumer.isAutoAck) consumer.queue.settle(consumer.holder, epoch, position, SettleOutcome.unsent);
   }
 
   private giveBackHeld(consumer: Consumer): void {

@@ -50,7 +50,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   readonly isAutoAck: boolean;
   readonly isLimited: boolean;
   readonly templates: DeliverTemplates;
-  /** True if the queue reports how often a message was requeued (x-delivery-count). */
+  /** True if first deliveries have the header x-delivery-count too. */
   readonly showsDeliveryCount: boolean;
   queue: Queue;
   unsettledCount = 0;

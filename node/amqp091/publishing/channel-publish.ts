@@ -318,7 +318,9 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     for (let i = 0; i < publishes.length; i++) this.commitOne(commit, publishes[i]!);
     const { consuming } = this.channel;
     const queues = new Set(settles.map(({ entry }) => entry.holding!.queue));
-    for (const { entry, outcome } of settles) consuming.apply(entry.holding!, entry.epoch, entry.position, outcome);
+    for (const { entry, outcome, change } of settles) {
+      consuming.apply(entry.holding!, entry.epoch, entry.position, outcome, change);
+    }
     for (const queue of queues) commit.waitForBarrier(queue);
     commit.seal();
   }

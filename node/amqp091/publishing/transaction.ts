@@ -7,7 +7,7 @@
 
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { SettleOutcome } from '../../broker/queue/queue.ts';
+import type { Modification, SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Route } from '../../broker/session.ts';
 import { UnsettledEntry } from '../../network/consuming/delivery-tags.ts';
 import {
@@ -33,6 +33,7 @@ export interface TransactionPublish {
 export interface TransactionSettle {
   readonly entry: UnsettledEntry<Holding>;
   readonly outcome: SettleOutcome;
+  readonly change: Modification | undefined;
 }
 
 export interface TransactionContent {
@@ -69,14 +70,14 @@ export class Transaction {
   }
 
   /** @param entry is copied, so the caller may reuse it. @throws AmqpError 406 at the limit. */
-  addSettle(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
+  addSettle(entry: UnsettledEntry<Holding>, outcome: SettleOutcome, change?: Modification): void {
     this.checkLimits(MethodId.basicAck, 0);
     const copy = new UnsettledEntry<Holding>();
     copy.deliveryTag = entry.deliveryTag;
     copy.holding = entry.holding;
     copy.epoch = entry.epoch;
     copy.position = entry.position;
-    this.settles.push({ entry: copy, outcome });
+    this.settles.push({ entry: copy, outcome, change });
   }
 
   /** Returns all operations in order, and empties the transaction. */

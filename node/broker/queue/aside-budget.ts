@@ -20,8 +20,8 @@ export class AsideBudget {
   }
 
   /** Returns whether a queue with this many messages is at a limit. One that has none is not held up by the others. */
-  isFull(queueCount: number): boolean {
-    return queueCount >= this.queueMax || (queueCount > 0 && this.count >= this.nodeMax);
+  isFull(queueCount: number, factor = 1): boolean {
+    return queueCount >= this.queueMax * factor || (queueCount > 0 && this.count >= this.nodeMax * factor);
   }
 
   take(): void {

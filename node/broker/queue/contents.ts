@@ -453,6 +453,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue.counters.diskReads += items.length;
     this.lanes.onRead(lane, items, isEnd, this.dying);
     this.queue.wake();
+    if (this.returner.findDelayed(lane)) this.isDyingOff = true;
   }
 
   handedOutBelow(lane: number): number {

@@ -154,6 +154,7 @@ export class Eviction {
       const blocked = groups?.blocked.takeIfOldest(lane) ?? null;
       if (blocked === null && lane.peek()!.position === groups?.uncommittedPosition) break; // a consumer waits for it
       if (blocked === null && this.isDelayed(lane.peek()!)) {
+        if (this.isStuck(lane)) break;
         this.contents.delayAgain(lane.shift());
         continue;
       }
@@ -168,10 +169,19 @@ export class Eviction {
     return item.dueAtMs !== 0 && this.contents.returner.isStillDelayed(item);
   }
 
+  /** Returns whether a delayed message must wait at the head of its lane, because far too many are set aside. */
+  private isStuck(lane: ReadyLane): boolean {
+    return this.contents.aside?.isOverfull === true && (lane.peek()?.dueAtMs ?? 0) > this.contents.timeMs;
+  }
+
+  /** Returns a lane that may deliver although `SetAside` is full. */
+  private passingLane(): ReadyLane | null {
+    return this.lanes.all().find((lane) => lane.isNextReturned && !this.isStuck(lane)) ?? null;
+  }
+
   /** True if the lanes have messages, but none may be delivered because too many are set aside. */
   get isHeldAside(): boolean {
-    const { lanes } = this;
-    return this.contents.aside?.isFull === true && lanes.count > 0 && !lanes.all().some((lane) => lane.isNextReturned);
+    return this.contents.aside?.isFull === true && this.lanes.count > 0 && this.passingLane() === null;
   }
 
   /** True if a message may become deliverable without a settle: after a read, a commit, or in a later turn. */
@@ -189,7 +199,7 @@ export class Eviction {
    */
   nextReady(): QueuedMessage | null {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
-      const item = this.contents.aside?.isFull === true ? this.lanes.peekReturned() : this.lanes.peek();
+      const item = this.contents.aside?.isFull === true ? this.lanes.peekIn(this.passingLane()) : this.lanes.peek();
       if (item !== null && this.isDelayed(item)) {
         this.contents.delayAgain(this.lanes.shift());
         continue;
@@ -219,6 +229,7 @@ export class Eviction {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
       const item = lane.peek();
       if (item !== null && this.isDelayed(item)) {
+        if (this.isStuck(lane)) return;
         this.contents.delayAgain(lane.shift());
         continue;
       }
@@ -229,13 +240,13 @@ export class Eviction {
     this.queue.wake();
   }
 
-  /** Returns the earliest `MessageTime` at which the first message of a lane expires, or 0 if none expires. */
+  /** Returns the earliest `MessageTime` at which the first message of a lane expires or is due, or 0 for none. */
   firstDeadlineMs(): number {
     let first = 0;
     if (!this.hasDeadlines || !this.mayDie) return first;
     for (const lane of this.lanes.all()) {
       const head = lane.peek();
-      const expiresAtMs = head === null ? 0 : this.expiryOf(head);
+      const expiresAtMs = head === null ? 0 : head.dueAtMs || this.expiryOf(head);
       if (expiresAtMs !== 0 && (first === 0 || expiresAtMs < first)) first = expiresAtMs;
     }
     return first;

@@ -314,6 +314,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       this.contents.die(item, 'rejected', change?.annotations);
     } else {
       const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
+      if (held.sink === null) item.isRedelivered = true; // also after an operator's get
       if (outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
       else this.contents.returner.giveBack(item, consumer?.request ?? null, cause, change);
       this.contents.eviction.limitReturned();

@@ -112,10 +112,13 @@ export interface ConsumerSink {
 /**
  * accept: remove the message. requeue: make it ready again. reject: dead-letter or drop it. restore: make it ready at its
  * original position, also in a quorum queue. Only the leader's node uses `restore`, for a delivery that did not arrive.
- * unsent: like `restore`, but the client has certainly not seen the message, so the delivery does not count.
+ * unsent: like `restore`, but no consumer has seen the message, so the delivery does not count.
  */
 export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3, unsent: 4 } as const;
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome];
+
+/** Makes a requeue a failure. A requeue without it is a plain return. */
+export const FAILURE: Modification = { isFailed: true, annotations: null };
 
 /**
  * Maximum size of the annotations that wait for the leader of one queue, or for its disk or dead-letter exchange.
@@ -322,7 +325,7 @@ export interface Queue {
 
   /**
    * Settles one message. Ignored if the holder does not have it (rule 3). Hot path.
-   * @param change only for `requeue` and `reject` in a quorum queue, which store a new copy of the message
+   * @param change only for `requeue` and `reject`. Only a quorum queue takes annotations
    */
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void;
   /**

@@ -177,9 +177,13 @@ export class ReadyLane {
     return this.head.peek();
   }
 
-  /** Removes the message that `peek` returned. */
-  shift(): QueuedMessage {
-    let item = this.requeued.shift();
+  peekHead(): QueuedMessage | null {
+    return this.head.peek();
+  }
+
+  /** Removes the message that `peek` returned, or with `isHead` that of `peekHead`. */
+  shift(isHead = false): QueuedMessage {
+    let item = isHead ? null : this.requeued.shift();
     if (item !== null) {
       this.requeuedPaging?.onTaken(item);
     } else {

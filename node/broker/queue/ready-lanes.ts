@@ -126,10 +126,11 @@ export class ReadyLanes {
     return lane === null ? null : lane.peek();
   }
 
-  /** Like `peek`, but passes over the lanes whose next message was never returned. */
-  peekReturned(): QueuedMessage | null {
-    this.peeked = this.lanes.findIndex((lane) => lane.isNextReturned);
-    return this.peeked < 0 ? null : this.lanes[this.peeked]!.peek();
+  /** Like `peek`, but in a chosen lane. */
+  peekIn(lane: ReadyLane | null): QueuedMessage | null {
+    if (lane === null) return null;
+    this.peeked = this.lanes.indexOf(lane);
+    return lane.peek();
   }
 
   /** Removes the message that was peeked last. */

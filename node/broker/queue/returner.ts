@@ -16,6 +16,8 @@ import { type ReturnCause, retryDelayMs } from './returns.ts';
 
 /** The latest due time that a log can store: the year 6429. */
 const DUE_MS_MAX = 2 ** 47;
+/** Maximum number of ready messages that `findDelayed` passes. Delayed ones behind them count as ready until reached. */
+const PASSED_COUNT_MAX = 100_000;
 
 export class Returner {
   /** Null unless a message was requeued often, and no such message has left the queue since. */
@@ -25,6 +27,7 @@ export class Returner {
   private readonly random: SeededRandom;
   /** True once retries were disabled. The due times that are still on disk are older, and do not apply. */
   private ignoresStored = false;
+  private passedCount = 0;
 
   constructor(contents: Contents, queue: ContentsOwner, context: QueueContext) {
     this.contents = contents;
@@ -71,6 +74,28 @@ export class Returner {
     item.dueAtMs = 0;
     if (isFuture) this.contents.log.requeue(item);
     return false;
+  }
+
+  /**
+   * Finds the delayed messages of a recovered lane among those that were just read. The ready messages before the last
+   * of them are requeued, so that the lane reads on without a consumer, and the counts become exact.
+   * @returns true if more of them are expected
+   */
+  findDelayed(priority: number): boolean {
+    const { lanes, log, aside } = this.contents;
+    const below = log.recovered.lanes.find(({ lane }) => lane === priority)?.delayedBelow ?? 0;
+    const lane = below === 0 ? undefined : lanes.all().find(({ lane }) => lane === priority);
+    if (lane === undefined || aside?.isOverfull === true) return false;
+    for (let item = lane.peekHead(); item !== null; item = lane.peekHead()) {
+      if (item.position >= below || this.passedCount >= PASSED_COUNT_MAX) return false;
+      lane.shift(true);
+      if (this.isStillDelayed(item)) this.contents.delay(item);
+      else {
+        this.passedCount++;
+        lanes.requeue(item);
+      }
+    }
+    return true;
   }
 
   /** Makes all delayed messages ready, because retries were disabled. */

@@ -60,6 +60,11 @@ export class SetAside {
     return asideBudget.isFull(this.count) || this.memoryBytes > limits.windowBytesMax * FULL_SHARE;
   }
 
+  /** At twice the limit, even delayed messages from the log stay in their lanes. */
+  get isOverfull(): boolean {
+    return this.context.asideBudget.isFull(this.count, 2);
+  }
+
   has(item: QueuedMessage): boolean {
     return this.items.get(item.position) === item;
   }

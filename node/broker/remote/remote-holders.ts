@@ -6,7 +6,7 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { CancelReason, HolderId, Modification, SettleOutcome } from '../queue/queue.ts';
+import { type CancelReason, type HolderId, type Modification, SettleOutcome } from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 import type { QueueRequests } from './queue-session.ts';
 import { RemoteHolder } from './remote-holder.ts';
@@ -103,7 +103,9 @@ export class RemoteHolders {
     if (known === undefined || known.held.get(position) !== epoch) return;
     const deliveryCount = known.take(position);
     const requests = this.queue.session?.requests ?? null;
-    this.settles.add(holder, epoch, position, outcome, requests, change && this.readable(change), deliveryCount);
+    const isUnknown = outcome === SettleOutcome.unsent && !this.queue.hasFeature('amqp_1_0');
+    const sent = isUnknown ? SettleOutcome.requeue : outcome;
+    this.settles.add(holder, epoch, position, sent, requests, change && this.readable(change), deliveryCount);
   }
 
   /** Returns the part of a change that every leader can read, and can apply again after a repetition. */

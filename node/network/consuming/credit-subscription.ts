@@ -10,6 +10,7 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import {
   type CreditQuestion,
+  FAILURE,
   type HolderId,
   type Modification,
   type Queue,
@@ -67,15 +68,15 @@ export abstract class CreditSubscription extends QueueSubscription {
     this.sendCredit();
   }
 
-  /** Settles a delivery with the outcome `modified`. As in RabbitMQ, only a quorum queue records the change. */
+  /** Settles a delivery with the outcome `modified`. As in RabbitMQ, only a quorum queue keeps annotations. */
   modify(epoch: number, position: number, change: Modification & { readonly isUndeliverable: boolean }): void {
     const outcome = change.isUndeliverable ? SettleOutcome.reject : SettleOutcome.requeue;
-    if (this.queue.definition.type !== 'quorum') {
-      this.settle(epoch, position, outcome);
-      return;
-    }
-    const annotations = change.annotations === null ? null : Buffer.from(change.annotations);
-    this.queue.settle(this.holder, epoch, position, outcome, { isFailed: change.isFailed, annotations });
+    const { isFailed, deliveryTimeMs = 0 } = change;
+    const isKept = change.annotations !== null && this.queue.definition.type === 'quorum';
+    const annotations = isKept ? Buffer.from(change.annotations) : null;
+    if (isKept || deliveryTimeMs !== 0) {
+      this.queue.settle(this.holder, epoch, position, outcome, { isFailed, annotations, deliveryTimeMs });
+    } else this.queue.settle(this.holder, epoch, position, outcome, isFailed ? FAILURE : undefined);
   }
 
   onDelivery(

@@ -66,6 +66,17 @@ describe('quorum queues', { concurrency: true }, () => {
     assert.deepEqual(bodies, ['2', '3', '1']);
   });
 
+  test('[138] with a delivery limit, a returned message keeps its place', async (t) => {
+    const { channel, queue } = await quorumQueue(t, { 'x-delivery-limit': 5 });
+    for (const sequence of [1, 2, 3]) {
+      await channel.publishConfirmed(sequence, { routingKey: queue, body: String(sequence) });
+    }
+    channel.nack((await channel.mustGet(queue)).deliveryTag, { requeue: true });
+    const bodies = [];
+    for (let count = 0; count < 3; count += 1) bodies.push((await channel.mustGet(queue)).body);
+    assert.deepEqual(bodies, ['1', '2', '3']);
+  });
+
   test('[139] a global prefetch is refused by RabbitMQ and works on Warren', async (t) => {
     const { channel, queue } = await quorumQueue(t);
     await channel.qos(2, { global: true });

@@ -46,10 +46,17 @@ export class FakeLog implements QueueLog {
     this.disk = disk;
     this.listener = listener;
     const lanes = new Map<number, RecoveredLane>();
-    for (const { lane, bodyBytes } of disk.records.values()) {
+    for (const { lane, bodyBytes, position, dueAtMs } of disk.records.values()) {
       const handedOutBelow = disk.handedOut.get(lane) ?? disk.nextPosition;
-      const sum = lanes.get(lane) ?? { count: 0, bodyBytes: 0 };
-      lanes.set(lane, { lane, count: sum.count + 1, bodyBytes: sum.bodyBytes + bodyBytes, handedOutBelow });
+      const sum = lanes.get(lane) ?? { count: 0, bodyBytes: 0, delayedBelow: 0 };
+      const delayedBelow = Math.max(sum.delayedBelow ?? 0, dueAtMs === 0 ? 0 : position + 1);
+      lanes.set(lane, {
+        lane,
+        count: sum.count + 1,
+        bodyBytes: sum.bodyBytes + bodyBytes,
+        handedOutBelow,
+        delayedBelow,
+      });
     }
     this.recovered = { nextPosition: disk.nextPosition, lastEpoch: 0, lanes: [...lanes.values()] };
   }

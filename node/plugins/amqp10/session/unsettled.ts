@@ -25,6 +25,10 @@ import {
 import type { LinkSubscription } from '../links/consuming-link.ts';
 import type { Amqp10Session } from './session.ts';
 
+/** The annotation of `modified` that delays a message. Clients send a timestamp or their language's default number. */
+const DELIVERY_TIME = 'x-opt-delivery-time';
+const TIME_TYPES = ['timestamp', 'long', 'ulong', 'int', 'uint'];
+
 type Outcome = SettleOutcome | Parameters<LinkSubscription['modify']>[2];
 
 export class Unsettled {
@@ -103,13 +107,23 @@ function outcomeOf(state: number, modified: Value): Outcome {
     );
   }
   const { deliveryFailed, undeliverableHere, messageAnnotations } = fieldsOf('modified', modified);
-  const pairs = messageAnnotations ?? [];
-  checkAnnotations(pairs);
+  checkAnnotations(messageAnnotations ?? []);
+  const isUndeliverable = undeliverableHere === true;
+  const time = isUndeliverable ? undefined : messageAnnotations?.find(([key]) => key?.value === DELIVERY_TIME);
+  const pairs = messageAnnotations?.filter((pair) => pair !== time) ?? [];
   const annotations = pairs.length === 0 ? null : encodeValues(typed('map', pairs));
   if (annotations !== null) {
     const check = new ValueCheck(new ValueReader().reset(annotations));
     check.reset();
     check.value();
   }
-  return { isFailed: deliveryFailed === true, isUndeliverable: undeliverableHere === true, annotations };
+  const deliveryTimeMs = time === undefined ? 0 : deliveryTimeOf(time[1]);
+  return { isFailed: deliveryFailed === true, isUndeliverable, annotations, deliveryTimeMs };
+}
+
+/** Returns a time from 1 to 2^47, which frames and logs can hold. @throws Amqp10Error */
+function deliveryTimeOf(value: Value): number {
+  const type = value?.type ?? 'null';
+  if (TIME_TYPES.includes(type)) return Math.min(Math.max(1, Number(value!.value)), 2 ** 47);
+  throw new Amqp10Error('invalid-field', `${DELIVERY_TIME} has the type ${type}, expected Unix time in milliseconds`);
 }
