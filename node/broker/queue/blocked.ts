@@ -133,6 +133,12 @@ export class Blocked {
     return waiting.line.group;
   }
 
+  clear(): void {
+    this.byPosition.clear();
+    this.byLane.clear();
+    this.count = 0;
+  }
+
   /** Requests the content of the next messages of a line. A message without content would stop its whole lane. */
   readAhead({ first }: Line): void {
     if (first === null || first.item.message !== null) return;

@@ -360,6 +360,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Removes all ready and delayed messages, and returns their number. */
   purge(): number {
     this.returner.loopDetector = null;
+    this.groups?.onPurge();
     const inMemory = this.takeAllAside();
     const onDisk = this.lanes.purge(this.log, inMemory);
     this.persistentCount -= onDisk.persistentCount;

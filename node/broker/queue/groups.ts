@@ -21,7 +21,7 @@ import type { Unsettled } from './unsettled.ts';
 import type { GroupSettings } from './work-settings.ts';
 
 /** Maximum number of messages that are blocked, offered or requeued in one turn: a few milliseconds of work. */
-const MOVES_PER_TURN_MAX = 4096;
+const MOVES_PER_TURN_MAX = 2048;
 
 /**
  * The steps after a change of the key. Only an open queue delivers.
@@ -184,6 +184,17 @@ export class Groups implements LogBarrier {
   onDeath(item: QueuedMessage): void {
     const group = this.blocked.forget(item);
     if (group !== null && this.byHash.get(group.hash) === group) this.review(group);
+  }
+
+  /** Forgets all waiting messages at once, which is much faster than `onDeath` for each. */
+  onPurge(): void {
+    this.blocked.clear();
+    for (const group of this.byHash.values()) {
+      if (group.lines === null) continue;
+      group.lines = [];
+      group.blockedCount = group.offeredCount = 0;
+      this.review(group);
+    }
   }
 
   onStored(): void {

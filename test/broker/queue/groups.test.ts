@@ -208,6 +208,7 @@ test('drop-head takes the oldest message, blocked or not, and a purge takes all'
   );
   scene.send('a5');
   assert.equal(scene.got(), '');
+  assert.deepEqual([scene.queue.status().work?.blocked, scene.queue.status().work?.hotGroup?.blocked], [1, 1]);
   assert.equal(scene.answer('a1').got(), 'a5');
 });
 
