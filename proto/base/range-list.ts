@@ -55,21 +55,26 @@ export class RangeList {
   /** Adds [first, last], and joins it with the ranges that it overlaps or touches. */
   protected join(first: number, last: number): void {
     const from = this.indexOf(first - 1);
-    let until = from;
-    for (; until < this.count; until++) {
-      const at = this.seek(until);
-      const start = this.page[at]!;
-      if (start > last + 1) break;
-      this.changed(start);
-      first = Math.min(first, start);
-      last = Math.max(last, this.page[at + 1]!);
+    const at = this.seek(from);
+    const { page } = this;
+    if (from === this.count || page[at]! > last + 1) {
+      this.changed(first);
+      this.insert(from, first, last);
+      return;
     }
-    this.changed(first);
-    if (until === from) this.insert(from, first, last);
-    else {
-      this.replace(from, first, last);
-      this.delete(from + 1, until);
+    this.changed(page[at]!);
+    if (first < page[at]!) {
+      this.changed(first);
+      page[at] = first;
     }
+    last = Math.max(last, page[at + 1]!);
+    let until = from + 1;
+    for (; until < this.count && this.first(until) <= last + 1; until++) {
+      this.changed(this.first(until));
+      last = Math.max(last, this.last(until));
+    }
+    page[at + 1] = last;
+    if (until > from + 1) this.delete(from + 1, until);
   }
 
   protected replace(index: number, first: number, last: number): void {
