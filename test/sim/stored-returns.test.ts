@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { hasFeature } from '../../cluster/metadata/features.ts';
 import { type Modification, type Queue, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
+import { ANSWER_EVERY_MS } from '../../node/broker/remote/settle-answers.ts';
 import { message } from '../broker/support/messages.ts';
 import { FakeConsumer, SUBSCRIBE_DEFAULTS } from '../support/queues/test-bench.ts';
 import { BrokerWorld } from './support/broker-world.ts';
@@ -205,19 +206,22 @@ for (const [fault, strike] of Object.entries({
   }
 }
 
-test('a repeated failure that was committed is not counted again, and keeps its due time', async () => {
-  const life = await Life.begin(3, QUORUM);
-  const node = life.others[0]!;
-  const worker = await life.take(node);
-  const startMs = life.world.nowMs;
-  life.world.network.block(life.leader.name, node.name); // the answer is lost
-  worker.settle(SettleOutcome.requeue, life.delay(node));
-  await life.world.live(100);
-  life.leader.kill();
-  await life.until(() => worker.counts.length === 2);
-  assert.deepEqual(worker.counts[1], [1, 1]);
-  assert.ok(life.world.nowMs - startMs > 0.9 * LONG_MS);
-});
+// The leader answers settles periodically, so at least one of these failures is committed but not answered.
+for (const waitMs of [1, ANSWER_EVERY_MS / 2]) {
+  test(`a failure at ${waitMs} ms that was committed is not counted again, and keeps its due time`, async () => {
+    const life = await Life.begin(3, QUORUM);
+    const node = life.others[0]!;
+    const worker = await life.take(node);
+    await life.world.live(waitMs);
+    const startMs = life.world.nowMs;
+    worker.settle(SettleOutcome.requeue, life.delay(node));
+    await life.world.live(ANSWER_EVERY_MS / 2 - 10);
+    life.leader.kill();
+    await life.until(() => worker.counts.length === 2);
+    assert.deepEqual(worker.counts[1], [1, 1]);
+    assert.ok(life.world.nowMs - startMs > 0.9 * LONG_MS);
+  });
+}
 
 for (const [first, second] of [
   [0, 1],
