@@ -61,7 +61,7 @@ test('messages in a cluster', async (context) => {
     await api.ok('POST', '/api/queues/%2F/small/get', get);
     await eventually(2, async () => (await peekAll(otherApi, 'small')).length); // the leader has requeued both
     const [again] = await otherApi.ok('POST', '/api/queues/%2F/small/get', get);
-    assert.deepEqual([again.redelivered, again.properties.headers], [true, undefined]);
+    assert.deepEqual([again.redelivered, again.properties.headers?.['x-delivery-count']], [true, undefined]);
   });
 
   await context.test(

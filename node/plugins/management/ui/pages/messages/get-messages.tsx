@@ -51,8 +51,7 @@ export function GetMessages({ vhost, queue }: QueueProps) {
         onSubmit={submit}
       >
         <p class="dim">
-          Takes messages from the head of the queue, as a consumer does.{' '}
-          {loss ?? 'They will be marked as redelivered, which counts for a delivery limit.'}
+          Takes messages from the head of the queue, as a consumer does. {loss ?? 'They will be marked as redelivered.'}
         </p>
         <div class="fields">
           <SelectField label="Ack mode" value={mode} options={MODES} />
