@@ -113,6 +113,7 @@ export const nightlyTests = [
   'clustered/stream-operations',
   'clustered/metrics',
   'clustered/previews',
+  'clustered/quorum-behaviour',
   'clustered/task-views',
   'clustered/web-sessions',
   'plugins/amqp10/operations',

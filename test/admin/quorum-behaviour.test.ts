@@ -55,6 +55,31 @@ test('below the feature, the parameter is refused, and a stored value has no eff
   assert.deepEqual([storedBehaviour(at(11)), storedBehaviour(at(12))], [null, '4.3']);
 });
 
+test('each protocol shows the returns and the failures as the behaviour asks', async (t) => {
+  for (const [value, first, third] of [
+    ['3.13', '0/-', '2/-'],
+    ['4.0', '-/-', '2/-'],
+    ['4.3', '-/-', '1/2'],
+  ] as const) {
+    const { channel, queue } = await prepare(t, value);
+    const get = async () => (await channel.get(queue)) as Message;
+    const message = await get();
+    assert.equal(countsOf(message.properties.headers), first);
+    channel.nack(message);
+    channel.reject(await get(), true);
+    const client = await RawStompClient.connect(node.port);
+    t.after(() => client.destroy());
+    client.send('SUBSCRIBE', { destination: `/amq/queue/${queue}`, id: 0, ack: 'client' });
+    const { headers } = await client.next('MESSAGE');
+    assert.equal(countsOf(headers), third);
+    await client.request('DISCONNECT');
+    await eventually(1, async () => (await channel.checkQueue(queue)).messageCount);
+    const request = { count: 1, ackmode: 'ack_requeue_false', encoding: 'auto' };
+    const [{ properties }] = await api.ok('POST', `/api/queues/%2F/${queue}/get`, request);
+    assert.equal(countsOf(properties.headers), value === '4.3' ? '2/3' : '3/-');
+  }
+});
+
 test('a running queue takes its priorities from the parameter, until that is cleared', async (t) => {
   const { channel, queue } = await prepare(t, '4.3');
   const send = (body: string, priority: number) => channel.sendToQueue(queue, Buffer.from(body), { priority });
