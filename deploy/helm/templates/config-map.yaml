@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: {{ quote $name }}
 data:
-  {{- if not (contains "k8s.service_name" (.Values.config | default "")) }}
+  {{- if not (regexMatch "(?m)^\\s*cluster_formation.k8s.service_name\\s*=" (.Values.config | default "")) }}
   service_name: {{ $name }}-nodes
   {{- end }}
   warren.conf: |

@@ -124,7 +124,7 @@ spec:
                   optional: {{ not .Values.userSecret }}
             - name: WARREN_REQUIRE_DEFAULT_USER
               value: 'true'
-            {{- if not (contains "feature_flags.auto_enable" (.Values.config | default "")) }}
+            {{- if not (regexMatch "(?m)^\\s*feature_flags.auto_enable\\s*=" (.Values.config | default "")) }}
             - name: WARREN_AUTO_ENABLE_FEATURES
               value: 'false'
             {{- end }}
