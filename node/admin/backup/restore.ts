@@ -119,6 +119,7 @@ export class Restore {
     const { id: backupId } = this.header;
     const occupied: SavedQueue[] = [];
     const filled: LiveQueue[] = [];
+    const emptied: SavedQueue[] = [];
     for (const saved of queues) {
       const target = { saved, publisherId: backupId, count: 0, bodyBytes: 0 };
       this.targets.push(target);
@@ -136,6 +137,11 @@ export class Restore {
       target.publisherId += state.count === 0 ? state.attempts : Math.max(0, state.attempts - 1);
       if (state.transientCount > 0) occupied.push(saved);
       else if (state.count > 0) filled.push(queue);
+      else if (state.attempts > 0) emptied.push(saved);
+    }
+    if (emptied.length > 0) {
+      const repeats = 'Those that were consumed or dead-lettered arrive twice';
+      this.notes.add(`the messages of ${queueNames(emptied, 20)} were restored before, and were gone. ${repeats}`);
     }
     for (const queue of filled) if (await this.hasOthers(queue)) occupied.push(queue.definition);
     if (occupied.length === 0) return;

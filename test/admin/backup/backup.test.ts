@@ -117,7 +117,7 @@ test('backup and restore', async (context) => {
       await copy.waitForConfirms();
       assert.match((await restore(target, file)).errors, refusal);
       await copy.purgeQueue('q');
-      await restored(target, file);
+      assert.match(await restored(target, file), /queue 'q' in vhost 'taken' were restored before, and were gone/);
     }
     assert.deepEqual(await drainTexts(copy, 'q'), ['saved']);
   });
