@@ -207,7 +207,9 @@ export class GrpcLink implements AdminLink {
     if (error.code === status.UNAUTHENTICATED) return new LinkFault('wrong-cookie', error.details);
     if (error.code === status.UNAVAILABLE)
       return new LinkFault('unreachable', `${this.options.address}: ${error.details}`);
-    return new LinkFault('failed', error.details);
+    const isOlder = error.code === status.UNIMPLEMENTED;
+    const advice = isOlder ? `${this.options.address} runs a version without this command. Upgrade the node. ` : '';
+    return new LinkFault('failed', advice + error.details);
   }
 }
 

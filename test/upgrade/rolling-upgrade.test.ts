@@ -31,6 +31,7 @@ test('a held upgrade is rolled back, repeated and enabled: every queue serves, a
   const enable = (node: UpgradedNode, expected: RegExp) =>
     eventually(true, async () => expected.test(await node.control('enable_feature_flag', 'all').catch(String)));
   const format = formatOf(first);
+  await assert.rejects(first.control('backup', '-'), /runs a version without this command. Upgrade the node/);
 
   // The last node holds the cluster alone. It is not the controller, because it has just been restarted.
   for (const node of nodes) await restart(node, () => node.start(null, node === last ? HOLD : {}));
