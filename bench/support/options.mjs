@@ -1,2 +1,2 @@
 // Reads the command line of a benchmark.
-export { exitWithUsage, readArguments, readOptions } from '../../deploy/options.mjs';
+export { exitWithUsage, readArguments, readOptions } from '../../deploy/tooling/options.mjs';

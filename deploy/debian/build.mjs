@@ -17,8 +17,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { install } from '../install.mjs';
-import { exitWithUsage, readOptions } from '../options.mjs';
+import { install } from '../tooling/install.mjs';
+import { exitWithUsage, readOptions } from '../tooling/options.mjs';
 
 const checkout = fileURLToPath(new URL('../..', import.meta.url));
 /** Maps Debian's architecture names to those of Node.js. */

@@ -12,8 +12,8 @@ WORKDIR /src
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci
 COPY . .
-RUN node deploy/build.mjs
-RUN node deploy/install.mjs --root /installed --for docker
+RUN node deploy/tooling/build.mjs
+RUN node deploy/tooling/install.mjs --root /installed --for docker
 RUN for tool in bin/rabbitmq*; do ln -s ../lib/warren/$tool /installed/usr/bin/; done
 
 FROM ${NODE_IMAGE}

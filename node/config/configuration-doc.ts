@@ -38,7 +38,7 @@ const introduction = `# Configuration
 All settings of a node. Most keys are those of RabbitMQ 3.13 to 4.3.
 
 This page is generated: change the texts in \`node/config/settings/*.ts\` or \`node/plugins/*/settings.ts\`, then run
-\`node deploy/build.mjs\`.
+\`npm run build\`.
 
 ## Where settings come from
 

@@ -7,8 +7,13 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 /** These files are only imported. */
-const modules = ['deploy/bundle.mjs', 'deploy/options.mjs', 'deploy/test-tiers.mjs', 'dist/bench/micro/usage.js'];
-const scripts = ['deploy', 'deploy/debian', 'bench', 'dist/bench/micro']
+const modules = [
+  'deploy/tooling/bundle.mjs',
+  'deploy/tooling/options.mjs',
+  'deploy/tooling/test-tiers.mjs',
+  'dist/bench/micro/usage.js',
+];
+const scripts = ['deploy', 'deploy/debian', 'deploy/tooling', 'bench', 'dist/bench/micro']
   .flatMap((folder) => readdirSync(join(repositoryRoot, folder)).map((name) => `${folder}/${name}`))
   .filter((path) => /\.m?js$/.test(path) && !modules.includes(path));
 

@@ -1,5 +1,5 @@
 /**
- * The npm scripts in a fresh clone. The clone has the real scripts and deploy/setup.mjs. To be quick, it has no
+ * The npm scripts in a fresh clone. The clone has the real scripts and deploy/tooling/setup.mjs. To be quick, it has no
  * dependencies, and small programs replace the build and the server.
  */
 import assert from 'node:assert/strict';
@@ -37,8 +37,8 @@ function freshClone(): string {
     'package.json': JSON.stringify({ name, version, type, files, scripts }),
     'package-lock.json': JSON.stringify({ name, version, lockfileVersion: 3, packages: {} }),
     '.npmrc': original('.npmrc'),
-    'deploy/setup.mjs': original('deploy/setup.mjs'),
-    'deploy/build.mjs': build,
+    'deploy/tooling/setup.mjs': original('deploy/tooling/setup.mjs'),
+    'deploy/tooling/build.mjs': build,
     'bin/warren': server,
   })) {
     mkdirSync(dirname(join(clone, path)), { recursive: true });

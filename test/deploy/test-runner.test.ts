@@ -1,4 +1,4 @@
-/** Which test files `deploy/test.mjs` runs for its arguments, and how it reports their results. */
+/** Which test files `deploy/tooling/test.mjs` runs for its arguments, and how it reports their results. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
-const runner = join(repositoryRoot, 'deploy/test.mjs');
+const runner = join(repositoryRoot, 'deploy/tooling/test.mjs');
 
 function listTests(...values: readonly string[]): string[] {
   const output = execFileSync(process.execPath, [runner, '--list', ...values], { encoding: 'utf8' });
@@ -75,16 +75,16 @@ test('a selection without a test file names the values', () => {
 /** Runs a copy of the runner on test files with the given code, all in one folder. */
 function runCopy(sources: readonly string[]): { stdout: string; status: number | null } {
   const root = temporaryFolder('runner');
-  for (const path of ['package.json', 'deploy/test.mjs', 'dist/test/support/runner']) {
+  for (const path of ['package.json', 'deploy/tooling/test.mjs', 'dist/test/support/runner']) {
     cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
   }
   const tiers = 'export const isolatedTests = [], longTests = [], nightlyTests = [], sampledTests = [];';
-  writeFileSync(join(root, 'deploy/test-tiers.mjs'), tiers);
+  writeFileSync(join(root, 'deploy/tooling/test-tiers.mjs'), tiers);
   for (const [index, source] of sources.entries()) {
     const imports = "import { after, describe, test } from 'node:test';";
     writeFileSync(join(root, `dist/test/support/${index}.test.js`), `${imports}\n${source}`);
   }
-  return spawnSync(process.execPath, [join(root, 'deploy/test.mjs')], { encoding: 'utf8' });
+  return spawnSync(process.execPath, [join(root, 'deploy/tooling/test.mjs')], { encoding: 'utf8' });
 }
 
 test('the files of a folder share a process, and the hooks of one file have run before the next is loaded', () => {

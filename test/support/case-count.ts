@@ -1,6 +1,6 @@
 /**
  * Lets a test run a sample of its cases in `npm test` and with `--sample`, and all of them in `npm test -- --long`. A
- * file of `npm test` that imports this module must be listed in `sampledTests` of deploy/test-tiers.mjs.
+ * file of `npm test` that imports this module must be listed in `sampledTests` of deploy/tooling/test-tiers.mjs.
  */
 
 export const isLongRun = process.env['WARREN_TEST_LONG'] === '1';

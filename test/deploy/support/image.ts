@@ -36,7 +36,7 @@ const CONTEXT = '/tmp/context';
 const BETWEEN = '/tmp/between';
 
 /** The commands of the Dockerfile that create `node_modules` and `dist` in /src. */
-const BUILD_COMMANDS = ['npm ci', 'node deploy/build.mjs'];
+const BUILD_COMMANDS = ['npm ci', 'node deploy/tooling/build.mjs'];
 
 /**
  * @param root the build context @param file path of the Dockerfile in it

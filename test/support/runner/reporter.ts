@@ -1,6 +1,6 @@
 /**
  * The reporter of node:test for run-files.ts. It prints failures and diagnostics, and after each file one line for
- * deploy/test.mjs: `file ended: {"passed":3,"failed":0,"skipped":0}`.
+ * deploy/tooling/test.mjs: `file ended: {"passed":3,"failed":0,"skipped":0}`.
  */
 import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';

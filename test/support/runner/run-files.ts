@@ -1,5 +1,5 @@
 /**
- * Runs built test files one after the other in this process, for deploy/test.mjs: run-files.js FILE...
+ * Runs built test files one after the other in this process, for deploy/tooling/test.mjs: run-files.js FILE...
  *
  * Loading and compiling a node takes longer than the tests of most files, so the files share that work. Each file
  * becomes a suite. Its `before` and `after` hooks therefore run before the next file is loaded.

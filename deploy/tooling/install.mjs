@@ -20,7 +20,7 @@ import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { exitWithUsage, readOptions } from './options.mjs';
 
-const checkout = fileURLToPath(new URL('..', import.meta.url));
+const checkout = fileURLToPath(new URL('../..', import.meta.url));
 const ours = [
   'bin',
   'dist/lib',
@@ -86,7 +86,7 @@ function makeReadable(folder) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const usage = `node deploy/install.mjs --root DIR [--for docker|debian] [--cpu x64|arm64|arm]
+  const usage = `node deploy/tooling/install.mjs --root DIR [--for docker|debian] [--cpu x64|arm64|arm]
 Installs the built Warren below DIR, for the container image or the Debian package.`;
   const values = readOptions(usage, {
     root: { type: 'string' },

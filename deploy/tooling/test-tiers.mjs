@@ -2,7 +2,7 @@
 // two cores. Each feature of the broker must keep a test in `npm test`. `.ci/run` also runs the long tests with
 // `--sample`, and `.ci/nightly` runs them with all files and cases.
 //
-// An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
+// An entry is a path below test/ without `.test.ts`. test.mjs fails if an entry has no file.
 
 /** Files that run in both commands: with a sample of their cases in `npm test`. See test/support/case-count.ts. */
 export const sampledTests = [

@@ -8,12 +8,12 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const root = fileURLToPath(new URL('..', import.meta.url));
+const root = fileURLToPath(new URL('../..', import.meta.url));
 const sources = ['proto', 'storage', 'cluster', 'node', 'test', 'bench', 'deploy'];
 const configuration = ['package.json', 'tsconfig.json', 'package-lock.json'];
 
 if (process.argv.includes('--help')) {
-  console.log(`node deploy/setup.mjs [--install]
+  console.log(`node deploy/tooling/setup.mjs [--install]
 Installs the packages and builds, if they are outdated. With --install, it does not build.`);
   process.exit(0);
 }
@@ -31,7 +31,7 @@ if (changedAt('package-lock.json') > changedAt('node_modules/.package-lock.json'
   await step('installing packages', npmCommand(), ['ci', ...quiet, ...complete]);
 }
 if (!process.argv.includes('--install') && newestSource() > changedAt('dist/stamp')) {
-  await step('building', process.execPath, [join(root, 'deploy/build.mjs')]);
+  await step('building', process.execPath, [join(root, 'deploy/tooling/build.mjs')]);
 }
 
 async function step(what, command, args) {
