@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import protobuf from 'protobufjs';
-import type { Cell } from './operations.ts';
+import type { Cell } from './table.ts';
 
 /** A decoded message: fields by their lower camel case name, defaults filled in. */
 export type Fields = Readonly<Record<string, unknown>>;

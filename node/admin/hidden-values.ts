@@ -8,7 +8,6 @@ import { fieldTable, type PlainValue, plainTable } from '../../proto/amqp091/pla
 import { isObject } from '../../proto/base/json.ts';
 import { HIDDEN, isSecretKey } from '../../proto/base/secret-keys.ts';
 import { hideCredentials } from '../config/secret.ts';
-import type { PlainObject } from './records.ts';
 
 /** @param isSecret tells which keys are secret */
 export function hiddenValue(value: unknown, isSecret = isSecretKey): PlainValue {
@@ -17,7 +16,7 @@ export function hiddenValue(value: unknown, isSecret = isSecretKey): PlainValue 
   return Array.isArray(value) ? value.map((item) => hiddenValue(item, isSecret)) : hiddenMembers(value, isSecret);
 }
 
-export function hiddenMembers(object: object, isSecret = isSecretKey): PlainObject {
+export function hiddenMembers(object: object, isSecret = isSecretKey): Readonly<Record<string, PlainValue>> {
   return Object.fromEntries(
     Object.entries(object).map(([key, value]) => [key, isSecret(key) ? HIDDEN : hiddenValue(value, isSecret)]),
   );

@@ -4,8 +4,8 @@
  */
 import { isObject } from '../../proto/base/json.ts';
 import type { Fields } from './admin-codec.ts';
-import type { AdminOperations, Table } from './operations.ts';
-import type { AdminMethod } from './service/admin-service.ts';
+import type { AdminMethod, AdminOperations } from './operations.ts';
+import type { Table } from './table.ts';
 
 /** A request whose fields are strings. */
 export type Texts<Name extends string> = Readonly<Record<Name, string>>;

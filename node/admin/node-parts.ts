@@ -12,11 +12,10 @@ import type { NodeLog } from '../logging/node-log.ts';
 import type { FrontEnds } from '../network/front-ends.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
 import type { NodeStores } from '../stores/stores.ts';
-import type { MetadataProgress } from './maintenance/diagnostics.ts';
-import type { PluginOperations } from './operations.ts';
-import type { ClusterPeers } from './peers/cluster-operations.ts';
+import type { PolicyNames } from './objects/policy-names.ts';
+import type { ClusterPeers } from './peers/cluster-peers.ts';
 import type { PeerQuestions } from './peers/peer-questions.ts';
-import type { PolicyNames } from './tables/table-operations.ts';
+import type { PluginOperations } from './plugin-operations.ts';
 
 export interface NodeParts extends Basics {
   readonly log: NodeLog;
@@ -41,4 +40,22 @@ export interface NodeParts extends Basics {
   readonly scrubber: Scrubber;
   readonly access: OpenAccess;
   readonly frontEnds: FrontEnds;
+}
+
+/**
+ * The part of `MetadataDriver` that is needed here. Naming that class would make the published types depend on the raft
+ * library.
+ */
+export interface MetadataProgress {
+  readonly appliedIndex: number;
+  readonly status: {
+    readonly nodeId: string;
+    readonly isLeader: boolean;
+    readonly membership: { readonly voters: readonly string[] };
+    readonly leader: string | null;
+    readonly snapshotIndex: number;
+    readonly lastIndex: number;
+    readonly committedIndex: number;
+    readonly term: number;
+  } | null;
 }

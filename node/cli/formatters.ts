@@ -3,7 +3,7 @@
  *
  * Source: output of rabbitmqctl 3.10 for the same lists, compared byte by byte.
  */
-import type { Cell } from '../admin/operations.ts';
+import type { Cell } from '../admin/table.ts';
 
 export const formatterNames = [
   'table',

@@ -4,7 +4,7 @@
  * links.
  */
 import { addressText, type PeerAddress } from '../../cluster/drivers/peer/address.ts';
-import type { TableOperations } from '../admin/operations.ts';
+import type { TableOperations } from '../admin/table.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../cli/admin-link.ts';
 import { GrpcLink } from '../cli/grpc-link.ts';

@@ -7,8 +7,7 @@
  */
 import type { BackendFactories } from '../access/backends/registry.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
-import type { BrokerOperations } from '../admin/operations.ts';
-import type { AdminMethod } from '../admin/service/admin-service.ts';
+import type { AdminMethod, BrokerOperations } from '../admin/operations.ts';
 import type { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
 import type { CliCommand } from '../cli/command.ts';

@@ -3,7 +3,7 @@
  *
  * Source: `rabbitmq-plugins list` of RabbitMQ 3.13.7 and 4.2.5, and common community plugins.
  */
-import type { ThirdPartyPlugin } from '../admin/operations.ts';
+import type { ThirdPartyPlugin } from '../admin/plugin-operations.ts';
 import type { BuiltIn, PluginEntry } from './built-in.ts';
 
 /** Describes a plugin whose feature works whether the plugin is enabled or not. */

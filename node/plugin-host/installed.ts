@@ -6,7 +6,7 @@ import { realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, join, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { ThirdPartyPlugin } from '../admin/operations.ts';
+import type { ThirdPartyPlugin } from '../admin/plugin-operations.ts';
 import type { Plugin } from '../plugin-api/index.ts';
 import { findPackages, manifestOf, type PluginPackage } from './packages.ts';
 import { checkShape } from './shape.ts';

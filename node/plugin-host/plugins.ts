@@ -6,7 +6,7 @@
  */
 
 import { errorText } from '../../proto/base/error-text.ts';
-import type { PluginAction, PluginOperations, ThirdPartyPlugin } from '../admin/operations.ts';
+import type { PluginAction, PluginOperations, ThirdPartyPlugin } from '../admin/plugin-operations.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { BuiltIn } from './built-in.ts';
 import type { Catalogue } from './catalogue.ts';

@@ -1,5 +1,5 @@
 /** Starts and stops parts of a node as their plugins are enabled and disabled. */
-import type { PluginOperations } from '../admin/operations.ts';
+import type { PluginOperations } from '../admin/plugin-operations.ts';
 import { type Stop, Stops } from '../base/stops.ts';
 
 interface Part {

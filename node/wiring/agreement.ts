@@ -13,7 +13,7 @@ import type { ClockDifference } from '../../cluster/time/agreement.ts';
 import { type RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
-import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
+import type { ClusterPeers } from '../admin/peers/cluster-peers.ts';
 import { ClockWarning } from '../alarms/clock-warning.ts';
 import { referencedTimers } from '../base/repeaters.ts';
 import type { Stops } from '../base/stops.ts';

@@ -20,7 +20,7 @@ import { CLUSTER_KEY } from '../../cluster/metadata/keys.ts';
 import type { RunningTime } from '../../cluster/time/running-time.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
-import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
+import type { ClusterPeers } from '../admin/peers/cluster-peers.ts';
 import { PeerQuestions } from '../admin/peers/peer-questions.ts';
 import { OutsiderWarnings } from '../alarms/outsider-warnings.ts';
 import { warnAboutSickness } from '../alarms/sickness-warnings.ts';

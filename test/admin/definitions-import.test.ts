@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Cell } from '../../node/admin/operations.ts';
+import type { Cell } from '../../node/admin/table.ts';
 import { startNode } from '../../node/index.ts';
 import type { Operable } from '../../node/wiring/node-options.ts';
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Cell } from '../../node/admin/operations.ts';
+import type { Cell } from '../../node/admin/table.ts';
 import { createTableSink, type FormatterName, tableCell } from '../../node/cli/formatters.ts';
 
 function printed(formatter: FormatterName, rows: readonly (readonly Cell[])[]): string {

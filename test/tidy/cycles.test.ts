@@ -1,18 +1,22 @@
 /**
  * Checks that shipped code has no circular imports of values. In each folder, the check compares the files and the
- * subfolders; a subfolder stands for everything below it. Imports of types and `import()` do not count.
+ * subfolders; a subfolder stands for everything below it. Imports of types and `import()` count only in `node/admin`.
  */
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
 import { test } from 'node:test';
-import { rooms, type SourceFile, sourcesBelow, storageExceptions } from './sources.ts';
-
-type Import = readonly [from: string, to: string];
+import { allImports, type Import, rooms, type SourceFile, sourcesBelow, storageExceptions } from './sources.ts';
 
 test('the files and subfolders of a folder do not import each other in a circle', () => {
   const imports = sourcesBelow(rooms).flatMap(valueImports);
   assert.ok(imports.length > 1000, `${imports.length} imports`);
   assert.deepEqual(cyclesOf(imports.filter((pair) => !storageExceptions.has(pair.join(' -> ')))), []);
+});
+
+test('node/admin has no circle through types or import() either', () => {
+  const imports = sourcesBelow(['node/admin']).flatMap(allImports);
+  assert.ok(imports.length > 500, `${imports.length} imports`);
+  assert.deepEqual(cyclesOf(imports), []);
 });
 
 test('the check finds a cycle between folders whose files form none', () => {

@@ -1,10 +1,10 @@
 /** Checks the order of the folders in `node/`, for all imports: values, types and `import()`. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
-import { sourcesBelow } from './sources.ts';
+import { allImports, sourcesBelow } from './sources.ts';
 
 /** Each entry imports only from itself and from the ones after it. */
 const LAYERS = [
@@ -16,9 +16,7 @@ const LAYERS = [
 const PUBLIC_PLUGINS =
   /^node\/plugins\/(consistent-hash|modulus-hash|random|local-random|pgsql-listen|influxdb|email|delayed|stateful|shovel|federation)\//;
 
-const imports = sourcesBelow(['node']).flatMap(({ path, imports }) =>
-  imports.filter((name) => name.startsWith('.')).map((name) => [path, posix.join(posix.dirname(path), name)] as const),
-);
+const imports = sourcesBelow(['node']).flatMap(allImports);
 
 function faultOf(from: string, to: string): string | null {
   const [, fromLayer = '', fromPlugin] = from.split('/');

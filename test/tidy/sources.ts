@@ -12,6 +12,8 @@ export interface SourceFile {
   readonly imports: readonly string[];
 }
 
+export type Import = readonly [from: string, to: string];
+
 /** The folders with shipped code. Each one may import from the folders before it. */
 export const rooms = ['proto', 'storage', 'cluster', 'node'] as const;
 
@@ -23,6 +25,11 @@ export const storageExceptions: ReadonlySet<string> = new Set([
 
 export function sourcesBelow(folders: readonly string[]): readonly SourceFile[] {
   return folders.flatMap(filesBelow).map(read);
+}
+
+/** Returns the imports of other files of the repository: values, types and `import()`. */
+export function allImports({ path, imports }: SourceFile): readonly Import[] {
+  return imports.filter((name) => name.startsWith('.')).map((name) => [path, posix.join(posix.dirname(path), name)]);
 }
 
 function filesBelow(folder: string): readonly string[] {

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { basename, join, posix } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
-import { rooms, type SourceFile, sourcesBelow, storageExceptions } from './sources.ts';
+import { rooms, type SourceFile, sourcesBelow } from './sources.ts';
 
 const folders = [...rooms, 'test', 'bench'];
 const linesMax = 500;
@@ -54,23 +54,6 @@ test('proto <- storage <- cluster <- node: nothing is imported from a later fold
     return null;
   });
   assert.ok(checked > 100, `${checked} imports`);
-});
-
-test('a folder of storage/ imports only from itself and the folders after it', () => {
-  const order = ['directory', 'loss', 'segments', 'replicas', 'raft', 'messages', 'reclaim', 'level-files', 'database'];
-  const folderOf = (path: string) => order.indexOf(path.split('/')[1]!);
-  check(
-    production.filter(({ path }) => path.startsWith('storage/')),
-    (file) => {
-      if (folderOf(file.path) === -1) return `is in none of the folders ${order.join(', ')}`;
-      for (const target of file.imports.filter((name) => name.startsWith('.'))) {
-        const path = posix.join(posix.dirname(file.path), target);
-        if (!path.startsWith('storage/') || storageExceptions.has(`${file.path} -> ${path}`)) continue;
-        if (folderOf(path) < folderOf(file.path)) return `imports ${path}, an earlier folder`;
-      }
-      return null;
-    },
-  );
 });
 
 test('nothing that is shipped imports a test', () => {

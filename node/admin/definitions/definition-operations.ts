@@ -18,12 +18,12 @@ import {
 } from '../../broker/declare/node-limits.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
-import { withDefaults } from '../defaults/imported-vhosts.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
+import { withDefaults } from './imported-vhosts.ts';
 import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';
 import { type DefinitionItem, type DefinitionsInput, filesOf, mistakeAt, readDefinitions } from './reader.ts';

@@ -9,34 +9,25 @@ import {
   type QueueDefinition,
   rowKey,
 } from '../../../cluster/metadata/definitions.ts';
-import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
-import type { Clock } from '../../../proto/base/clock.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { policyProblem } from '../../broker/definition-problems.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
-import type { ConnectionRegistry } from '../../broker/front-end.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
-import type { FeatureOperations } from '../feature-operations.ts';
-import type { ObjectOperations } from '../objects/object-operations.ts';
-import type { ReplicaRows } from '../objects/replica-rows.ts';
-import type { Cell } from '../operations.ts';
-import type { ClusterOperations } from '../peers/cluster-operations.ts';
-import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
-import { oneConnection } from '../peers/report-answers.ts';
-import type { LocalRows, PolicyNames } from '../tables/table-operations.ts';
-import type { TaskOperations } from '../task-operations.ts';
+import type { Report } from '../peers/peer-questions.ts';
+import type { Cell } from '../table.ts';
+import { oneConnection } from '../tables/report-answers.ts';
 import { ClusterExplainer } from './cluster/explain-cluster.ts';
 import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
 import { explainConnection } from './connection/explain-connection.ts';
 import type { NodeAlarmState } from './explain-alarms.ts';
+import type { ExplainParts } from './explain-parts.ts';
 import { blamesConsumer, blameTask, explainTask } from './explain-task.ts';
 import {
   type ClusterExplanation,
@@ -60,26 +51,6 @@ import { storingSteps, walkRoute } from './route/route-walk.ts';
 
 /** Maximum number of binding keys that are compared with an unroutable key. */
 const KNOWN_KEYS_MAX = 1000;
-
-export interface ExplainParts {
-  readonly nodeId: string;
-  readonly nodeName: string;
-  readonly view: MetadataView;
-  readonly topology: Pick<Topology, 'vhosts' | 'exchangeTypes'>;
-  readonly connections: ConnectionRegistry;
-  readonly rows: LocalRows;
-  readonly policies: PolicyNames;
-  /** Null: this node is alone. */
-  readonly replicas: ReplicaRows | null;
-  readonly peers: PeerQuestions | null;
-  readonly cluster: Pick<ClusterOperations, 'status'>;
-  readonly features: Pick<FeatureOperations, 'obstacles'>;
-  readonly objects: Pick<ObjectOperations, 'survey'>;
-  readonly tasks: TaskOperations['list'];
-  readonly clock: Clock;
-  /** The setting `cluster.start_command`. */
-  readonly startCommand: string;
-}
 
 export class NodeExplainOperations implements ExplainOperations {
   private readonly parts: ExplainParts;

@@ -5,8 +5,7 @@
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Finding, Fix, Severity } from './finding-types.ts';
 import { labelOf } from './labels.ts';
-import type { DeadLetterWalk } from './route/dead-letter-walk.ts';
-import type { RouteWalk } from './route/route-walk.ts';
+import type { DeadLetterWalk, RouteWalk } from './walk-types.ts';
 
 export type { Finding, Severity };
 

@@ -3,16 +3,31 @@
  * checks and audit log as a manual change. Pure.
  */
 
-import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { BindingDefinition, PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count } from '../../base/words.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { propertiesKey } from '../objects/properties-key.ts';
 import { policyJson } from '../records.ts';
 import type { Fix, FixRequest } from './finding-types.ts';
-import type { ConsumerState, LimitPolicy } from './queue/queue-state.ts';
 
-export function closeConnection({ connection, user }: ConsumerState, consumers: readonly ConsumerState[]): Fix {
+/** The facts of a consumer that `closeConnection` needs. */
+interface Consumer {
+  readonly connection: string;
+  readonly user: string;
+  readonly unsettled: number;
+}
+
+/** The policy whose change would raise a length limit of the queue. */
+export interface LimitPolicy {
+  readonly policy: PolicyDefinition;
+  readonly isOperator: boolean;
+  readonly key: string;
+  /** The proposed limit. */
+  readonly raised: number;
+}
+
+export function closeConnection({ connection, user }: Consumer, consumers: readonly Consumer[]): Fix {
   const held = consumers.reduce((sum, one) => sum + (one.connection === connection ? one.unsettled : 0), 0);
   return {
     action: 'close-connection',

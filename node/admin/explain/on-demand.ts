@@ -1,6 +1,7 @@
 /** Loads the code of `explain` at its first use, so that an idle node does not keep it in memory. */
 import type { Report } from '../peers/peer-questions.ts';
-import type { ExplainParts, NodeExplainOperations } from './explain-operations.ts';
+import type { NodeExplainOperations } from './explain-operations.ts';
+import type { ExplainParts } from './explain-parts.ts';
 import type { ExplainOperations } from './finding.ts';
 
 export function onDemandExplain(

@@ -1,7 +1,7 @@
 /** Counts the leaders and replicas of each node, and how far the replicas are behind their leaders. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { Slices } from '../../base/slices.ts';
-import type { ReplicaStatusSource } from '../objects/replica-rows.ts';
+import type { ReplicaStatusSource } from '../peers/cluster-peers.ts';
 
 const NAMED_QUEUES_MAX = 10;
 

@@ -9,24 +9,6 @@ import type { NodeParts } from '../node-parts.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import { criticalQueues } from './critical-queues.ts';
 
-/**
- * The part of `MetadataDriver` that is needed here. Naming that class would make the published types depend on the raft
- * library.
- */
-export interface MetadataProgress {
-  readonly appliedIndex: number;
-  readonly status: {
-    readonly nodeId: string;
-    readonly isLeader: boolean;
-    readonly membership: { readonly voters: readonly string[] };
-    readonly leader: string | null;
-    readonly snapshotIndex: number;
-    readonly lastIndex: number;
-    readonly committedIndex: number;
-    readonly term: number;
-  } | null;
-}
-
 export interface MetadataStoreStatus {
   readonly role: 'leader' | 'follower';
   readonly isVoter: boolean;

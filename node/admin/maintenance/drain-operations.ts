@@ -24,8 +24,7 @@ import { within } from '../../base/within.ts';
 import { queueNames } from '../../base/words.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { propose } from '../metadata-proposer.ts';
-import type { ReplicaStatusSource } from '../objects/replica-rows.ts';
-import type { ClusterPeers } from '../peers/cluster-operations.ts';
+import type { ClusterPeers, ReplicaStatusSource } from '../peers/cluster-peers.ts';
 
 const PAUSE_MS = 200;
 /**

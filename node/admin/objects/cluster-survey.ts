@@ -1,16 +1,16 @@
 /**
- * Reads columns (`../columns.ts`) of selected objects from the nodes that have them, for one request. A node that fails
- * to answer is not asked again, and is named in `silentNodes`.
+ * Reads columns (`tables/columns.ts`) of selected objects from the nodes that have them, for one request. A node that
+ * fails to answer is not asked again, and is named in `silentNodes`.
  *
  * It asks only questions that the first release knows. Columns that a member does not know are null.
  */
 import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { Slices } from '../../base/slices.ts';
 import { selectConnections } from '../connection-operations.ts';
-import type { Cell } from '../operations.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
-import { Listing } from '../peers/cluster-tables.ts';
-import type { ObjectParts } from './object-operations.ts';
+import { Listing } from '../peers/listing.ts';
+import type { Cell } from '../table.ts';
+import type { ObjectParts } from './object-parts.ts';
 
 /** Cells by column name. */
 export type Fields = Record<string, Cell>;

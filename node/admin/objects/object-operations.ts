@@ -4,28 +4,14 @@
  * a user.
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { Slices } from '../../base/slices.ts';
-import type { Broker } from '../../broker/broker.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import type { PeerQuestions } from '../peers/peer-questions.ts';
-import type { LocalTables, PolicyNames } from '../tables/table-operations.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
+import type { ObjectParts } from './object-parts.ts';
 import { byVhostAndName } from './order.ts';
-import type { QueueFinder } from './queue-operations.ts';
 import { pauseWarning, setPaused } from './queue-pause.ts';
 import { type ActingUser, UserDeclarations } from './user-declarations.ts';
-
-export interface ObjectParts {
-  readonly nodeId: string;
-  readonly metadata: MetadataClient;
-  readonly broker: Pick<Broker, 'topology' | 'connections' | 'nextConnectionId' | 'openDeclaringSession'>;
-  readonly finder: QueueFinder;
-  readonly rows: LocalTables;
-  readonly policies: PolicyNames;
-  /** Null if the node is not part of a cluster. */
-  readonly questions: PeerQuestions | null;
-}
 
 export class ObjectOperations {
   private readonly parts: ObjectParts;

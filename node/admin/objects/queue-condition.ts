@@ -7,7 +7,7 @@ import { queueProblem } from '../../broker/definition-problems.ts';
 import { effectiveSettings, type StreamSettings, streamSettings } from '../../broker/queue/arguments.ts';
 import type { ConsumerStatus, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
 import type { State } from '../states.ts';
-import type { QueueRow } from '../tables/columns.ts';
+import type { QueueRow } from './queue-row.ts';
 import { isMinority, unservedState } from './replica-rows.ts';
 
 /** A consumer that has left a delivery unacknowledged for this long counts as slow. */

@@ -11,7 +11,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
+import type { ReplicaStatusSource } from '../peers/cluster-peers.ts';
 
 export interface ReplicaRow {
   readonly nodeName: string;
@@ -34,12 +34,6 @@ export interface QueueReplicas {
   /** Too few replicas are complete for a confirm, even if all nodes run. */
   readonly isShort: boolean;
   readonly isSyncStopped: boolean;
-}
-
-/** Implemented by `ReplicationDriver`. */
-export interface ReplicaStatusSource {
-  /** Null: the queue has no record of replicas. */
-  status(queue: QueueDefinition): ReplicasStatus | null;
 }
 
 export class ReplicaRows {

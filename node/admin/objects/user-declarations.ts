@@ -8,7 +8,7 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { preconditionFailed, resourceText } from '../../broker/refusal.ts';
 import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
-import type { ObjectParts } from './object-operations.ts';
+import type { ObjectParts } from './object-parts.ts';
 import { QueueOperations } from './queue-operations.ts';
 import { setPaused } from './queue-pause.ts';
 

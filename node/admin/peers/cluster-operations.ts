@@ -4,39 +4,16 @@
  *
  * Source: rabbitmqctl cluster_status, await_online_nodes, forget_cluster_node.
  */
-import type { SentCounts } from '../../../cluster/drivers/peer/outbox.ts';
 import type { NodeDefinition, NodeTags } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { NodeFault } from '../../alarms/warnings.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
-import type { MemberPlacement } from '../replicas/member-operations.ts';
-import type { MovePlanner, ReplicaControl } from '../replicas/replica-operations.ts';
+import type { ClusterPeers } from './cluster-peers.ts';
 import type { PeerQuestions, Report } from './peer-questions.ts';
 
 const notAMember = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}";
-
-/** The parts of a cluster member that admin operations use. */
-export interface ClusterPeers {
-  readonly questions: PeerQuestions;
-  readonly replicas: ReplicaControl;
-  readonly placement: MemberPlacement & MovePlanner;
-  /** What this node has sent to the others, by channel. */
-  readonly sent: Readonly<Record<string, SentCounts>>;
-  /** Removes a member. Calls `done` with null, or with the reason for the failure. */
-  forget(name: string, done: (why: string | null) => void): void;
-  /** See `FeatureUpgrade.obstacles`. */
-  featureObstacles(level: number): readonly string[];
-  /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */
-  handOver(): Promise<void>;
-  /** Transfers the leaderships of queues where possible. This node continues to lead the other queues. */
-  shedLeaders(): Promise<void>;
-  /** See `Liveness.isLeaseCurrent`. */
-  isLeaseCurrent(): boolean;
-  /** Returns the listener for other nodes. */
-  listener(): ListenerStatus;
-}
 
 /** The status that a member reports about itself. */
 export interface MemberReport {

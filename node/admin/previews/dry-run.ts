@@ -9,7 +9,6 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { Slices } from '../../base/slices.ts';
 import { type AccessRules, UserOperations } from '../access/user-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import type { BrokerOperations } from '../operations.ts';
 import { PolicyOperations } from '../vhosts/policy-operations.ts';
 import { VhostOperations } from '../vhosts/vhost-operations.ts';
 import { compareUserLimits, compareVhostLimits } from './limit-preview.ts';
@@ -21,9 +20,9 @@ import type { Preview } from './preview.ts';
 const COPIED_TABLES = ['cluster', 'vhosts', 'users', 'permissions', 'policies', 'operatorPolicies'] as const;
 
 export interface PreviewableOperations {
-  readonly policies: BrokerOperations['policies'];
-  readonly users: Pick<BrokerOperations['users'], 'setPermissions' | 'clearPermissions' | 'setLimits' | 'clearLimits'>;
-  readonly vhosts: Pick<BrokerOperations['vhosts'], 'setLimits' | 'clearLimits' | 'update'>;
+  readonly policies: PolicyOperations;
+  readonly users: Pick<UserOperations, 'setPermissions' | 'clearPermissions' | 'setLimits' | 'clearLimits'>;
+  readonly vhosts: Pick<VhostOperations, 'setLimits' | 'clearLimits' | 'update'>;
 }
 
 /** Calls one of the operations. */

@@ -15,7 +15,7 @@ import { systemRepeater } from '../../base/repeaters.ts';
 import type { Basics } from '../../config/basics.ts';
 import type { PeerListening } from '../../discovery/cluster-settings.ts';
 import type { Log } from '../../plugin-api/log.ts';
-import { adminStrangers } from '../service/admin-server.ts';
+import { adminStrangers } from './admin-strangers.ts';
 
 export interface StandbyPlace extends PeerListening {
   /**

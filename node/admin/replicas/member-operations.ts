@@ -9,17 +9,15 @@ import { type NodeDefinition, type QueueDefinition, rowKey } from '../../../clus
 import { type MemberChange, membersOf } from '../../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
-import type { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
-import { type ClusterPeers, isRunning } from '../peers/cluster-operations.ts';
+import { isRunning } from '../peers/cluster-operations.ts';
+import type { ClusterPeers } from '../peers/cluster-peers.ts';
 import type { Report } from '../peers/peer-questions.ts';
 import { patternOf } from './replica-operations.ts';
 
 /** The types of queues whose replicas an operator adds and removes. */
 export type MemberType = 'quorum' | 'stream';
-
-export type MemberPlacement = Pick<QueuePlacement, 'memberStep'>;
 
 /** The number of queues per command, the pause between two attempts, and the number of attempts. */
 const AT_ONCE = 250;

@@ -11,33 +11,15 @@ import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts'
 import { membersOf } from '../../../cluster/metadata/members.ts';
 import { mayReceive } from '../../../cluster/metadata/placement.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
-import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
-import type { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { count } from '../../base/words.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { MessageSource } from '../../broker/republishing.ts';
 import { propose } from '../metadata-proposer.ts';
-import { isMirrored, type ReplicaRows, type ReplicaStatusSource } from '../objects/replica-rows.ts';
-import type { PolicyNames } from '../tables/table-operations.ts';
-
-/** `ReplicationDriver`, as operators use it. */
-export interface ReplicaControl extends ReplicaStatusSource {
-  synchronise(queueId: number, isWanted: boolean): void;
-  rebalance(isMeant: (queue: QueueDefinition) => boolean, done: () => void): void;
-  readonly disputes: DisputeControl;
-  moveLeaders(moves: readonly PlannedMove[]): void;
-  repair(queueId: number, text: string): void;
-  readonly damaged: { readonly repairCount: number };
-}
-
-/** Replicas on this node with messages that their leaders lack. */
-export interface DisputeControl {
-  find(queueId: number): MessageSource | null;
-  /** @returns how many messages are deleted */
-  discard(queueId: number): number;
-}
+import type { PolicyNames } from '../objects/policy-names.ts';
+import { isMirrored, type ReplicaRows } from '../objects/replica-rows.ts';
+import type { MovePlanner, ReplicaControl } from '../peers/cluster-peers.ts';
 
 /** Publishes messages to their queue again. Resolves with their number. @throws Refusal */
 export type Republish = (queueId: number, source: MessageSource) => Promise<number>;
@@ -79,8 +61,6 @@ interface ReplicaPeers {
   readonly replicas: ReplicaControl;
   readonly placement: MovePlanner;
 }
-
-export type MovePlanner = Pick<QueuePlacement, 'planMoves' | 'moveCount' | 'nodes'>;
 
 /** The number of replicated queues that a node leads. */
 export interface LeaderCount {

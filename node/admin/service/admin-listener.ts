@@ -18,6 +18,7 @@ import type { ListenerStatus } from '../../network/listener-status.ts';
 import type { GrpcTls } from '../../network/tls/grpc-tls.ts';
 import type { WatchedTls } from '../../network/tls/node-tls.ts';
 import type { AdminOperations } from '../operations.ts';
+import { adminStrangers as strangers } from '../reach/admin-strangers.ts';
 import type { AdminServer, AdminTls } from './admin-server.ts';
 
 interface EncryptedServer {
@@ -102,7 +103,7 @@ export class AdminListener {
     try {
       const dataDir = temporaryFolder ?? config.values.dataDir;
       const cookie = await loadCookie({ dataDir, file: cookieFile, environment: environment?.expose() ?? null });
-      const [{ AdminAuth }, { AdminServer, adminStrangers: strangers, usualAdminPort }] = await AdminListener.load();
+      const [{ AdminAuth }, { AdminServer, usualAdminPort }] = await AdminListener.load();
       const { secondaryCookieFile, secondaryCookie } = config.values;
       const secondary = await loadSecondaryCookie(secondaryCookieFile, secondaryCookie?.expose() ?? null);
       const auth = new AdminAuth(cookie.text, clock, randomBytes, secondary);

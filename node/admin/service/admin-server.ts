@@ -22,11 +22,12 @@ import type { Log } from '../../plugin-api/log.ts';
 import { type AdminMethodDefinition, bytesOf, cellToMessage, type Fields, loadAdminMethods } from '../admin-codec.ts';
 import { describeCall, resultOf } from '../audit/admin-audit.ts';
 import { AuditLog } from '../audit/audit.ts';
-import type { AdminOperations, Table } from '../operations.ts';
+import type { AdminOperations } from '../operations.ts';
+import type { Table } from '../table.ts';
 import type { AdminAuth } from './admin-auth.ts';
 import { failureOf } from './admin-failures.ts';
 import { AdminGate, userKey } from './admin-gate.ts';
-import { type AdminMethod, adminMethods, methodOf } from './admin-service.ts';
+import { adminMethods, methodOf, type ServedMethod } from './admin-service.ts';
 
 const rowsPerPage = 200;
 /** A page also ends when its JSON cells have this many characters. One cell can list thousands of links. */
@@ -35,17 +36,6 @@ const definitionsBytesMax = 64 * 1024 * 1024;
 const partBytes = 256 * 1024;
 const messageBytesMax = 4 * 1024 * 1024;
 const stopTimeoutMs = 2000;
-
-/**
- * Limits for unauthenticated connections. They are high enough for a client that reconnects with fifty concurrent
- * calls. Each of these calls presents an outdated token and then asks for a challenge.
- */
-export const adminStrangers: StrangerBounds = {
-  connectionsMax: 64,
-  provingMs: 30_000,
-  streamsMax: 100,
-  bytesMax: 32 * 1024,
-};
 
 export interface AdminServerOptions {
   readonly host: string;
@@ -194,7 +184,7 @@ async function listen({ host, port, isStrict, strangers }: AdminServerOptions, l
   }
 }
 
-function handlerOf(name: string, method: AdminMethod, context: Context): UntypedHandleCall {
+function handlerOf(name: string, method: ServedMethod, context: Context): UntypedHandleCall {
   switch (method.kind) {
     case 'open':
       return (call: ServerUnaryCall<Fields, Fields>, callback: sendUnaryData<Fields>) => {

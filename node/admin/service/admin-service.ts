@@ -10,39 +10,24 @@ import { effectiveSettings } from '../../config/effective-settings.ts';
 import { bytesOf, type Fields, flagOf, textOf, textsOf } from '../admin-codec.ts';
 import { declaredMethods } from '../declared/methods.ts';
 import type { RouteQuestion } from '../explain/finding.ts';
-import { logMethods } from '../inspection/log-methods.ts';
 import type { DrainRequest } from '../maintenance/drain-operations.ts';
-import { maintenanceMethods } from '../maintenance/maintenance-methods.ts';
-import { messageMethods } from '../messages/message-methods.ts';
 import { change, type InVhost, list, type Named, question, type Texts } from '../method-kinds.ts';
-import type { AdminOperations, QueueScope, Table, TableKind } from '../operations.ts';
+import type { AdminMethod, AdminOperations } from '../operations.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import type { RebalanceRequest } from '../replicas/replica-operations.ts';
-import type { AdminAuth } from './admin-auth.ts';
-import { tokenLifetimeMs } from './admin-auth.ts';
+import type { QueueScope, TableKind } from '../table.ts';
+import { type AdminAuth, tokenLifetimeMs } from './admin-auth.ts';
 import { NotAdmitted } from './admin-failures.ts';
 import { administrationMethods } from './administration-methods.ts';
+import { logMethods } from './log-methods.ts';
+import { maintenanceMethods } from './maintenance-methods.ts';
+import { messageMethods } from './message-methods.ts';
 import { pluginMethods } from './plugin-methods.ts';
 
-export type AdminMethod =
-  | { readonly kind: 'open'; handle(auth: AdminAuth, peer: string, request: Fields, isEncrypted: boolean): Fields }
-  | {
-      readonly kind: 'unary';
-      /** Recorded in the audit log. */
-      readonly isChange: boolean;
-      /** Returns the text for the audit log, or null to record nothing. By default, it is the method and its request. */
-      describe?(operations: AdminOperations, request: Fields): string | null;
-      handle(operations: AdminOperations, request: Fields): Promise<Fields> | Fields;
-    }
-  | { readonly kind: 'table'; handle(operations: AdminOperations, request: Fields): Table }
-  | { readonly kind: 'export'; handle(operations: AdminOperations): Iterable<string> }
-  /** These two transfer any number of bytes with back-pressure, and are recorded in the audit log. */
-  | { readonly kind: 'download'; handle(operations: AdminOperations, request: Fields): Promise<AsyncIterable<Buffer>> }
-  | {
-      readonly kind: 'upload';
-      handle(operations: AdminOperations, parts: AsyncIterable<Buffer>, isCancelled: () => boolean): Promise<Fields>;
-    }
-  | { readonly kind: 'import'; handle(operations: AdminOperations, json: string, firstPart: Fields): Promise<Fields> };
+/** The methods of the login are `open`: they can be called without a token. */
+export type ServedMethod =
+  | AdminMethod
+  | { readonly kind: 'open'; handle(auth: AdminAuth, peer: string, request: Fields, isEncrypted: boolean): Fields };
 
 type GrowMessage = Texts<'node' | 'vhostPattern' | 'queuePattern'> & { readonly isEven: boolean };
 
@@ -60,7 +45,7 @@ function scopeOf(request: Fields): QueueScope {
   return isOnline ? 'online' : 'offline';
 }
 
-export const adminMethods: Readonly<Record<string, AdminMethod>> = {
+export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   Challenge: { kind: 'open', handle: challenge },
   Authenticate: { kind: 'open', handle: authenticate },
 
@@ -187,7 +172,7 @@ export const adminMethods: Readonly<Record<string, AdminMethod>> = {
 };
 
 /** Returns a method of the core or of a plugin. If a plugin can't answer, the method refuses its call. */
-export function methodOf(name: string, isTable: boolean, operations: AdminOperations): AdminMethod {
+export function methodOf(name: string, isTable: boolean, operations: AdminOperations): ServedMethod {
   const refuse = (): never => {
     if (operations.process.appState !== 'running') throw new AdminRefusal('app-stopped', APP_MUST_RUN);
     throw new AdminRefusal('unavailable', `no plugin of this node has the method ${name}`);

@@ -8,9 +8,9 @@ import { summaryLines } from '../declared/methods.ts';
 import type { ImportOptions } from '../definitions/definition-operations.ts';
 import type { DefinitionChange } from '../definitions/preview.ts';
 import { change, list, type Named, question, type Texts, tableOf } from '../method-kinds.ts';
+import type { AdminMethod } from '../operations.ts';
 import type { GlobalParameter } from '../parameters/stored-parameters.ts';
 import type { NewVhost } from '../vhosts/vhost-operations.ts';
-import type { AdminMethod } from './admin-service.ts';
 
 /** Maximum number of lines in the reply to a dry run. The reply is one gRPC message, whose size is limited. */
 const PREVIEW_LINES_MAX = 1000;

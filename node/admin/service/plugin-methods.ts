@@ -2,8 +2,8 @@
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { textOf, textsOf } from '../admin-codec.ts';
-import type { PluginAction } from '../operations.ts';
-import type { AdminMethod } from './admin-service.ts';
+import type { AdminMethod } from '../operations.ts';
+import type { PluginAction } from '../plugin-operations.ts';
 
 export const PLUGIN_ACTIONS: readonly PluginAction[] = ['enable', 'disable', 'set'];
 

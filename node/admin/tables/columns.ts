@@ -21,7 +21,6 @@ import { exchangeProblem, queueProblem } from '../../broker/definition-problems.
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
-import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import {
   type ConsumerStatus,
   messageBytesOf,
@@ -34,34 +33,16 @@ import {
 import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
+import type { QueueRow } from '../objects/queue-row.ts';
 import { sourcedSettings } from '../objects/queue-settings.ts';
-import {
-  isMirrored,
-  type QueueReplicas,
-  type ReplicaRow,
-  replicaState,
-  unservedState,
-} from '../objects/replica-rows.ts';
-import type { Cell } from '../operations.ts';
+import { isMirrored, type ReplicaRow, replicaState, unservedState } from '../objects/replica-rows.ts';
+import type { Cell } from '../table.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
 import { listedSessions } from './listed-sessions.ts';
 
 export interface ColumnSet<T> {
   readonly usual: readonly string[];
   readonly columns: Readonly<Record<string, (row: T) => Cell>>;
-}
-
-/** The data for one row of the queue list. `status` is null if the queue's node does not answer. */
-export interface QueueRow {
-  readonly definition: QueueDefinition;
-  readonly queue: LiveQueue | null;
-  readonly status: QueueStatus | null;
-  /** The leader's node. */
-  readonly nodeName: string;
-  /** Computed when it is read. */
-  readonly policies: EffectivePolicy;
-  /** Null if the queue has no record of replicas. */
-  readonly replicas: QueueReplicas | null;
 }
 
 export interface ExchangeRow {

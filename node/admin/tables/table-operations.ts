@@ -5,7 +5,6 @@
 
 import type {
   BindingDefinition,
-  ExchangeDefinition,
   MetadataTables,
   QueueDefinition,
   UserDefinition,
@@ -20,9 +19,11 @@ import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
 import { listedUser } from '../access/user-operations.ts';
 import { featureFlags } from '../feature-operations.ts';
+import type { PolicyNames } from '../objects/policy-names.ts';
 import type { QueueFinder } from '../objects/queue-operations.ts';
+import type { QueueRow } from '../objects/queue-row.ts';
 import type { QueueReplicas, ReplicaRows } from '../objects/replica-rows.ts';
-import type { Cell, QueueScope, Table, TableKind, TableOperations } from '../operations.ts';
+import type { Cell, LocalTables, QueueScope, SharedKind, Table, TableKind } from '../table.ts';
 import {
   bindingColumns,
   type ColumnSet,
@@ -35,7 +36,6 @@ import {
   featureFlagColumns,
   permissionColumns,
   policyColumns,
-  type QueueRow,
   queueColumns,
   topicPermissionColumns,
   userColumns,
@@ -45,37 +45,6 @@ import {
   vhostColumns,
   vhostLimitColumns,
 } from './columns.ts';
-
-/** Finds the policies that apply to an object. */
-export interface PolicyNames {
-  namesOfQueue(definition: QueueDefinition): EffectivePolicy;
-  namesOfExchange(definition: ExchangeDefinition): EffectivePolicy;
-}
-
-/** Lists whose rows are spread over the nodes. */
-export type SharedKind = 'queues' | 'consumers' | 'connections' | 'channels';
-
-/**
- * Rows of single queues and connections of this node. A node of a later release may request unknown columns; their
- * cells are null.
- */
-export interface LocalRows {
-  /** @param queue one that this node leads */
-  ofQueue(kind: 'queues' | 'consumers', queue: LiveQueue, columns: readonly string[]): Iterable<readonly Cell[]>;
-  ofConnection(
-    kind: 'connections' | 'channels',
-    connection: ClientConnection,
-    columns: readonly string[],
-  ): Iterable<readonly Cell[]>;
-}
-
-/** The local part of the lists of a cluster. */
-export interface LocalTables extends TableOperations, LocalRows {
-  /** Returns the names of the columns of a list. @throws AdminRefusal bad-columns */
-  columnsOf(kind: SharedKind, columns: readonly string[]): readonly string[];
-  /** Returns the row of a queue whose leader does not answer. @param nodeName the leader's node, or '' */
-  ofDownQueue(definition: QueueDefinition, columns: readonly string[], nodeName: string): Iterable<readonly Cell[]>;
-}
 
 const sharedColumns = {
   queues: queueColumns,

@@ -1,6 +1,6 @@
 /** Reads options and tables, and prints results, for commands of several groups. */
 import { type Fields, messagesOf, textsOf } from '../../admin/admin-codec.ts';
-import type { Cell } from '../../admin/operations.ts';
+import type { Cell } from '../../admin/table.ts';
 import type { CommandContext, OfflineContext } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { createTableSink } from '../formatters.ts';

@@ -2,7 +2,7 @@
  * The list commands of warrenctl: table, banner and columns of each.
  */
 import { cellFromMessage, type Fields, messagesOf, textsOf } from '../../admin/admin-codec.ts';
-import type { Cell } from '../../admin/operations.ts';
+import type { Cell } from '../../admin/table.ts';
 import { type CliCommand, type CommandContext, command, type Declaration } from '../command.ts';
 
 const monitoring = 'Monitoring, observability and health checks';

@@ -3,7 +3,7 @@
  * has the columns of RabbitMQ 3.13.
  */
 import { messagesOf, textsOf } from '../../admin/admin-codec.ts';
-import type { Cell } from '../../admin/operations.ts';
+import type { Cell } from '../../admin/table.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { cellsOf } from './list.ts';

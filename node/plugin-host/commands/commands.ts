@@ -4,7 +4,7 @@
  */
 
 import { delimiter } from 'node:path';
-import type { PluginAction } from '../../admin/operations.ts';
+import type { PluginAction } from '../../admin/plugin-operations.ts';
 import { PLUGIN_ACTIONS } from '../../admin/service/plugin-methods.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { type CliCommand, command, type OfflineContext } from '../../cli/command.ts';

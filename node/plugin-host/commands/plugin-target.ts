@@ -1,6 +1,6 @@
 /** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
 import { flagOf, messagesOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import type { PluginAction } from '../../admin/operations.ts';
+import type { PluginAction } from '../../admin/plugin-operations.ts';
 import type { AdminLink } from '../../cli/admin-link.ts';
 import type { Catalogue } from '../catalogue.ts';
 import type { Installed } from '../installed.ts';

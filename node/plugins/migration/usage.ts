@@ -1,5 +1,5 @@
 /** Finds the applications and messages that each broker has. */
-import type { Cell, TableKind } from '../../admin/operations.ts';
+import type { Cell, TableKind } from '../../admin/table.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { type QueueName, RELAYED } from './plan.ts';
 import type { RelayedClient, Relays } from './relays.ts';

@@ -1,7 +1,7 @@
 /** The methods of the admin service for retained MQTT messages. */
 import { textOf } from '../../admin/admin-codec.ts';
-import type { Cell } from '../../admin/operations.ts';
-import type { AdminMethod } from '../../admin/service/admin-service.ts';
+import type { AdminMethod } from '../../admin/operations.ts';
+import type { Cell } from '../../admin/table.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
 
 export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<Record<string, AdminMethod>> => ({

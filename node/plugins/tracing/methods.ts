@@ -1,7 +1,7 @@
 /** The methods of the admin service for the traces of this node. */
 import { textOf } from '../../admin/admin-codec.ts';
 import { change, question } from '../../admin/method-kinds.ts';
-import type { AdminMethod } from '../../admin/service/admin-service.ts';
+import type { AdminMethod } from '../../admin/operations.ts';
 import type { TraceOperations } from './trace.ts';
 
 export function traceMethods(traces: TraceOperations): Readonly<Record<string, AdminMethod>> {

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { QueueRow } from '../../../node/admin/objects/queue-row.ts';
 import type { QueueReplicas } from '../../../node/admin/objects/replica-rows.ts';
-import { type QueueRow, queueColumns } from '../../../node/admin/tables/columns.ts';
+import { queueColumns } from '../../../node/admin/tables/columns.ts';
 import type { QueueStatus } from '../../../node/broker/queue/queue.ts';
 
 interface Described {

@@ -19,8 +19,9 @@ import {
   messagesOf,
   textsOf,
 } from '../../../node/admin/admin-codec.ts';
+import { adminStrangers } from '../../../node/admin/reach/admin-strangers.ts';
 import { AdminAuth, adminChallenge, tokenLifetimeMs } from '../../../node/admin/service/admin-auth.ts';
-import { AdminServer, adminStrangers, usualAdminPort } from '../../../node/admin/service/admin-server.ts';
+import { AdminServer, usualAdminPort } from '../../../node/admin/service/admin-server.ts';
 import { adminMethods } from '../../../node/admin/service/admin-service.ts';
 import { AdminRefusal } from '../../../node/base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../../../node/cli/admin-link.ts';

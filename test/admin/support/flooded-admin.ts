@@ -2,8 +2,9 @@
  * The admin service in a process of its own, for `Flooded`.
  */
 import { randomBytes } from 'node:crypto';
+import { adminStrangers } from '../../../node/admin/reach/admin-strangers.ts';
 import { AdminAuth } from '../../../node/admin/service/admin-auth.ts';
-import { AdminServer, adminStrangers } from '../../../node/admin/service/admin-server.ts';
+import { AdminServer } from '../../../node/admin/service/admin-server.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { SystemClock } from '../../../proto/base/clock.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';

@@ -16,7 +16,7 @@ import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';
 import type { TaskStatus } from '../../task-operations.ts';
-import type { ExplainParts } from '../explain-operations.ts';
+import type { ExplainParts } from '../explain-parts.ts';
 import { blameTask, explainTask, isOfExchange } from '../explain-task.ts';
 import {
   type ClusterExplanation,

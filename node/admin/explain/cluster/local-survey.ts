@@ -10,7 +10,7 @@ import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts'
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import { isRunning } from '../../peers/cluster-operations.ts';
-import type { ExplainParts } from '../explain-operations.ts';
+import type { ExplainParts } from '../explain-parts.ts';
 import type { Finding } from '../finding.ts';
 import { DeadLetterStores } from '../queue/dead-letter-stores.ts';
 import { explainQueue } from '../queue/explain-queue.ts';

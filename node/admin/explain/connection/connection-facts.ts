@@ -1,7 +1,7 @@
 /**
  * Converts the rows of a connection and its channels into the state that `explain connection` needs.
  */
-import type { Cell } from '../../operations.ts';
+import type { Cell } from '../../table.ts';
 import { sessionsOf } from '../../tables/listed-sessions.ts';
 import type { ConnectionState } from './explain-connection.ts';
 

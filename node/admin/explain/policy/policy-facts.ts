@@ -5,8 +5,8 @@
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import type { PolicyNames } from '../../objects/policy-names.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
-import type { PolicyNames } from '../../tables/table-operations.ts';
 import type { ObjectList, OverruledObjects, PolicyState } from './explain-policy.ts';
 
 /** Number of objects that are examined before other work may run. */

@@ -14,14 +14,15 @@ import type { Vhost } from '../../../broker/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
 import { overridesArgument } from '../../objects/queue-settings.ts';
 import { isMinority } from '../../objects/replica-rows.ts';
-import type { Cell } from '../../operations.ts';
-import type { ExplainParts } from '../explain-operations.ts';
+import type { Cell } from '../../table.ts';
+import type { ExplainParts } from '../explain-parts.ts';
 import type { Finding } from '../finding.ts';
+import type { LimitPolicy } from '../fixes.ts';
 import { deadLetterTarget } from './dead-letter-facts.ts';
 import type { DeadLetterStores } from './dead-letter-stores.ts';
 import { possibleLoss, tooFewCopies } from './explain-copies.ts';
 import { explainZones } from './explain-zones.ts';
-import type { ConsumerState, LimitPolicy, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';
+import type { ConsumerState, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';
 
 export const numberColumns = [
   'messages_ready',

@@ -2,10 +2,10 @@
  * The state of a queue as the rules of `explain queue` need it: plain values from the metadata, from the
  * queue's leader and from the nodes of the cluster.
  */
-import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
 import type { Finding } from '../finding-types.ts';
+import type { LimitPolicy } from '../fixes.ts';
 
 export interface ConsumerState {
   readonly consumerTag: string;
@@ -75,15 +75,6 @@ export interface PolicyVerdict {
   readonly name: string;
   readonly isOperator: boolean;
   readonly whyNot: string | null;
-}
-
-/** The policy whose change would raise a length limit of the queue. */
-export interface LimitPolicy {
-  readonly policy: PolicyDefinition;
-  readonly isOperator: boolean;
-  readonly key: string;
-  /** The proposed limit. */
-  readonly raised: number;
 }
 
 export interface PermissionState {

@@ -4,18 +4,11 @@
  */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
-import { type RouteWalk, walkRoute } from './route-walk.ts';
+import type { DeadLetterWalk } from '../walk-types.ts';
+import { walkRoute } from './route-walk.ts';
 
 /** Maximum number of rules that are followed. Each one costs as much as the route itself. */
 export const DEAD_LETTER_WALKS_MAX = 20;
-
-export interface DeadLetterWalk {
-  readonly queue: string;
-  readonly exchange: string;
-  readonly routingKey: string;
-  /** It has no steps if the exchange does not exist. */
-  readonly walk: RouteWalk;
-}
 
 interface Addressing {
   readonly routingKey: string;

@@ -6,9 +6,10 @@ import { count, names } from '../../../base/words.ts';
 import { nearest } from '../../../config/did-you-mean.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { bindingFixes } from '../fixes.ts';
+import type { RouteStep, RouteWalk } from '../walk-types.ts';
 import { alternateMissing } from './explain-exchange.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
-import { type RouteStep, type RouteWalk, storingSteps } from './route-walk.ts';
+import { storingSteps } from './route-walk.ts';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {

@@ -7,7 +7,7 @@
 import { isObject, type JsonObject } from '../../../../proto/base/json.ts';
 import { whenDecided } from '../../../access/access.ts';
 import type { Explanation, Finding, Viewer } from '../../../admin/explain/finding.ts';
-import type { RouteWalk } from '../../../admin/explain/route/route-walk.ts';
+import type { RouteWalk } from '../../../admin/explain/walk-types.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { removeWithoutLoss } from '../../../admin/peers/node-removal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/declare/names.ts';

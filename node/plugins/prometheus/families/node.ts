@@ -1,5 +1,5 @@
 /** The metrics of the process, its disk and its metadata log. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
-import type { NodeStatus } from '../../../admin/operations.ts';
+import type { NodeStatus } from '../../../admin/node-status.ts';
 import { bucketSamples, counter, gauge, histogram, untyped } from '../../../base/metric.ts';
 import type { Metric } from '../../../plugin-api/metric.ts';
 import type { MetricSources } from '../sources.ts';

@@ -3,10 +3,16 @@
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Fields, flagOf, numberOf, textOf, textsOf } from '../admin-codec.ts';
-import type { AdminMethod } from '../service/admin-service.ts';
-import { peekedJson } from './content.ts';
-import { type Actor, headerCondition, type Selection, type Target, TRANSFER_ACTIONS } from './message-operations.ts';
-import type { MessageService } from './message-service.ts';
+import { peekedJson } from '../messages/content.ts';
+import {
+  type Actor,
+  headerCondition,
+  type Selection,
+  type Target,
+  TRANSFER_ACTIONS,
+} from '../messages/message-operations.ts';
+import type { MessageService } from '../messages/message-service.ts';
+import type { AdminMethod } from '../operations.ts';
 
 export const messageMethods: Readonly<Record<string, AdminMethod>> = {
   PeekMessages: method('question', async (messages, actor, request) => {

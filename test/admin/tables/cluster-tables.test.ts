@@ -7,10 +7,9 @@ import { type TestContext, test } from 'node:test';
 import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { FrameHandler, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
-import type { Cell, QueueScope } from '../../../node/admin/operations.ts';
-import { ClusterTables } from '../../../node/admin/peers/cluster-tables.ts';
 import { PeerQuestions, REPORT_TIMEOUT_MS, type Report } from '../../../node/admin/peers/peer-questions.ts';
-import type { LocalTables } from '../../../node/admin/tables/table-operations.ts';
+import type { Cell, LocalTables, QueueScope } from '../../../node/admin/table.ts';
+import { ClusterTables } from '../../../node/admin/tables/cluster-tables.ts';
 
 const OWN = 'own';
 const OTHER = 'other';

@@ -12,9 +12,8 @@
 import type { ConnectionRegistry } from '../../broker/front-end.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { findConnection, selectConnections } from '../connection-operations.ts';
-import type { Cell } from '../operations.ts';
-import type { LocalRows } from '../tables/table-operations.ts';
-import type { PeerQuestions, Report } from './peer-questions.ts';
+import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
+import type { Cell, LocalRows } from '../table.ts';
 
 /** Once an answer exceeds this size, no further queue or connection is added. */
 const ANSWER_BYTES_MAX = 1024 * 1024;

@@ -1,7 +1,7 @@
 /** The methods of the admin service for maintenance and diagnostics. */
 import { garbageCollector } from '../../base/garbage-collector.ts';
 import { change, type InVhost, type Named, question, type Texts } from '../method-kinds.ts';
-import type { AdminMethod } from '../service/admin-service.ts';
+import type { AdminMethod } from '../operations.ts';
 
 /** Maximum number of queues named in a reply. The reply is one gRPC message, whose size is limited. */
 const QUEUES_NAMED_MAX = 1000;
@@ -46,8 +46,8 @@ export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {
     const parts = Object.entries((await statistics.memory(node.name)) ?? {}).map(([name, bytes]) => ({ name, bytes }));
     return { parts: parts.filter(({ bytes }) => typeof bytes === 'number') };
   }),
-  DescribeHost: question(async () => (await import('./host-facts.ts')).hostFacts()),
+  DescribeHost: question(async () => (await import('../maintenance/host-facts.ts')).hostFacts()),
   ResolveHost: question(async (_operations, { name, isIpv6 }: Named & { isIpv6: boolean }) => ({
-    names: await (await import('./host-facts.ts')).resolveHost(name, isIpv6),
+    names: await (await import('../maintenance/host-facts.ts')).resolveHost(name, isIpv6),
   })),
 };

@@ -5,7 +5,7 @@ import { severity } from '../../config/settings/log.ts';
 import { printable } from '../../logging/log.ts';
 import { LINES_MAX, type LogLine } from '../../logging/recent-log.ts';
 import { change, question, type Texts } from '../method-kinds.ts';
-import type { AdminMethod } from '../service/admin-service.ts';
+import type { AdminMethod } from '../operations.ts';
 
 export const logMethods: Readonly<Record<string, AdminMethod>> = {
   TailLog: question(async ({ inspection, node }, { count }: { count: number }) => {

@@ -1,0 +1,33 @@
+/** The parts of a node from which `explain` collects its facts. */
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { Clock } from '../../../proto/base/clock.ts';
+import type { ConnectionRegistry } from '../../broker/front-end.ts';
+import type { Topology } from '../../broker/topology.ts';
+import type { FeatureOperations } from '../feature-operations.ts';
+import type { ObjectOperations } from '../objects/object-operations.ts';
+import type { PolicyNames } from '../objects/policy-names.ts';
+import type { ReplicaRows } from '../objects/replica-rows.ts';
+import type { ClusterOperations } from '../peers/cluster-operations.ts';
+import type { PeerQuestions } from '../peers/peer-questions.ts';
+import type { LocalRows } from '../table.ts';
+import type { TaskOperations } from '../task-operations.ts';
+
+export interface ExplainParts {
+  readonly nodeId: string;
+  readonly nodeName: string;
+  readonly view: MetadataView;
+  readonly topology: Pick<Topology, 'vhosts' | 'exchangeTypes'>;
+  readonly connections: ConnectionRegistry;
+  readonly rows: LocalRows;
+  readonly policies: PolicyNames;
+  /** Null: this node is alone. */
+  readonly replicas: ReplicaRows | null;
+  readonly peers: PeerQuestions | null;
+  readonly cluster: Pick<ClusterOperations, 'status'>;
+  readonly features: Pick<FeatureOperations, 'obstacles'>;
+  readonly objects: Pick<ObjectOperations, 'survey'>;
+  readonly tasks: TaskOperations['list'];
+  readonly clock: Clock;
+  /** The setting `cluster.start_command`. */
+  readonly startCommand: string;
+}

@@ -1,0 +1,44 @@
+/** The path of a message, as part of an explanation. Types only; `route/` computes it. */
+
+export interface StepBinding {
+  readonly kind: 'queue' | 'exchange';
+  readonly destination: string;
+  readonly routingKey: string;
+}
+
+export interface RouteStep {
+  readonly exchange: string;
+  readonly type: string;
+  /** The first bindings that match. */
+  readonly bindings: readonly StepBinding[];
+  readonly matchCount: number;
+  /** Bindings of the exchange, whether they match or not. */
+  readonly boundCount: number;
+  /** The alternate exchange, if no binding matches and there is one. */
+  readonly alternate: string | null;
+  readonly isAlternateMissing: boolean;
+  /** What the exchange stores for its task. With `message`, the step shows where the task would publish it. */
+  readonly stored: 'message' | 'copy' | null;
+  /** True if the task chooses among the bindings without the table, so that the further route is not known. */
+  readonly isLeftToTask: boolean;
+}
+
+export interface RouteWalk {
+  readonly steps: readonly RouteStep[];
+  /** Names of the queues that get the message, each once. */
+  readonly queues: readonly string[];
+  /** True if an exchange chooses at random. `queues` then has all candidates. */
+  readonly isRandom: boolean;
+  /** Why an exchange cannot route the message, or null. With a fault, no queue gets it. */
+  readonly fault: string | null;
+  /** True if `fault` is a mistake of the publisher. */
+  readonly isRefused: boolean;
+}
+
+export interface DeadLetterWalk {
+  readonly queue: string;
+  readonly exchange: string;
+  readonly routingKey: string;
+  /** It has no steps if the exchange does not exist. */
+  readonly walk: RouteWalk;
+}
