@@ -21,7 +21,7 @@ import {
   logIn,
   REFUSED_LOGIN_TEXT,
 } from '../../network/login.ts';
-import { printable } from '../../network/stream-connection.ts';
+import { printable } from '../../network/protocol-connection.ts';
 import { tlsSessionOf } from '../../network/tls/tls-session.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { RefusedCall } from '../suspects.ts';

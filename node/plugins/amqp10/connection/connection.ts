@@ -17,8 +17,8 @@ import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import type { Value } from '../../../../proto/amqp10/values.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
-import { StreamInput } from '../../../network/input/stream-input.ts';
-import { printable, StreamConnection } from '../../../network/stream-connection.ts';
+import { ProtocolInput } from '../../../network/input/protocol-input.ts';
+import { ProtocolConnection, printable } from '../../../network/protocol-connection.ts';
 import { expectedError } from '../conditions.ts';
 import type { Amqp10Context } from '../context.ts';
 import { loginFrameBytesMax } from '../settings.ts';
@@ -37,9 +37,9 @@ interface Endpoint {
   fail(cause: unknown): void;
 }
 
-export class Amqp10Connection extends StreamConnection implements FrameSink {
+export class Amqp10Connection extends ProtocolConnection implements FrameSink {
   readonly context: Amqp10Context;
-  readonly input: StreamInput<FrameParser>;
+  readonly input: ProtocolInput<FrameParser>;
   /** The largest frame that is sent to the client. */
   frameBytesMax = 512;
   private handshake: Handshake | null = new Handshake(this);
@@ -52,7 +52,11 @@ export class Amqp10Connection extends StreamConnection implements FrameSink {
   constructor(context: Amqp10Context, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.input = new StreamInput(context.node, new FrameParser(this, loginFrameBytesMax(context.node.settings)), this);
+    this.input = new ProtocolInput(
+      context.node,
+      new FrameParser(this, loginFrameBytesMax(context.node.settings)),
+      this,
+    );
   }
 
   /** True if the client has logged in, but will get no `open`. */

@@ -26,10 +26,10 @@ import { whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
-import { StreamInput } from '../../../network/input/stream-input.ts';
+import { ProtocolInput } from '../../../network/input/protocol-input.ts';
 import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
+import { ProtocolConnection, printable } from '../../../network/protocol-connection.ts';
 import type { LeftInput, MqttGreeting, Newcomer } from '../../../network/relay.ts';
-import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { MqttContext } from '../context.ts';
 import { expectedError } from '../reason-codes.ts';
 import { MqttClient } from './client.ts';
@@ -43,16 +43,16 @@ const SILENT_INTERVALS_MAX = 1.5;
 const BARE_CONNACK_BYTES = 5;
 const PROTOCOL_LABELS = { 3: 'mqtt310', 4: 'mqtt311', 5: 'mqtt50' } as const;
 
-export class MqttConnection extends StreamConnection implements PacketSink, Newcomer {
+export class MqttConnection extends ProtocolConnection implements PacketSink, Newcomer {
   readonly context: MqttContext;
-  readonly input: StreamInput<PacketParser>;
+  readonly input: ProtocolInput<PacketParser>;
   private terms: Terms | null = null;
   private client: MqttClient | null = null;
 
   constructor(context: MqttContext, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.input = new StreamInput(
+    this.input = new ProtocolInput(
       context.node,
       new PacketParser(this, context.settings.packetBytesMaxBeforeLogin, context.settings.isStrict),
       this,

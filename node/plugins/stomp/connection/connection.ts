@@ -15,10 +15,10 @@ import type { TimerHandle } from '../../../base/timers.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
-import { StreamInput } from '../../../network/input/stream-input.ts';
+import { ProtocolInput } from '../../../network/input/protocol-input.ts';
 import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
+import { ProtocolConnection, printable } from '../../../network/protocol-connection.ts';
 import type { LeftInput, Newcomer } from '../../../network/relay.ts';
-import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { StompContext } from '../context.ts';
 import type { Headers } from '../mapping/header-values.ts';
 import { StompClient } from './client.ts';
@@ -30,9 +30,9 @@ const SILENT_INTERVALS_MAX = 3;
 const LOGGED_ERRORS_MAX = 10;
 const HEARTBEAT = Buffer.from('\n');
 
-export class StompConnection extends StreamConnection implements FrameSink, Newcomer {
+export class StompConnection extends ProtocolConnection implements FrameSink, Newcomer {
   readonly context: StompContext;
-  readonly input: StreamInput<FrameParser>;
+  readonly input: ProtocolInput<FrameParser>;
   version: StompVersion = '1.0';
   private client: StompClient | null = null;
   private heartbeatTimer: TimerHandle | null = null;
@@ -41,7 +41,7 @@ export class StompConnection extends StreamConnection implements FrameSink, Newc
   constructor(context: StompContext, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.input = new StreamInput(context.node, new FrameParser(this, context.settings.loginBytesMax), this);
+    this.input = new ProtocolInput(context.node, new FrameParser(this, context.settings.loginBytesMax), this);
   }
 
   // Input.

@@ -11,8 +11,8 @@ import { Undecided } from '../../../access/access.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
 import { Refusal, type RefusalKind } from '../../../broker/refusal.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
-import { StreamInput } from '../../../network/input/stream-input.ts';
-import { printable, StreamConnection } from '../../../network/stream-connection.ts';
+import { ProtocolInput } from '../../../network/input/protocol-input.ts';
+import { ProtocolConnection, printable } from '../../../network/protocol-connection.ts';
 import type { StreamContext } from '../context.ts';
 import type { Client } from './client.ts';
 import { Handshake } from './handshake.ts';
@@ -38,9 +38,9 @@ const CODES_OF_REFUSALS: Partial<Record<RefusalKind, Code>> = {
 /** Writes the fields of a response that follow its code. */
 export type Fields = (response: FrameWriter) => void;
 
-export class Connection extends StreamConnection implements FrameSink {
+export class Connection extends ProtocolConnection implements FrameSink {
   readonly context: StreamContext;
-  readonly input: StreamInput<FrameParser>;
+  readonly input: ProtocolInput<FrameParser>;
   readonly handshake: Handshake;
   private client: Client | null = null;
   private heartbeatTimer: TimerHandle | null = null;
@@ -50,7 +50,7 @@ export class Connection extends StreamConnection implements FrameSink {
   constructor(context: StreamContext, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.input = new StreamInput(context.node, new FrameParser(this, context.settings.loginBytesMax), this);
+    this.input = new ProtocolInput(context.node, new FrameParser(this, context.settings.loginBytesMax), this);
     this.handshake = new Handshake(this);
   }
 

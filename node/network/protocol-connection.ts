@@ -10,7 +10,7 @@ import { ConnectionCounters } from '../broker/front-end.ts';
 import type { PendingHandshake } from './accept/handshakes.ts';
 import type { ClientSocket } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';
-import type { InputOwner, StreamInput, StreamParser } from './input/stream-input.ts';
+import type { InputOwner, ProtocolInput, ProtocolParser } from './input/protocol-input.ts';
 import { Outbox, type OutboxOwner } from './output/outbox.ts';
 import type { LeftInput } from './relay.ts';
 
@@ -19,8 +19,8 @@ const CLOSE_TIMEOUT_MS = 5000;
 /** Error texts can quote the client's input, so they are cut to this length. */
 const TEXT_LENGTH_MAX = 1000;
 
-export abstract class StreamConnection implements InputOwner, OutboxOwner, PendingHandshake {
-  abstract readonly input: StreamInput<StreamParser>;
+export abstract class ProtocolConnection implements InputOwner, OutboxOwner, PendingHandshake {
+  abstract readonly input: ProtocolInput<ProtocolParser>;
   readonly socket: ClientSocket;
   readonly counters = new ConnectionCounters();
   readonly outbox: Outbox;

@@ -12,7 +12,7 @@ import { INPUT_BYTES_PER_TURN, ReadingGate, type ReadingGateOwner } from './read
 import { type UnfinishedOwner, UnfinishedShare } from './unfinished-contents.ts';
 
 /** A parser that keeps its input while it is stopped. `push` and `resume` throw if the input is invalid or refused. */
-export interface StreamParser {
+export interface ProtocolParser {
   readonly bufferedBytes: number;
   push(chunk: Buffer): void;
   /** See `ChunkParser`. */
@@ -30,7 +30,7 @@ export interface InputOwner extends UnfinishedOwner {
   onSocketClosed(): void;
 }
 
-export class StreamInput<Parser extends StreamParser> implements SocketListener, ReadingGateOwner {
+export class ProtocolInput<Parser extends ProtocolParser> implements SocketListener, ReadingGateOwner {
   readonly parser: Parser;
   readonly gate: ReadingGate;
   /** Why the stream has ended; null while it is open. */
