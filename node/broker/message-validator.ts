@@ -7,13 +7,14 @@
  *   CC and BCC                     -> further routing keys          behaviour 104
  *   delivery_mode                  -> 1 or 2
  *
- * Hot path: most messages need no change, and then nothing is decoded or copied. A refusal is returned, not thrown.
- * Each channel has its own instance.
+ * Hot path: most messages need no change, and then nothing is decoded or copied. Each channel has its own
+ * instance.
  */
 import { type FieldTable, fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { decodeHeaders, type Properties, rewriteProperties } from '../../proto/amqp091/properties.ts';
 import { PropertyScan, scanProperties } from '../../proto/amqp091/property-scan.ts';
 import type { Address } from '../../proto/entry/address.ts';
+import { bodyTailOf, contentBytesOf } from '../../proto/entry/body-layout.ts';
 import { joinContent, Message, NO_KEYS } from '../../proto/entry/message.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { preconditionFailed, Refusal } from './refusal.ts';
@@ -99,6 +100,28 @@ export class MessageValidator {
     );
     if (admission.properties === null) return message;
     return message.with({ properties: rewriteProperties(bytes, propertiesStart, propertiesEnd, admission.properties) });
+  }
+
+  /**
+   * Like `admit`, for properties and a body `[start, end)` that arrive separately. Neither may be changed afterwards.
+   * @throws Refusal
+   */
+  admitParts(address: Address, properties: Buffer, body: Buffer, start = 0, end = body.length): Message {
+    const bytes = contentBytesOf(properties, body, start, end);
+    const at = properties.length;
+    const message = this.admit(
+      address,
+      bytes,
+      0,
+      at,
+      at,
+      bytes.length,
+      bodyTailOf(body, start, end),
+      end - start,
+      false,
+    );
+    if (message instanceof Refusal) throw message;
+    return message;
   }
 
   /** Returns why the client must not publish with this user id, or null. */

@@ -56,7 +56,7 @@ export const RESTORED_ID_MIN = KEYED_ID_MIN - 2 ** 40;
  * Content is not copied if its buffer is at most this many times as large. Copying large content would need twice the
  * memory.
  */
-const WASTE_FACTOR_MAX = 1.25;
+export const WASTE_FACTOR_MAX = 1.25;
 
 export interface MessageChanges extends Partial<Pick<Message, 'address' | 'extraRoutingKeys' | 'expirationMs'>> {
   /** They must agree with the parsed fields of the copy. */

@@ -2,11 +2,12 @@
  * The checks of published messages: accepted properties, error texts, and rewritten properties.
  */
 import assert from 'node:assert/strict';
+import { randomFillSync } from 'node:crypto';
 import { test } from 'node:test';
 import { MessageValidator } from '../../node/broker/message-validator.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
 import type { FieldValue } from '../../proto/amqp091/field-table.ts';
-import { decodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
+import { decodeProperties, encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import { admit, type MessageOptions, message } from './support/messages.ts';
@@ -142,4 +143,38 @@ test('the properties of a refused message do not leak into the next one', () => 
   const empty = validator.admit(address, Buffer.from([0, 0]), 0, 2, 2, 2, [], 0, false);
   assert.ok(!(empty instanceof Refusal));
   assert.deepEqual([empty.priority, empty.expirationMs], [-1, -1]);
+});
+
+test('a separate body joins its properties if it is small, and is otherwise copied only out of a wasteful buffer', () => {
+  const KIB = 1024;
+  const validator = new MessageValidator('guest', []);
+  const properties = encodeProperties({ priority: 3 });
+  for (const [bodyBytes, bufferBytes, tail, isCopied] of [
+    [0, 100, [], true],
+    [64 * KIB, 65 * KIB, [], true],
+    [64 * KIB + 1, 65 * KIB, [64 * KIB + 1], false],
+    [100 * KIB, 200 * KIB, [100 * KIB], true],
+    [600 * KIB, 1300 * KIB, [256 * KIB, 256 * KIB, 88 * KIB], false],
+    [300 * KIB, 1000 * KIB, [256 * KIB, 44 * KIB], true],
+  ] as const) {
+    const source = randomFillSync(Buffer.alloc(bufferBytes));
+    const admitted = validator.admitParts(address, properties, source, 7, 7 + bodyBytes);
+    assert.deepEqual(
+      {
+        sizes: [admitted.bodyBytes, admitted.bodyTail.map(({ length }) => length)],
+        isCopied: admitted.bodyParts().every(({ buffer }) => buffer !== source.buffer),
+        isIntact: admitted.body().equals(source.subarray(7, 7 + bodyBytes)),
+        properties: admitted.properties(),
+      },
+      { sizes: [bodyBytes, tail], isCopied, isIntact: true, properties },
+    );
+  }
+});
+
+test('separate properties are checked like any others', () => {
+  const properties = encodeProperties({ userId: 'other' });
+  assert.throws(() => new MessageValidator('guest', []).admitParts(address, properties, Buffer.from('body')), {
+    kind: 'precondition-failed',
+    message: "user_id property set to 'other' but authenticated user was 'guest'",
+  });
 });

@@ -272,21 +272,8 @@ function firstOf(names: Iterable<string>): readonly string[] {
 function messageWith(exchange: string, routingKey: string, headers: Readonly<Record<string, unknown>>): Message {
   if (Buffer.byteLength(routingKey) > 255) throw new AdminRefusal('invalid', 'routing key: expected at most 255 bytes');
   try {
-    const bytes = encodeProperties({ headers: fieldTable(headers) });
-    const end = bytes.length;
-    const message = new MessageValidator('', []).admit(
-      new Address(exchange, routingKey),
-      bytes,
-      0,
-      end,
-      end,
-      end,
-      [],
-      0,
-      false,
-    );
-    if (message instanceof Refusal) throw message;
-    return message;
+    const properties = encodeProperties({ headers: fieldTable(headers) });
+    return new MessageValidator('', []).admitParts(new Address(exchange, routingKey), properties, Buffer.alloc(0));
   } catch (error) {
     if (!(error instanceof RangeError || error instanceof AmqpError || error instanceof Refusal)) throw error;
     throw new AdminRefusal('invalid', `headers: ${error.message}`);

@@ -1,6 +1,5 @@
 /** Publishes one message with the same checks as an AMQP channel, and waits for its confirm. */
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
-import { hasParts } from '../../../proto/entry/entry-codec.ts';
 import { whenDecided } from '../../access/access.ts';
 import { within } from '../../base/within.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
@@ -16,23 +15,8 @@ export async function publishOne(session: Session, request: PublishRequest, budg
   const route = await whenDecided(() => confirmed.publisher.route(request.exchange, request.routingKey));
   if (route instanceof Refusal) throw route;
   budget.check();
-  const { body } = request;
-  const properties = encodeProperties(request.properties);
-  const [bytes, tail] = hasParts(body.length) ? [properties, [body]] : [Buffer.concat([properties, body]), []];
   const validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
-  const bodyStart = properties.length;
-  const message = validator.admit(
-    route.address,
-    bytes,
-    0,
-    bodyStart,
-    bodyStart,
-    bytes.length,
-    tail,
-    body.length,
-    false,
-  );
-  if (message instanceof Refusal) throw message;
+  const message = validator.admitParts(route.address, encodeProperties(request.properties), request.body);
   const alarm = confirmed.publisher.alarmFor(route, message);
   if (alarm !== null) throw unavailable(`publishing is blocked: ${alarm}`);
   const { memoryBytes } = message;

@@ -8,7 +8,6 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import type { QueueDestination } from '../../broker/vhost.ts';
 import type * as api from '../../plugin-api/index.ts';
-import { admitted } from '../listener/values.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
 import type { TaskWriter } from '../tasks/task-writer.ts';
 import { BrokerError, type ChannelUser, type Content, type LinkChannel } from './channel.ts';
@@ -261,7 +260,7 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     if (this.address.routingKey !== routingKey || this.address.exchange !== exchange) {
       this.address = new Address(exchange, routingKey);
     }
-    return admitted(this.validator, this.address, properties, parts.length === 1 ? parts[0]! : Buffer.concat(parts));
+    return this.validator.admitParts(this.address, properties, parts.length === 1 ? parts[0]! : Buffer.concat(parts));
   }
 
   private readonly isOpen = (): boolean => this.writer.isFlowOpen && this.run.mayAct();

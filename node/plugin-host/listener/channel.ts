@@ -12,7 +12,7 @@ import { CHANNEL_NUMBER, type OwnStatus, runningState, SingleChannelClient } fro
 import type * as api from '../../plugin-api/index.ts';
 import type { PluginConnection } from './connection.ts';
 import { PluginConsumer } from './consumer.ts';
-import { admitted, argumentsOf, bodyOf, encoded, invalid, objectOf, shortText } from './values.ts';
+import { argumentsOf, bodyOf, encoded, invalid, objectOf, shortText } from './values.ts';
 
 /** Limits for calls that have not resolved yet, in case the plugin does not wait for them. */
 const CALLS_MAX = 10_000;
@@ -161,7 +161,7 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
         await this.whenFree();
         const route = this.confirmed.publisher.route(exchange, routingKey);
         if (route instanceof Refusal) throw route;
-        const message = admitted(this.validator, route.address, properties, body);
+        const message = this.validator.admitParts(route.address, properties, body);
         counters.publish++;
         counters.publishToConfirm++;
         return { confirm: this.confirmed.publish(route, message) };

@@ -4,11 +4,8 @@ import { EMPTY_TABLE, type FieldTable } from '../../../proto/amqp091/field-table
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
-import type { Address } from '../../../proto/entry/address.ts';
-import { hasParts } from '../../../proto/entry/entry-codec.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { fieldsOf } from '../../broker/exchange/plugin-route.ts';
-import type { MessageValidator } from '../../broker/message-validator.ts';
 import { SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Delivery, Fields, OutgoingMessage } from '../../plugin-api/index.ts';
@@ -64,15 +61,6 @@ export function bodyOf({ body }: Pick<OutgoingMessage, 'body'>, maxMessageBytes:
   if (typeof body !== 'string' && !(body instanceof Uint8Array)) throw invalid('body', 'a string or bytes');
   if (Buffer.byteLength(body) <= maxMessageBytes) return Buffer.from(body);
   throw new Refusal('precondition-failed', `body: expected at most ${maxMessageBytes} bytes (max_message_size)`);
-}
-
-/** @throws Refusal */
-export function admitted(validator: MessageValidator, address: Address, properties: Buffer, body: Buffer): Message {
-  const [bytes, tail] = hasParts(body.length) ? [properties, [body]] : [Buffer.concat([properties, body]), []];
-  const at = properties.length;
-  const message = validator.admit(address, bytes, 0, at, at, bytes.length, tail, body.length, false);
-  if (message instanceof Refusal) throw message;
-  return message;
 }
 
 /** @throws Refusal, or what `rethrow` makes of it */

@@ -8,7 +8,7 @@ import { copyOfBinding, publicExchange } from '../../broker/exchange/plugin-type
 import { MessageValidator } from '../../broker/message-validator.ts';
 import type { Inlet } from '../../broker/stored/inlet.ts';
 import type * as api from '../../plugin-api/index.ts';
-import { admitted, bodyOf, encoded, shortText } from '../listener/values.ts';
+import { bodyOf, encoded, shortText } from '../listener/values.ts';
 import type { TaskContext } from './context.ts';
 import { StoredMessage } from './stored-message.ts';
 import { TaskQueue } from './task-queue.ts';
@@ -108,7 +108,7 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
 
   /** Returns a message for the task's own use, to which `max_message_size` does not apply. */
   recordOf(body: Uint8Array): Message {
-    return admitted(this.validator, new Address(this.name, ''), NO_PROPERTIES, Buffer.from(body));
+    return this.validator.admitParts(new Address(this.name, ''), NO_PROPERTIES, Buffer.from(body));
   }
 
   /** @throws Refusal */
@@ -118,7 +118,7 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
       this.lastAddress = new Address(this.name, shortText('routingKey', given.routingKey));
     }
     const body = bodyOf(given, this.context.maxMessageBytes);
-    return admitted(this.validator, this.lastAddress, encoded('properties and headers', given), body);
+    return this.validator.admitParts(this.lastAddress, encoded('properties and headers', given), body);
   }
 
   private readonly mayRelease = (): boolean => this.publisher.isFlowOpen && this.mayAct();

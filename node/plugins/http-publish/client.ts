@@ -5,7 +5,6 @@
  */
 
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
-import { type Message, NO_PARTS, partsOf } from '../../../proto/entry/message.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
 import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
@@ -13,7 +12,6 @@ import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER, type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
 import { identityOf, reportLogin } from '../../network/login.ts';
-import { PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import type { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, tooLarge } from './http-refusal.ts';
@@ -86,7 +84,9 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
       throw new HttpRefusal(429, `unconfirmed messages of this user have reached ${PENDING_BYTES_MAX} bytes`);
     }
     const route = this.routeOf(target);
-    const message = this.messageOf(route, content);
+    const { maxMessageBytes } = context.node.settings;
+    if (content.body.length > maxMessageBytes) throw tooLarge('the message', maxMessageBytes, 'max_message_size');
+    const message = this.validator.admitParts(route.address, content.properties, content.body);
     const alarm = this.publisher.alarmFor(route, message);
     if (alarm !== null) throw new HttpRefusal(503, `publishing is blocked by an alarm: ${alarm}`);
     if (keyDigest !== null) {
@@ -117,17 +117,6 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
     if (route instanceof Refusal) throw route;
     this.lastRoute = { target, route };
     return route;
-  }
-
-  private messageOf({ address }: Route, { properties, body }: Content): Message {
-    const { maxMessageBytes } = this.context.node.settings;
-    if (body.length > maxMessageBytes) throw tooLarge('the message', maxMessageBytes, 'max_message_size');
-    const bytes = Buffer.concat([properties, body], properties.length + Math.min(body.length, PART_BUFFER_BYTES));
-    const tail = body.length <= PART_BUFFER_BYTES ? NO_PARTS : tailOf(body);
-    const at = properties.length;
-    const message = this.validator.admit(address, bytes, 0, at, at, bytes.length, tail, body.length, false);
-    if (message instanceof Refusal) throw message;
-    return message;
   }
 
   onPublishDone(_token: number, isAccepted: boolean): void {
@@ -176,9 +165,4 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
   private get state(): 'running' | 'flow' {
     return this.heldSinceMs === null ? 'running' : 'flow';
   }
-}
-
-/** Returns the further parts of a large body. They are copies, because the body may be a small range of its buffer. */
-function tailOf(body: Buffer): Buffer[] {
-  return partsOf(body.subarray(PART_BUFFER_BYTES)).map((part) => Buffer.from(part));
 }

@@ -18,7 +18,6 @@ import { codec } from '../../broker/stream/chunk-messages.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { ForwardedMessage, typedTable } from '../../plugin-host/links/changes.ts';
-import { admitted } from '../../plugin-host/listener/values.ts';
 
 /** One read keeps about this size. It drops further messages, and the next one asks for fewer. */
 const READ_BYTES = 4 * 1024 * 1024;
@@ -62,7 +61,7 @@ function runOf(messages: readonly Delivered[], first: number, validator: Message
   for (let at = first, bytes = 0; bytes < CHUNK_BYTES && messages[at]?.offset === firstOffset + entries.length; at++) {
     const { shown, body } = messages[at]!;
     const properties = shown.changedProperties({ headers: { [OFFSET_HEADER]: undefined } });
-    const message = admitted(validator, new Address(shown.exchange, shown.routingKey), properties, body);
+    const message = validator.admitParts(new Address(shown.exchange, shown.routingKey), properties, body);
     const entry = new ByteWriter();
     entry.reserve(4);
     codec.write(entry, message, 'string'); // a copy needs the same feature level

@@ -99,7 +99,7 @@ test('plain messages keep QoS and payload, stay in their chunk if they can, and 
   );
   assert.deepEqual(
     messages[6]?.bodyTail.map(({ length }) => length),
-    [PART_BUFFER_BYTES, 1],
+    [PART_BUFFER_BYTES, PART_BUFFER_BYTES, 1],
   );
 });
 

@@ -11,7 +11,8 @@ import { encodeProperties, PROPERTIES_BYTES_MAX } from '../../../../proto/amqp09
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
-import { type Message, NO_PARTS, partsOf, plainMessage } from '../../../../proto/entry/message.ts';
+import { bodyTailOf, contentBytesOf } from '../../../../proto/entry/body-layout.ts';
+import { type Message, plainMessage } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { PublishView, Will } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties, NO_MQTT_PROPERTIES } from '../../../../proto/mqtt/properties.ts';
@@ -73,7 +74,6 @@ export function messageOf(
   return assemble(address, qos > 0, expirationOf(source.properties), properties, payload, 0, payload.length);
 }
 
-/** Copies the first part of the body behind the properties. Further parts are views of `body`. */
 function assemble(
   address: Address,
   isPersistent: boolean,
@@ -83,12 +83,9 @@ function assemble(
   start: number,
   end: number,
 ): Message {
-  const headEnd = Math.min(end, start + PART_BUFFER_BYTES);
-  const bytes = Buffer.allocUnsafe(properties.length + headEnd - start);
-  const at = copyBytes(bytes, 0, properties, 0, properties.length);
-  copyBytes(bytes, at, body, start, headEnd);
-  const tail = headEnd === end ? NO_PARTS : partsOf(body.subarray(headEnd, end));
-  return plainMessage(address, isPersistent, expirationMs, bytes, 0, at, bytes.length, tail);
+  const bytes = contentBytesOf(properties, body, start, end);
+  const tail = bodyTailOf(body, start, end);
+  return plainMessage(address, isPersistent, expirationMs, bytes, 0, properties.length, bytes.length, tail);
 }
 
 function expirationOf({ messageExpirySeconds }: MqttProperties): number {

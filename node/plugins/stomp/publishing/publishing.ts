@@ -5,9 +5,8 @@
  * queue of its `reply-to`. It has no effect until then, and is executed again from the start.
  */
 
-import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
-import { type Message, NO_PARTS, partsOf } from '../../../../proto/entry/message.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
 import { every, type TimerHandle } from '../../../base/timers.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
@@ -17,7 +16,6 @@ import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { BLOCKED_PROBE_MS, type HoldReason } from '../../../network/input/reading-gate.ts';
-import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
 import type { StompClient } from '../connection/client.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
@@ -173,7 +171,11 @@ export class Publishing implements PublisherSink, AlarmListener {
     const { target, properties } = this.last!;
     const transaction = transactions.of(headers);
     const route = this.routeOf(target);
-    const message = this.messageOf(route, properties, bytes, start, end);
+    const { maxMessageBytes } = this.client.context.node.settings;
+    if (end - start > maxMessageBytes) {
+      throw preconditionFailed(`body of ${end - start} bytes, expected at most ${maxMessageBytes} (max_message_size)`);
+    }
+    const message = this.validator.admitParts(route.address, properties, bytes, start, end);
     if (target.destination.kind === 'queue' && target.checkedRoute !== route) {
       const isDescribed = target.checkedRoute === null && hasQueueHeaders(headers);
       const isDue = !target.isJustDeclared && (isDescribed || !this.publisher.wouldRoute(route, message));
@@ -214,22 +216,5 @@ export class Publishing implements PublisherSink, AlarmListener {
     if (route instanceof Refusal) throw route;
     target.route = route;
     return route;
-  }
-
-  /** Copies the properties and a small body into one buffer. The parts of a large body stay where they are. */
-  private messageOf({ address }: Route, properties: Buffer, body: Buffer, start: number, end: number): Message {
-    const { maxMessageBytes } = this.client.context.node.settings;
-    const bodyBytes = end - start;
-    if (bodyBytes > maxMessageBytes) {
-      throw preconditionFailed(`body of ${bodyBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)`);
-    }
-    const headEnd = bodyBytes > PART_BUFFER_BYTES ? start : end;
-    const bytes = Buffer.allocUnsafe(properties.length + headEnd - start);
-    const at = copyBytes(bytes, 0, properties, 0, properties.length);
-    copyBytes(bytes, at, body, start, headEnd);
-    const tail = headEnd === end ? NO_PARTS : partsOf(body.subarray(start, end));
-    const message = this.validator.admit(address, bytes, 0, at, at, bytes.length, tail, bodyBytes, false);
-    if (message instanceof Refusal) throw message;
-    return message;
   }
 }
