@@ -11,18 +11,14 @@
  * client gets its answer, unless memory is critical. A client may go on publishing after such a step, so the bytes that
  * pass in this way are limited for each alarm.
  *
- * A dead client may hold the memory that caused the alarm. Blocked clients therefore get heartbeats even if they
- * negotiated none, because a failed write reveals a dead client.
- *
  * Source: behaviour 150.
  */
 import { CloseSearch } from '../../../proto/amqp091/close-search.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
-import { every, type TimerHandle } from '../../base/timers.ts';
 import type { AlarmBoard, AlarmListener } from '../../broker/front-end.ts';
 import type { PeerBlock } from '../../broker/peer-alarms.ts';
 import type { PublisherSink } from '../../broker/session.ts';
-import { BLOCKED_PROBE_MS } from '../../network/input/reading-gate.ts';
+import { type Prober, PublishHold } from '../../network/input/publish-hold.ts';
 import type { Connection } from './connection.ts';
 
 /** Maximum number of bytes that are read from a blocked client in search of `connection.close`. */
@@ -32,17 +28,16 @@ const PASSED_BYTES_MAX = 64 * 1024;
 /** The reason in connection.blocked is a short string. Names of nodes are ASCII. */
 const REASON_LENGTH_MAX = 255;
 
-export class AlarmBlocker implements AlarmListener {
-  isBlocked = false;
+export class AlarmBlocker implements AlarmListener, Prober {
   isMemoryCritical = false;
   private readonly connection: Connection;
   private readonly board: AlarmBoard;
+  private readonly hold: PublishHold;
   /** The channels, open or closed, whose messages wait for another node. */
   private readonly peerBlocks = new LazyMap<PublisherSink, PeerBlock>();
   private isStopped = false;
   private isAlarmed = false;
   private isBlockedSaid = false;
-  private probe: TimerHandle | null = null;
   /** Searches the input after the blocked publish. Null if the connection was blocked within a body. */
   private search: CloseSearch | null = null;
   /** Size of the blocked publish, if the search begins after it. */
@@ -52,6 +47,11 @@ export class AlarmBlocker implements AlarmListener {
   constructor(connection: Connection, board: AlarmBoard) {
     this.connection = connection;
     this.board = board;
+    this.hold = new PublishHold(connection.context, null, this);
+  }
+
+  get isBlocked(): boolean {
+    return this.hold.heldBy !== null;
   }
 
   /** The oldest alarm of another node for which a message of this connection waits. */
@@ -137,6 +137,10 @@ export class AlarmBlocker implements AlarmListener {
     this.letGoIfClosing();
   }
 
+  probe(): void {
+    if (this.connection.heartbeatSeconds === 0) this.connection.sendHeartbeat();
+  }
+
   private letGoIfClosing(): void {
     if (this.isBlocked && this.search !== null && this.passIfClosing(this.search)) this.unblock();
   }
@@ -161,13 +165,11 @@ export class AlarmBlocker implements AlarmListener {
 
   private startBlocking(search: CloseSearch | null): void {
     const { connection } = this;
-    this.isBlocked = true;
+    const what = this.reason ?? '';
+    this.hold.begin(what);
     this.search = search;
-    connection.pauseReading('alarm', this.reason ?? '');
+    connection.pauseReading('alarm', what);
     if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) connection.socket.resume();
-    if (connection.heartbeatSeconds === 0) {
-      this.probe = every(connection.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
-    }
     this.sayBlocked();
   }
 
@@ -179,8 +181,7 @@ export class AlarmBlocker implements AlarmListener {
   }
 
   private unblock(): void {
-    this.isBlocked = false;
-    this.probe?.cancel();
+    this.hold.end();
     this.connection.resumeReading('alarm');
   }
 

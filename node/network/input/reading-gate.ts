@@ -14,8 +14,6 @@ import type { InputTurn, InputWaiter } from './input-turn.ts';
 export const INPUT_BYTES_PER_TURN = 256 * 1024;
 /** Time for one connection per turn. It is twice the time of 256 KiB of small publishes. */
 export const INPUT_MS_PER_TURN = 2;
-/** Interval of heartbeats to a blocked client, even if it negotiated none. If it has died, the second one fails. */
-export const BLOCKED_PROBE_MS = 2000;
 /** Frames between two readings of the clock (about 35 ns each). Slow frames are timed more often. */
 const FRAMES_PER_LOOK_MAX = 16;
 /** Frames count as slow if more time than this passed between two readings of the clock. */

@@ -42,7 +42,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
   readonly incoming = new IncomingMessage();
   /** The bytes of messages whose last transfer has not arrived. */
   readonly unfinished: UnfinishedShare;
-  readonly surplus = new Surplus(this);
+  readonly surplus: Surplus;
   /** The links of all sessions that are not released yet. */
   readonly links = new LazySet<Link>();
   private readonly sessions = new Map<number, Amqp10Session>();
@@ -61,6 +61,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     this.containerId = open.containerId ?? '';
     this.validator = new MessageValidator(this.identity.user, this.identity.tags, broker.stamp);
     this.unfinished = new UnfinishedShare(node.unfinished, connection);
+    this.surplus = new Surplus(this);
     this.mechanism = mechanism;
     this.properties = plainProperties(open.properties ?? []);
   }
@@ -126,7 +127,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
       for (const session of this.channels()) session.stop();
       broker.connections.remove(this);
       broker.alarms.unsubscribe(this);
-      this.surplus.close();
+      this.surplus.hold.end();
       endings.begin(
         endingOf(this.links, (link) => link.release()),
         () => resolve(this.broker.close()),

@@ -3,42 +3,40 @@
  * withholds credit, so that dispositions and other links continue. Windows and credit do not count bytes, however. If too
  * many bytes still arrive, the socket is not read until the cause has ended.
  */
-import { every, type TimerHandle } from '../../../base/timers.ts';
-import { BLOCKED_PROBE_MS } from '../../../network/input/reading-gate.ts';
+import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
 import type { Amqp10Client } from './client.ts';
 
 export const SURPLUS_BYTES_MAX = 8 * 1024 * 1024;
 
-export class Surplus {
+export class Surplus implements Prober {
+  readonly hold: PublishHold;
   private readonly client: Amqp10Client;
   private bytes = 0;
-  /** Sends heartbeats while the socket is not read, because only a failed write reveals that the client has gone. */
-  private probe: TimerHandle | null = null;
 
   constructor(client: Amqp10Client) {
     this.client = client;
+    this.hold = new PublishHold(client.context.node, null, this);
   }
 
   add(bytes: number, cause: string): void {
-    const { connection, context } = this.client;
+    const { connection } = this.client;
     this.bytes += bytes;
     // The remaining input of a client that has closed its side is already in memory.
     if (this.bytes <= SURPLUS_BYTES_MAX || connection.input.endCause !== null) return;
     connection.input.pause('surplus', cause);
-    this.probe ??= every(context.node.timers, BLOCKED_PROBE_MS, () => connection.sendFrame(0, null));
+    this.hold.begin(cause);
   }
 
   /** Call it when an alarm, the back-pressure of a queue, or the input has ended. */
   relieve(): void {
     const { connection, context } = this.client;
     if (context.node.broker.alarms.reason !== null && connection.input.endCause === null) return;
-    this.close();
+    this.hold.end();
     this.bytes = 0;
     connection.input.resume('surplus');
   }
 
-  close(): void {
-    this.probe?.cancel();
-    this.probe = null;
+  probe(): void {
+    this.client.connection.sendFrame(0, null);
   }
 }

@@ -163,7 +163,7 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
   protected describe(): OwnStatus {
     const { connection, terms } = this;
     const { peerBlock } = this.publishing;
-    const heldBy = peerBlock ?? this.requests.heldBy;
+    const heldBy = peerBlock ?? this.requests.hold.heldBy;
     const isRunning = connection.state === 'running';
     const hasAlarm = this.context.node.broker.alarms.reason !== null || peerBlock !== null;
     const subscriptions = () => (connection.state === 'running' ? [...this.session.subscriptions()] : []);
@@ -201,7 +201,7 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
       consumers: this.deliveries.consumerCount,
       unsettled: this.deliveries.inFlightCount,
       unconfirmed: this.publishing.unconfirmedCount,
-      state: this.requests.heldBy === null ? 'running' : 'flow',
+      state: this.requests.hold.heldBy === null ? 'running' : 'flow',
     };
   }
 

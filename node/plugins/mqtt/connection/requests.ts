@@ -11,7 +11,8 @@ import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
 import { type Disconnect, PublishView, type Subscribe, type Unsubscribe } from '../../../../proto/mqtt/packets.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { AlarmBoard, AlarmListener } from '../../../broker/front-end.ts';
-import { type HoldReason, INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
+import { PublishHold } from '../../../network/input/publish-hold.ts';
+import { INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
 import type { MqttClient } from './client.ts';
 import { subscribe, unsubscribe } from './subscribing.ts';
 
@@ -23,8 +24,7 @@ type ControlRequest = Subscribe | Unsubscribe | Disconnect | { readonly type: 'p
 export class Requests implements Flushable, AlarmListener {
   readonly turnStage = TurnStage.input;
   isDirty = false;
-  /** The alarm or back-pressure for which a publish waits. */
-  heldBy: HoldReason | null = null;
+  readonly hold: PublishHold;
   private readonly client: MqttClient;
   private readonly alarms: AlarmBoard;
   private readonly backlog = new RingQueue<PublishView | ControlRequest>();
@@ -36,6 +36,7 @@ export class Requests implements Flushable, AlarmListener {
 
   constructor(client: MqttClient) {
     this.client = client;
+    this.hold = new PublishHold(client.context.node, this, null);
     this.alarms = client.context.node.broker.alarms;
   }
 
@@ -63,7 +64,7 @@ export class Requests implements Flushable, AlarmListener {
   }
 
   close(): void {
-    this.endHold();
+    this.hold.end();
     this.backlog.clear();
   }
 
@@ -105,7 +106,7 @@ export class Requests implements Flushable, AlarmListener {
       if (!(next instanceof PublishView)) this.execute(next);
       else if (!this.tryPublish(next)) return;
       this.backlog.shift();
-      this.endHold();
+      this.hold.end();
       if (clock.monotonicMs() < untilMs) continue;
       this.proceed();
       return;
@@ -124,7 +125,7 @@ export class Requests implements Flushable, AlarmListener {
     const { publishing, connection } = this.client;
     const isBlocked = this.alarms.reason !== null || !publishing.hasRoom;
     if (isBlocked && connection.input.endCause === null) {
-      this.hold();
+      this.hold.begin(this.alarms.reason ?? 'back-pressure from a queue');
       return false;
     }
     try {
@@ -146,17 +147,6 @@ export class Requests implements Flushable, AlarmListener {
       this.isAwaiting = false;
       this.proceed();
     });
-  }
-
-  private hold(): void {
-    if (this.heldBy === null) this.alarms.subscribe(this);
-    const sinceMs = this.heldBy?.sinceMs ?? this.client.context.node.broker.clock.wallMs();
-    this.heldBy = { what: this.alarms.reason ?? 'back-pressure from a queue', sinceMs };
-  }
-
-  private endHold(): void {
-    if (this.heldBy !== null) this.alarms.unsubscribe(this);
-    this.heldBy = null;
   }
 }
 

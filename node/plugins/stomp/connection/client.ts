@@ -95,7 +95,7 @@ export class StompClient extends SingleChannelClient {
       // Stop the deliveries now: the client no longer reads, even if its last frames still have to wait.
       this.isInputEnded = true;
       this.subscriptions.updateFlow();
-      this.publishing.wake();
+      this.publishing.hold.end();
       this.receipts.onInputEnd();
     }
     if (this.isLeaving || !input.isParsing) return;
@@ -145,7 +145,7 @@ export class StompClient extends SingleChannelClient {
     const { connection, terms } = this;
     const { node, settings } = this.context;
     const { peerBlock } = this.publishing;
-    const heldBy = peerBlock ?? this.publishing.heldBy;
+    const heldBy = peerBlock ?? this.publishing.hold.heldBy;
     return {
       protocol: `${connection.socket.isWebSocket === true ? 'Web STOMP' : 'STOMP'} ${terms.version}`,
       authMechanism: this.mechanism,
@@ -173,7 +173,7 @@ export class StompClient extends SingleChannelClient {
       unconfirmed: this.receipts.unconfirmedCount,
       uncommitted: transactions.publishCount,
       acksUncommitted: transactions.settleCount,
-      state: this.publishing.heldBy === null ? 'running' : 'flow',
+      state: this.publishing.hold.heldBy === null ? 'running' : 'flow',
     };
   }
 }

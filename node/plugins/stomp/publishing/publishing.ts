@@ -8,14 +8,13 @@
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
-import { every, type TimerHandle } from '../../../base/timers.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
 import { MessageValidator } from '../../../broker/message-validator.ts';
 import type { PeerBlock } from '../../../broker/peer-alarms.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
-import { BLOCKED_PROBE_MS, type HoldReason } from '../../../network/input/reading-gate.ts';
+import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
 import type { StompClient } from '../connection/client.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
@@ -36,10 +35,9 @@ interface Target {
   checkedRoute: Route | null;
 }
 
-export class Publishing implements PublisherSink, AlarmListener {
+export class Publishing implements PublisherSink, AlarmListener, Prober {
   readonly publisher: Publisher;
-  /** The alarm or back-pressure for which a frame waits. */
-  heldBy: HoldReason | null = null;
+  readonly hold: PublishHold;
   peerBlock: PeerBlock | null = null;
   private readonly client: StompClient;
   private readonly validator: MessageValidator;
@@ -47,12 +45,11 @@ export class Publishing implements PublisherSink, AlarmListener {
   /** The head of the previous SEND, with its destination and its encoded properties. */
   private last: { readonly head: FrameHead; readonly target: Target; readonly properties: Buffer } | null = null;
   private isFlowOpen = true;
-  private onWake: (() => void) | null = null;
-  private probe: TimerHandle | null = null;
 
   constructor(client: StompClient) {
     const { session } = client;
     this.client = client;
+    this.hold = new PublishHold(client.context.node, this, this);
     this.publisher = session.createPublisher(this, CHANNEL_NUMBER);
     this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
   }
@@ -88,56 +85,38 @@ export class Publishing implements PublisherSink, AlarmListener {
    * @throws Refusal for such a client if memory is critically low
    */
   whenUnblocked(): Promise<void> | null {
-    const { alarms, clock } = this.client.context.node.broker;
+    const { alarms } = this.client.context.node.broker;
     if (this.isFlowOpen && alarms.reason === null && this.peerBlock === null) return null;
     if (this.client.connection.input.endCause !== null) {
       this.client.session.checkRoom('message');
       return null;
     }
-    this.heldBy = { what: alarms.reason ?? 'back-pressure from a queue', sinceMs: clock.wallMs() };
-    alarms.subscribe(this);
-    this.startProbing();
-    return new Promise((resolve) => {
-      this.onWake = resolve;
-    });
+    return this.hold.wait(alarms.reason ?? 'back-pressure from a queue');
   }
 
-  /** Writes heart-beats while the socket is not read, because only a failed write reveals that the client has gone. */
-  private startProbing(): void {
+  probe(): void {
     const { connection, context } = this.client;
-    if (connection.version === '1.0' && !context.settings.hasTrailingLineFeed) return; // it expects no line ends
-    this.probe = every(context.node.timers, BLOCKED_PROBE_MS, () => {
-      if (connection.input.isSocketPaused) connection.sendHeartbeat();
-    });
-  }
-
-  /** Lets a blocked frame try again. */
-  wake(): void {
-    if (this.onWake === null) return;
-    this.client.context.node.broker.alarms.unsubscribe(this);
-    this.probe?.cancel();
-    this.onWake();
-    this.onWake = null;
-    this.heldBy = null;
+    const expectsLineEnds = connection.version !== '1.0' || context.settings.hasTrailingLineFeed;
+    if (expectsLineEnds && connection.input.isSocketPaused) connection.sendHeartbeat();
   }
 
   close(): void {
     this.publisher.close();
-    this.wake();
+    this.hold.end();
   }
 
   onAlarm(reason: string | null): void {
-    if (reason === null) this.wake();
+    if (reason === null) this.hold.end();
   }
 
   onPublisherFlow(isOpen: boolean): void {
     this.isFlowOpen = isOpen;
-    if (isOpen) this.wake();
+    if (isOpen) this.hold.end();
   }
 
   onBlocked(block: PeerBlock | null): void {
     this.peerBlock = block;
-    if (block === null) this.wake();
+    if (block === null) this.hold.end();
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {

@@ -11,15 +11,15 @@ import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts'
 import { chunkEntryRecords } from '../../../../proto/stream/chunk.ts';
 import { readPublish } from '../../../../proto/stream/frame-parser.ts';
 import { Code, FrameWriter, Key, StreamError } from '../../../../proto/stream/frames.ts';
-import { every } from '../../../base/timers.ts';
 import { permissionRefusal } from '../../../broker/declare/permissions.ts';
-import type { AlarmListener, ConnectionStatus } from '../../../broker/front-end.ts';
+import type { AlarmListener } from '../../../broker/front-end.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
 import type { PeerAlarmWatcher } from '../../../broker/peer-alarms.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';
 import type { Refusal } from '../../../broker/refusal.ts';
 import { APPEND_ENTRIES_MAX, type Stream } from '../../../broker/stream/stream.ts';
-import { BLOCKED_PROBE_MS } from '../../../network/input/reading-gate.ts';
+import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
+import type { HoldReason } from '../../../network/input/reading-gate.ts';
 import { PROTOCOL } from '../context.ts';
 import { invalid } from '../declarations.ts';
 import type { Client } from './client.ts';
@@ -30,28 +30,33 @@ const ANSWER_HEAD_BYTES = 13;
 /** Maximum size of these frames, unless the client has asked for less. */
 const ANSWER_BYTES_MAX = 64 * 1024;
 
-export class Publishing implements AlarmListener, PeerAlarmWatcher {
+export class Publishing implements AlarmListener, PeerAlarmWatcher, Prober {
   readonly publishers = new Map<number, Publisher>();
   readonly client: Client;
   readonly meters: PublishMeters;
   unconfirmedCount = 0;
-  /** The alarm or back-pressure for which the input waits. */
-  heldBy: ConnectionStatus['heldBy'] = null;
   /** Publishers whose stream has asked for a pause. */
   readonly paused = new Set<Publisher>();
-  private isThrottled = false;
+  private readonly hold: PublishHold;
+  /** The back-pressure for which the input is stopped. */
+  private throttle: HoldReason | null = null;
   /** The stream for which a Publish waits during the alarm of another node. */
   private blockedStream: Stream | null = null;
-  private endBlock: (() => void) | null = null;
 
   constructor(client: Client) {
     this.client = client;
+    this.hold = new PublishHold(client.context.node, this, this);
     this.meters = client.context.parts.broker.meters.ofProtocol(PROTOCOL);
   }
 
   /** True while a Publish waits for the end of an alarm. */
   get isBlocked(): boolean {
-    return this.endBlock !== null;
+    return this.hold.heldBy !== null;
+  }
+
+  /** The alarm or back-pressure for which the input waits. */
+  get heldBy(): HoldReason | null {
+    return this.hold.heldBy ?? this.throttle;
   }
 
   /** @throws StreamError, Refusal */
@@ -110,12 +115,12 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher {
   updateFlow(): void {
     const { connection, context } = this.client;
     const { unconfirmedMax, unblockingCredits } = context.settings;
-    const neededCredits = this.isThrottled ? Math.min(unblockingCredits, unconfirmedMax) : 1;
+    const wasThrottled = this.throttle !== null;
+    const neededCredits = wasThrottled ? Math.min(unblockingCredits, unconfirmedMax) : 1;
     const isThrottled = this.paused.size > 0 || unconfirmedMax - this.unconfirmedCount < neededCredits;
-    if (isThrottled === this.isThrottled) return;
-    this.isThrottled = isThrottled;
+    if (isThrottled === wasThrottled) return;
     const what = 'back-pressure from a stream';
-    if (!this.isBlocked) this.heldBy = isThrottled ? { what, sinceMs: context.node.broker.clock.wallMs() } : null;
+    this.throttle = isThrottled ? { what, sinceMs: context.node.broker.clock.wallMs() } : null;
     if (isThrottled) connection.input.pause('flow', what);
     else connection.input.resume('flow');
   }
@@ -173,11 +178,15 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher {
   }
 
   onAlarm(reason: string | null): void {
-    if (reason === null) this.unblock();
+    if (reason === null && this.blockedStream === null) this.unblock();
   }
 
   onPeerAlarms(): void {
     if (this.blockedStream === null || this.peerAlarmOf(this.blockedStream) === null) this.unblock();
+  }
+
+  probe(): void {
+    this.client.connection.sendHeartbeat();
   }
 
   /** Hot path. */
@@ -187,31 +196,17 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher {
   }
 
   private unblock(): void {
-    const { endBlock } = this;
-    if (endBlock === null) return;
-    const { alarms, peerAlarms } = this.client.context.node.broker;
-    alarms.unsubscribe(this);
-    peerAlarms.unwatch(this);
-    this.endBlock = null;
-    this.heldBy = null;
-    endBlock();
+    this.client.context.node.broker.peerAlarms.unwatch(this);
+    this.hold.end();
   }
 
   private block(what: string, stream: Stream | null = null): Promise<void> {
     const { context, connection } = this.client;
-    const { alarms, peerAlarms, clock } = context.node.broker;
-    this.heldBy = { what, sinceMs: clock.wallMs() };
     this.blockedStream = stream;
-    if (stream === null) alarms.subscribe(this);
-    else peerAlarms.watch(this);
-    const probe = every(context.node.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
-    return new Promise((resolve) => {
-      this.endBlock = () => {
-        probe.cancel();
-        resolve();
-      };
-      if (connection.input.endCause !== null) connection.end();
-    });
+    if (stream !== null) context.node.broker.peerAlarms.watch(this);
+    const ended = this.hold.wait(what);
+    if (connection.input.endCause !== null) connection.end();
+    return ended;
   }
 
   private answerEntriesMax(entryBytes: number): number {
