@@ -16,7 +16,8 @@ import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
-import type { StreamLog, StreamStore } from '../../storage/segments/stream-store.ts';
+import type { SegmentStore } from '../../storage/segments/segment-store.ts';
+import type { StreamLog } from '../../storage/segments/stream-log.ts';
 import { BrokerAlarmBoard } from './alarm-board.ts';
 import { Announcer } from './announcer.ts';
 import { BestEffortWriter } from './best-effort.ts';
@@ -70,7 +71,7 @@ export interface BrokerParts {
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: MessageStore;
-  readonly streams: StreamStore;
+  readonly streams: SegmentStore;
   readonly metadata: MetadataClient;
   readonly policies: PolicySource;
   readonly exchangeTypes: ExchangeTypes;

@@ -26,7 +26,7 @@ import type { LogWriter, WriterHost } from './log-writer.ts';
 import type { ReadQueue } from './read-queue.ts';
 import { ENTRY_OVERHEAD_BYTES, type RecentEntries, storedEntry } from './recent-entries.ts';
 import { damageText } from './recovery.ts';
-import type { StreamLog } from './stream-store.ts';
+import type { StreamLog } from './stream-log.ts';
 
 /** Maximum size of the committed operations above the saved watermark. A start reads them into memory. */
 export const UNSAVED_BYTES_MAX = 16 * 1024 * 1024;

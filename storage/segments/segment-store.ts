@@ -19,7 +19,7 @@ import { RecentEntries } from './recent-entries.ts';
 import { Recovery, readWhole } from './recovery.ts';
 import { type LogHost, SegmentLog } from './segment-log.ts';
 import { decodeList, LIST_NAME, StreamList } from './stream-list.ts';
-import type { StreamLog, StreamStore } from './stream-store.ts';
+import type { StreamLog } from './stream-log.ts';
 import { TurnCalls } from './turn-calls.ts';
 
 /** Time between two calls of `tick`. */
@@ -61,9 +61,10 @@ interface Slot {
   isWriting: boolean;
 }
 
-export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable {
+export class SegmentStore implements WriterHost, LogHost, Flushable {
   readonly turnStage = TurnStage.disk;
   isDirty = false;
+  /** Bytes of all logs that are not synced yet. Publishers are slowed down when this grows. */
   unwrittenBytes = 0;
   readonly files: Files;
   readonly list: StreamList;
@@ -169,17 +170,23 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
     return writer;
   }
 
+  /**
+   * Opens the existing log, or an empty one. Synchronous, because the required data was read with the store. After
+   * `StreamLog.close`, it may be called again in the same turn, and finds every operation that was appended.
+   */
   open(queueId: number, listener: ReplicaLogListener): StreamLog {
     const writer = this.writers.get(queueId) ?? this.addWriter(new LogState(queueId), false);
     invariant(writer.onStored === null, 'a log is open only once');
     return new SegmentLog(this, writer, listener);
   }
 
+  /** Removes the logs of all streams that are not in `queueIds`. */
   keepOnly(queueIds: ReadonlySet<number>): void {
     for (const [queueId, writer] of this.writers)
       if (!queueIds.has(queueId) && writer.onStored === null) writer.remove();
   }
 
+  /** Allows the reuse of the memory of one read, of which `part` is a view. None of its entries may be used afterwards. */
   recycle(part: Buffer): void {
     this.files.buffers?.give(part);
   }
@@ -207,7 +214,10 @@ export class SegmentStore implements StreamStore, WriterHost, LogHost, Flushable
     }
   }
 
-  /** Writes that find the disk full are abandoned. None of them was reported as stored. */
+  /**
+   * Writes pending data and closes the files. No other call may follow. Writes that find the disk full are abandoned.
+   * None of them was reported as stored.
+   */
   close(): Promise<void> {
     this.reads.stop();
     for (const writer of this.writers.values()) writer.onStored = null;

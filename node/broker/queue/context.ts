@@ -6,7 +6,7 @@ import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { LogPositions, MessageStore } from '../../../storage/messages/message-store.ts';
-import type { StreamStore } from '../../../storage/segments/stream-store.ts';
+import type { SegmentStore } from '../../../storage/segments/segment-store.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { ReadBudget } from '../stream/read-budget.ts';
 import type { AsideBudget } from './aside-budget.ts';
@@ -94,7 +94,7 @@ export interface QueueContext {
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes'>;
-  readonly streams: Pick<StreamStore, 'unwrittenBytes' | 'recycle'>;
+  readonly streams: Pick<SegmentStore, 'unwrittenBytes' | 'recycle'>;
   /** Assigns positions in a replicated queue. If null, the queue does that itself. */
   readonly positions: LogPositions | null;
   readonly deadLetters: DeadLetters;

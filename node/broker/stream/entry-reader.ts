@@ -8,7 +8,7 @@ import {
   readEntryHead,
 } from '../../../proto/stream/entry.ts';
 import type { StoredEntry } from '../../../storage/replicas/replica-store.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import { Refusal } from '../refusal.ts';
 
 export interface WholeEntry {

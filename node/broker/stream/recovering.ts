@@ -3,7 +3,7 @@ import type { PositionSet } from '../../../proto/base/position-set.ts';
 import { unnamedBatch } from '../../../proto/stream/batch.ts';
 import { readChunk } from '../../../proto/stream/chunk.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import { PublishOutcome } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
 import { EntryReader } from './entry-reader.ts';

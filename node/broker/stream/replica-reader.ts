@@ -8,7 +8,7 @@
 import type { FollowedLog } from '../../../cluster/replicas/leaderships.ts';
 import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { PART_BYTES } from '../../../proto/stream/entry.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
 import { type EntriesRead, EntryReader, unreadableAt } from './entry-reader.ts';
 import { type Fetched, type Questions, type StreamEnd, selectChunks } from './questions.ts';

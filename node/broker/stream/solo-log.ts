@@ -5,7 +5,7 @@
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { Replica, type ReplicaOwner } from '../../../cluster/replication/replica.ts';
 import { Operation, OperationKind } from '../../../proto/entry/operation.ts';
-import type { StreamStore } from '../../../storage/segments/stream-store.ts';
+import type { SegmentStore } from '../../../storage/segments/segment-store.ts';
 
 /** What a stream needs from a LeaderLog. */
 export type LogWriter = Pick<
@@ -28,7 +28,7 @@ export class SoloLog implements LogWriter, ReplicaOwner {
   readonly isAlone = true;
   onCommitted: (watermark: number) => void = () => {};
 
-  constructor(store: StreamStore, queueId: number, epoch: number) {
+  constructor(store: SegmentStore, queueId: number, epoch: number) {
     this.replica = new Replica(queueId, store, 0);
     this.replica.owner = this;
     this.epoch = epoch;

@@ -12,7 +12,7 @@ import { lastIdOf, PLACED_CHUNK, payloadOf, stampChunk, writerOf } from '../../.
 import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { ENTRY_HEAD_BYTES, EntryKey, EntryKind, PART_BYTES, writeEntryHead } from '../../../proto/stream/entry.ts';
 import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import type { StreamSettings } from '../queue/arguments.ts';
 import { type EntriesRead, EntryReader, Unreadable, unreadableAt } from './entry-reader.ts';
 import type { Place, StreamEnd } from './questions.ts';

@@ -9,7 +9,7 @@ import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import { effectiveSettings, type QueueSettings, streamSettings } from '../queue/arguments.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';

@@ -1,5 +1,5 @@
 /**
- * The interface of consuming over HTTP, for the routes of the management API. It knows no HTTP server.
+ * The arguments and results of `HttpConsumers`, for the routes of the management API. They know no HTTP server.
  *
  * Each request for messages creates one consumer on the node that gets it. The consumer of an event stream ends with
  * its response. The consumer of a long poll ends when its messages are settled or have timed out.
@@ -34,17 +34,4 @@ export interface Settlement {
   readonly gone: readonly string[];
   /** Tokens that a node did not confirm in time. They may have been settled. */
   readonly unconfirmed: readonly string[];
-}
-
-/** All methods reject with a Refusal. They check the access to the vhost and the read permission for the queue. */
-export interface HttpConsuming {
-  /**
-   * Subscribes, and returns the body of a response with server-sent events.
-   * @param lastEventId identifies the stream that this one replaces
-   */
-  stream(request: ConsumeRequest, lastEventId: string | null): Promise<AsyncIterable<Buffer>>;
-  /** Waits for the first message, and returns the body of a response with a JSON list. */
-  poll(request: ConsumeRequest, waitMs: number): Promise<AsyncIterable<Buffer>>;
-  /** Settles deliveries of any node. Resolves when the queue has stored the result. */
-  settle(access: QueueAccess, tokens: readonly string[], outcome: Outcome): Promise<Settlement>;
 }

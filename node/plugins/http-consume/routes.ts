@@ -4,7 +4,8 @@ import type { JsonObject } from '../../../proto/base/json.ts';
 import { Refusal, type RefusalKind } from '../../broker/refusal.ts';
 import { encodingOf } from '../../http/message-requests.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../http/route.ts';
-import type { ConsumeRequest, HttpConsuming, Outcome, QueueAccess, Settlement } from './operations.ts';
+import type { ConsumeRequest, Outcome, QueueAccess, Settlement } from './operations.ts';
+import type { HttpConsumers } from './service.ts';
 
 const PATH = '/api/consume/:vhost/:queue';
 const EVENT_STREAM = 'text/event-stream';
@@ -36,7 +37,7 @@ const TOKEN_FIELDS = {
   tokens: { type: 'array', text: `Instead of token: the tokens of up to ${TOKENS_MAX} messages.` },
 } as const;
 
-type Load = () => Promise<HttpConsuming>;
+type Load = () => Promise<HttpConsumers>;
 
 export const consumeRoutes = (load: Load): readonly Route[] => [
   {
@@ -82,13 +83,13 @@ export const consumeRoutes = (load: Load): readonly Route[] => [
   },
 ];
 
-function stream(request: ApiRequest, consumers: HttpConsuming): Promise<AsyncIterable<Buffer>> {
+function stream(request: ApiRequest, consumers: HttpConsumers): Promise<AsyncIterable<Buffer>> {
   refuseParameters(request.query, ['count', 'wait'], 'a long poll');
   const lastEventId = request.headers['last-event-id'];
   return consumers.stream(consumeRequest(request, 'prefetch'), lastEventId === undefined ? null : String(lastEventId));
 }
 
-function poll(request: ApiRequest, consumers: HttpConsuming): Promise<AsyncIterable<Buffer>> {
+function poll(request: ApiRequest, consumers: HttpConsumers): Promise<AsyncIterable<Buffer>> {
   refuseParameters(request.query, ['prefetch'], `an event stream (Accept: ${EVENT_STREAM})`);
   const waitMs = millisecondsOf(request.query, 'wait') ?? DEFAULT_WAIT_MS;
   if (waitMs > WAIT_MS_MAX) throw badRequest(`wait: expected at most ${WAIT_MS_MAX / 1000} seconds`);
@@ -156,7 +157,7 @@ function answerOfSettlement({ gone, unconfirmed }: Settlement): Answer {
 
 function consuming(
   load: Load,
-  handle: (request: ApiRequest, consumers: HttpConsuming) => Promise<Answer>,
+  handle: (request: ApiRequest, consumers: HttpConsumers) => Promise<Answer>,
 ): Route['handle'] {
   return async (request) => {
     try {

@@ -12,7 +12,7 @@ import { connectionName } from '../../network/client-socket.ts';
 import { ConsumerConnection } from './connection.ts';
 import { type ConsumerTerms, HttpConsumer } from './consumer.ts';
 import type { ConsumeContext } from './context.ts';
-import type { ConsumeRequest, HttpConsuming, Outcome, QueueAccess, Settlement } from './operations.ts';
+import type { ConsumeRequest, Outcome, QueueAccess, Settlement } from './operations.ts';
 import { eventStream, messageList, refusedStream } from './responses.ts';
 import { type Owner, Settling } from './settling.ts';
 
@@ -29,7 +29,8 @@ const ACK_TIMEOUT_MS_MAX = 86_400_000;
 /** Time for clients to read the end of their responses when the node stops. */
 const STOP_MS_MAX = 1000;
 
-export class HttpConsumers implements HttpConsuming {
+/** `stream`, `poll` and `settle` reject with a Refusal. They check access to the vhost and the permission to read. */
+export class HttpConsumers {
   readonly settling: Settling;
   private readonly context: ConsumeContext;
   private readonly consumers = new Map<string, HttpConsumer>();
@@ -46,6 +47,10 @@ export class HttpConsumers implements HttpConsuming {
     this.settling = new Settling(context, this.consumers);
   }
 
+  /**
+   * Subscribes, and returns the body of a response with server-sent events.
+   * @param lastEventId identifies the stream that this one replaces
+   */
   async stream(request: ConsumeRequest, lastEventId: string | null): Promise<AsyncIterable<Buffer>> {
     if (lastEventId !== null) this.settling.closeReplaced(ownerOf(request), lastEventId);
     try {
@@ -59,7 +64,10 @@ export class HttpConsumers implements HttpConsuming {
     }
   }
 
-  /** Runs a long poll. The prefetch limits the deliveries, so a poll never takes a message that it has to requeue. */
+  /**
+   * Waits for the first message, and returns the body of a response with a JSON list. The prefetch limits the
+   * deliveries, so a poll never takes a message that it has to requeue.
+   */
   async poll(request: ConsumeRequest, waitMs: number): Promise<AsyncIterable<Buffer>> {
     const consumer = await this.subscribe(request, 'poll');
     if (consumer.next === null && !consumer.isEnded) await within(waitMs, consumer.changed());
@@ -76,6 +84,7 @@ export class HttpConsumers implements HttpConsuming {
     return messageList(consumer, request.encoding, new Slices(this.nextTurn));
   }
 
+  /** Settles deliveries of any node. Resolves when the queue has stored the result. */
   async settle(access: QueueAccess, tokens: readonly string[], outcome: Outcome): Promise<Settlement> {
     await this.checkAccess(access).catch((error: unknown) => {
       throw this.errorFor(access, error);

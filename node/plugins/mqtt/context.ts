@@ -2,10 +2,10 @@
 
 import type { FrontEndContext } from '../../network/front-end-context.ts';
 import type { ExchangeCheck } from './connection/exchange-check.ts';
-import type { ExactlyOnce } from './interfaces/exactly-once.ts';
-import type { RetainedMessages } from './interfaces/retained.ts';
-import type { MqttSessions } from './interfaces/sessions.ts';
+import type { ExactlyOnceStates } from './exactly-once/states.ts';
 import type { TopicMapping } from './mapping/topic-mapping.ts';
+import type { RetainedStore } from './retained/retained-store.ts';
+import type { NodeSessions } from './session/node-sessions.ts';
 import type { MqttSettings } from './settings.ts';
 
 /** Maximum number of unfinished QoS 1 and 2 publishes of an MQTT 5 client. Concurrent publishes share disk syncs. */
@@ -16,9 +16,9 @@ export interface MqttContext {
   readonly settings: MqttSettings;
   readonly topics: TopicMapping;
   readonly exchangeCheck: ExchangeCheck;
-  readonly sessions: MqttSessions;
-  readonly exactlyOnce: ExactlyOnce;
-  readonly retained: RetainedMessages;
+  readonly sessions: NodeSessions;
+  readonly exactlyOnce: ExactlyOnceStates;
+  readonly retained: RetainedStore;
   /** See `mapping/expiry-time.ts`. */
   expiryTimeMs(): number;
   /** Returns the value of a global runtime parameter as plain JSON. */

@@ -5,7 +5,7 @@
  *   publishing/    messages from the client to the exchange
  *   delivery/      messages from queues to the client
  *   mapping/       topics and properties, to and from AMQP
- *   interfaces/    what a connection uses of session/, exactly-once/ and retained/, whose state outlives it
+ *   interfaces/    what a connection exchanges with session/, exactly-once/ and retained/, whose state outlives it
  */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';

@@ -11,7 +11,7 @@ import { errorText } from '../../../proto/base/error-text.ts';
 import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
 import { AdminRefusal, type AdminRefusalKind } from '../../base/admin-refusal.ts';
 import type { LocalTraces, TraceParts } from './local-traces.ts';
-import { checkTrace, type NodeTraces, TRACING_PLUGIN, type TraceOperations } from './trace.ts';
+import { checkTrace, type NodeTraces, TRACING_PLUGIN } from './trace.ts';
 
 export interface ClusterTraceParts extends TraceParts {
   readonly view: MetadataView;
@@ -19,7 +19,7 @@ export interface ClusterTraceParts extends TraceParts {
   readonly questions: Pick<PeerQuestions, 'ask'> | null;
 }
 
-export class ClusterTraces implements TraceOperations {
+export class ClusterTraces {
   private readonly parts: ClusterTraceParts;
   private local: LocalTraces | null = null;
   private isStopped = false;
@@ -28,6 +28,7 @@ export class ClusterTraces implements TraceOperations {
     this.parts = parts;
   }
 
+  /** @param nodeName null for this node @throws AdminRefusal no-node */
   async of(nodeName: string | null): Promise<NodeTraces> {
     const { view, questions } = this.parts;
     if (nodeName === null || nodeName === this.parts.nodeName) return this.loadLocal();

@@ -2,9 +2,9 @@
 import { textOf } from '../../admin/admin-codec.ts';
 import { change, question } from '../../admin/method-kinds.ts';
 import type { AdminMethod } from '../../admin/operations.ts';
-import type { TraceOperations } from './trace.ts';
+import type { ClusterTraces } from './cluster-traces.ts';
 
-export function traceMethods(traces: TraceOperations): Readonly<Record<string, AdminMethod>> {
+export function traceMethods(traces: ClusterTraces): Readonly<Record<string, AdminMethod>> {
   const local = () => traces.of(null);
   return {
     ListTraces: question(async () => ({ files: await (await local()).files(), traces: await (await local()).list() })),

@@ -6,7 +6,8 @@
 import type { JsonObject } from '../../../proto/base/json.ts';
 import { objectList } from '../../http/list-query.ts';
 import { type Answer, type ApiRequest, CREATED, json, NO_CONTENT, notFound, type Route } from '../../http/route.ts';
-import type { NodeTraces, TraceFile, TraceOperations, TraceStatus } from './trace.ts';
+import type { ClusterTraces } from './cluster-traces.ts';
+import type { NodeTraces, TraceFile, TraceStatus } from './trace.ts';
 
 interface TraceRoute extends Pick<Route, 'method' | 'path' | 'summary' | 'body'> {
   run(traces: NodeTraces, request: ApiRequest): Promise<Answer>;
@@ -82,7 +83,7 @@ const routes: readonly TraceRoute[] = [
 ];
 
 /** Each route exists for the node that gets the request, and with `/node/:node` for any member. */
-export function traceRoutes(traces: TraceOperations): readonly Route[] {
+export function traceRoutes(traces: Pick<ClusterTraces, 'of'>): readonly Route[] {
   return routes.flatMap(({ run, ...route }) =>
     [route.path, route.path.replace(/^\/api\/[^/]+/, '$&/node/:node')].map(
       (path): Route => ({

@@ -54,11 +54,6 @@ export interface NodeTraces {
   deleteFile(name: string): Promise<void>;
 }
 
-export interface TraceOperations {
-  /** @param nodeName null for this node @throws AdminRefusal no-node */
-  of(nodeName: string | null): Promise<NodeTraces>;
-}
-
 /** @throws AdminRefusal invalid */
 export function checkTrace({ vhost, name, format, pattern, payloadBytesMax }: UncheckedTrace): Trace {
   if (typeof name !== 'string' || !isSafeName(name)) {

@@ -12,7 +12,7 @@ import { KEYED_ID_MIN } from '../../../proto/entry/message.ts';
 import { PLACED_CHUNK } from '../../../proto/stream/batch.ts';
 import { PART_BYTES } from '../../../proto/stream/entry.ts';
 import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import { Random } from '../../fuzz/core/random.ts';
 import { Client } from '../support/client.ts';
 import { message } from '../support/messages.ts';

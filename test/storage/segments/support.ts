@@ -7,7 +7,7 @@ import type { Finding } from '../../../storage/directory/scrub.ts';
 import type { ReplicaLogListener, StoredEntry } from '../../../storage/replicas/replica-store.ts';
 import { scrubStreams } from '../../../storage/segments/scrub-streams.ts';
 import { SegmentStore, type StreamsExpected } from '../../../storage/segments/segment-store.ts';
-import type { StreamLog } from '../../../storage/segments/stream-store.ts';
+import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import { SimFiles } from '../../support/storage/sim-files.ts';
 
 export const STREAM = 7;

@@ -12,9 +12,11 @@ import type { Session } from '../../../broker/session.ts';
 import { type OwnStatus, runningState, SingleChannelClient } from '../../../network/connection-status.ts';
 import type { MqttContext } from '../context.ts';
 import { Deliveries } from '../delivery/deliveries.ts';
-import type { ExactlyOnceClient, ExactlyOnceState } from '../interfaces/exactly-once.ts';
-import type { MessageSource, MqttSession, SessionClient } from '../interfaces/sessions.ts';
+import type { ExactlyOnceState } from '../exactly-once/states.ts';
+import type { ExactlyOnceClient } from '../interfaces/exactly-once.ts';
+import type { MessageSource, SessionClient } from '../interfaces/sessions.ts';
 import { Publishing } from '../publishing/publishing.ts';
+import type { ConnectedSession } from '../session/connected-session.ts';
 import type { MqttConnection } from './connection.ts';
 import { Requests } from './requests.ts';
 import { grantedExpiry, type Terms } from './terms.ts';
@@ -30,7 +32,7 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
   readonly publishing: Publishing;
   readonly deliveries: Deliveries;
   private readonly mechanism: string;
-  private openSession: MqttSession | null = null;
+  private openSession: ConnectedSession | null = null;
   private openExactlyOnce: ExactlyOnceState | null = null;
   private isOpening = true;
   private isWillDue = false;
@@ -50,7 +52,7 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
   }
 
   /** Exists while the connection is running. */
-  get session(): MqttSession {
+  get session(): ConnectedSession {
     return this.openSession!;
   }
 

@@ -1,18 +1,10 @@
 /**
- * The interface between an MQTT connection and the state of its QoS 2 exchanges (MQTT 5, section 4.3.3). The connection
- * parses, checks permissions, routes and chooses packet ids. The state decides when each packet may be sent.
+ * What an MQTT connection provides to the `ExactlyOnceState` of its QoS 2 exchanges (MQTT 5, section 4.3.3). The
+ * connection parses, checks permissions, routes and chooses packet ids. The state decides when each packet may be sent.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
 import type { Session } from '../../../broker/session.ts';
-
-export interface ExactlyOnce {
-  /**
-   * Called for every connection, after its session was opened and before CONNACK.
-   * @throws Refusal
-   */
-  open(request: ExactlyOnceRequest, client: ExactlyOnceClient): Promise<ExactlyOnceState>;
-}
 
 export interface ExactlyOnceRequest {
   readonly broker: Session;
@@ -68,38 +60,4 @@ export interface QueuedDelivery {
   readonly isShared: boolean;
   /** The term in which the queue has delivered it. */
   readonly term: Readonly<Term>;
-}
-
-export interface ExactlyOnceState {
-  /** Called after CONNACK and before any delivery. Repeats the PUBREL packets of a resumed session. */
-  start(): void;
-
-  onPublish(packetId: number, message: Message, isRetained: boolean): void;
-  /** Called in the order of the `forward` calls, when all queues have answered. */
-  onForwarded(packetId: number, reasonCode: number): void;
-  onPubrel(packetId: number): void;
-
-  /** Returns true if an earlier connection has sent the message with QoS 2. It must then keep that QoS. */
-  isBegun(queue: Queue, epoch: number, position: number): boolean;
-  /**
-   * Called in queue order for each message with QoS 2, possibly several times. Returns true if the client already has
-   * the message. The connection then does not send it, and the state settles it.
-   */
-  wasReceived(delivery: QueuedDelivery): boolean;
-  /**
-   * Called once when a delivery has its packet id. Returns false if the PUBLISH must wait for `sendDeferred`.
-   * @param delivery null for a retained message
-   */
-  maySend(packetId: number, delivery: QueuedDelivery | null): boolean;
-  /** The client has accepted a PUBLISH. The state settles the delivery, and sends PUBREL when that is safe. */
-  onPubrec(packetId: number): void;
-  /** The client has refused a PUBLISH, or it could not be sent. The connection settles it and frees the packet id. */
-  onRefused(packetId: number): void;
-  /** Called only after `sendPubrel`. */
-  onPubcomp(packetId: number): void;
-
-  /**
-   * Called before the consumers are released and the session is closed. The state must not call the client afterwards.
-   */
-  close(): void;
 }

@@ -1,22 +1,13 @@
 /**
- * The interface between an MQTT connection and its session (MQTT 5, section 4.1). The session owns queues,
+ * What an MQTT connection and its `ConnectedSession` pass to each other (MQTT 5, section 4.1). The session owns queues,
  * subscriptions and the will. The connection owns the socket, and consumes from the queues that the session gives it.
  */
 import type { Qos, Will } from '../../../../proto/mqtt/packets.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import type { Session } from '../../../broker/session.ts';
 
-/** The sessions of one node. */
-export interface MqttSessions {
-  /**
-   * Disconnects another client with the same id, on any node, and then resumes or starts the session.
-   * @throws Refusal
-   */
-  open(request: SessionRequest, client: SessionClient): Promise<MqttSession>;
-}
-
 export interface SessionRequest {
-  /** The client's access to the broker. After a successful `open`, `MqttSession.close` closes it. */
+  /** The client's access to the broker. After a successful `open`, `ConnectedSession.close` closes it. */
   readonly broker: Session;
   readonly clientId: string;
   /** True if the broker generated the id, so that no other session can have it. */
@@ -39,7 +30,7 @@ export interface SessionClient {
   consume(source: MessageSource): Promise<void>;
   /** Takes no more messages from the queue. The client can still acknowledge those that it has. */
   stopConsuming(source: MessageSource): void;
-  /** Disconnects the client, releases its consumers, and calls `MqttSession.close` as soon as `open` has resolved. */
+  /** Disconnects the client, releases its consumers, and calls `ConnectedSession.close` as soon as `open` has resolved. */
   onTakenOver(): void;
   /** Like `onTakenOver`, for an error. */
   fail(text: string): void;
@@ -74,27 +65,6 @@ export interface SubscriptionRequest {
   readonly isRetainAsPublished: boolean;
   /** 0 for none. */
   readonly identifier: number;
-}
-
-/** Calls for different filters may overlap. `close` may be called while they are pending. */
-export interface MqttSession {
-  /** True if an earlier session was resumed with all its subscriptions. */
-  readonly isPresent: boolean;
-  /** True if any subscription has the option No Local. Read for every publish. */
-  readonly hasNoLocal: boolean;
-  subscriptions(): Iterable<Pick<SubscriptionRequest, 'filter' | 'qos'>>;
-  /**
-   * Adds or replaces a subscription. Resolves with true if it is new.
-   * @throws Refusal
-   */
-  subscribe(request: SubscriptionRequest): Promise<boolean>;
-  /**
-   * Resolves with false if there was no such subscription.
-   * @throws Refusal
-   */
-  unsubscribe(filter: string): Promise<boolean>;
-  /** Called once, after the connection has released its consumers. Never rejects. */
-  close(ending: SessionEnding): Promise<void>;
 }
 
 export interface SessionEnding {

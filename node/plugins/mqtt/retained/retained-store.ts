@@ -1,5 +1,5 @@
 /**
- * The retained messages of all vhosts, as one node sees them (MQTT 5, section 3.3.1.3).
+ * The retained messages of all vhosts, as one node sees them (MQTT 5, section 3.3.1.3). Callers check permissions.
  *
  * A change is a record that is published to the internal queue of the vhost. A read asks the leader of that queue for
  * one page at a time. The leader keeps no state for a reader, so a read continues after a failover.
@@ -12,8 +12,7 @@ import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { Report } from '../../../admin/peers/peer-questions.ts';
 import { within } from '../../../base/within.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
-import type { RetainedMessages, RetainedReader, RetainSink } from '../interfaces/retained.ts';
-import { RETAINED_QUEUE } from '../interfaces/retained.ts';
+import { RETAINED_QUEUE, type RetainedReader, type RetainSink } from '../interfaces/retained.ts';
 import { expiryTimeMs } from '../mapping/expiry-time.ts';
 import { publicationOf } from '../mapping/from-message.ts';
 import { TopicMapping } from '../mapping/topic-mapping.ts';
@@ -30,7 +29,7 @@ const WARNING_MS = 60_000;
 
 type RetainedParts = Pick<NodeParts, 'config' | 'broker' | 'metadata' | 'time' | 'warnings' | 'questions'>;
 
-export class RetainedStore implements RetainedMessages, TableOwner {
+export class RetainedStore implements TableOwner {
   private readonly mapping: TopicMapping;
   private readonly parts: RetainedParts;
   private readonly isEnabled: boolean;
@@ -70,6 +69,10 @@ export class RetainedStore implements RetainedMessages, TableOwner {
 
   // Writing
 
+  /**
+   * Replaces the retained message of `message.address.routingKey`. An empty body deletes it. Calls take effect in
+   * their order, and before a later `read`. The sink gets one answer, possibly before this call returns.
+   */
   store(vhost: string, message: Message, sink: RetainSink, token: number): void {
     if (!this.isEnabled || !this.hasVhost(vhost)) {
       sink.onRetained(token, !this.isEnabled);
@@ -111,6 +114,7 @@ export class RetainedStore implements RetainedMessages, TableOwner {
 
   // Reading
 
+  /** @param filter a valid MQTT topic filter */
   read(vhost: string, filter: string): RetainedReader {
     if (!this.isEnabled) return { next: async () => null };
     const pages = this.pages(vhost, filter);

@@ -7,13 +7,7 @@ import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/def
 import { whenDecided } from '../../../access/access.ts';
 import { checkPermission } from '../../../broker/declare/permissions.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import type {
-  MqttSession,
-  SessionClient,
-  SessionEnding,
-  SessionRequest,
-  SubscriptionRequest,
-} from '../interfaces/sessions.ts';
+import type { SessionClient, SessionEnding, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
 import { type OfflineSessions, RETRY_MS } from './offline-sessions.ts';
@@ -43,7 +37,9 @@ export interface SessionServices extends SessionsContext {
   readonly offline: OfflineSessions;
 }
 
-export class ConnectedSession implements MqttSession {
+/** Calls for different filters may overlap. `close` may be called while they are pending. */
+export class ConnectedSession {
+  /** True if an earlier session was resumed with all its subscriptions. */
   isPresent = false;
   private readonly services: SessionServices;
   private readonly request: SessionRequest;
@@ -72,8 +68,12 @@ export class ConnectedSession implements MqttSession {
     this.unlock = unlock;
   }
 
-  /** See `MqttSessions.open`. */
-  static async open(services: SessionServices, request: SessionRequest, client: SessionClient): Promise<MqttSession> {
+  /** See `NodeSessions.open`. */
+  static async open(
+    services: SessionServices,
+    request: SessionRequest,
+    client: SessionClient,
+  ): Promise<ConnectedSession> {
     const { takeover, locks } = services;
     const { vhost, connectionId } = request.broker.identity;
     const caughtUp = services.metadata.catchUp();
@@ -96,6 +96,7 @@ export class ConnectedSession implements MqttSession {
     }
   }
 
+  /** True if any subscription has the option No Local. Read for every publish. */
   get hasNoLocal(): boolean {
     return this.subscriber?.table.hasNoLocal ?? false;
   }
@@ -104,17 +105,20 @@ export class ConnectedSession implements MqttSession {
     return this.subscriber?.table.values() ?? [];
   }
 
+  /** Adds or replaces a subscription. Resolves with true if it is new. @throws Refusal */
   async subscribe(request: SubscriptionRequest): Promise<boolean> {
     await this.checkHolder();
     this.subscriber ??= new Subscriber(this.services, this.request, this.client);
     return this.subscriber.subscribe(request);
   }
 
+  /** Resolves with false if there was no such subscription. @throws Refusal */
   async unsubscribe(filter: string): Promise<boolean> {
     await this.checkHolder();
     return this.subscriber?.unsubscribe(filter) ?? false;
   }
 
+  /** Called once, after the connection has released its consumers. Never rejects. */
   async close(ending: SessionEnding): Promise<void> {
     await this.end(ending);
     await this.request.broker.close();

@@ -6,8 +6,8 @@ import type { PeerQuestions } from '../../../admin/peers/peer-questions.ts';
 import type { Broker } from '../../../broker/broker.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { ConnectionLog } from '../../../network/front-end-context.ts';
-import type { RetainedMessages } from '../interfaces/retained.ts';
 import type { TopicMapping } from '../mapping/topic-mapping.ts';
+import type { RetainedStore } from '../retained/retained-store.ts';
 
 export interface SessionsContext {
   readonly broker: Pick<Broker, 'clock' | 'openDeclaringSession'>;
@@ -17,7 +17,7 @@ export interface SessionsContext {
   readonly time: MessageTime;
   /** Null on a single node. */
   readonly questions: Pick<PeerQuestions, 'ask' | 'serveAbout'> | null;
-  readonly retained: Pick<RetainedMessages, 'store'>;
+  readonly retained: Pick<RetainedStore, 'store'>;
   readonly mapping: TopicMapping;
   readonly exchange: string;
   readonly durableQueueType: 'classic' | 'quorum';

@@ -5,7 +5,7 @@
 import { type BindingDefinition, type Change, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataListener } from '../../../../cluster/metadata-client.ts';
-import type { MqttSession, MqttSessions, SessionClient, SessionRequest } from '../interfaces/sessions.ts';
+import type { SessionClient, SessionRequest } from '../interfaces/sessions.ts';
 import { ConnectedSession, type SessionServices } from './connected-session.ts';
 import { type SessionsContext, waitAtMost } from './context.ts';
 import { Locks } from './locks.ts';
@@ -16,7 +16,7 @@ import { dropWills } from './will.ts';
 /** Longest wait for sessions to close at a stop. Another node, or the next start, handles the remaining ones. */
 const STOP_WAIT_MS = 2000;
 
-export class NodeSessions implements MqttSessions, MetadataListener {
+export class NodeSessions implements MetadataListener {
   private readonly services: SessionServices;
 
   constructor(context: SessionsContext) {
@@ -40,7 +40,11 @@ export class NodeSessions implements MqttSessions, MetadataListener {
     await waitAtMost(STOP_WAIT_MS, this.services.locks.allReleased());
   }
 
-  open(request: SessionRequest, client: SessionClient): Promise<MqttSession> {
+  /**
+   * Disconnects another client with the same id, on any node, and then resumes or starts the session.
+   * @throws Refusal
+   */
+  open(request: SessionRequest, client: SessionClient): Promise<ConnectedSession> {
     return ConnectedSession.open(this.services, request, client);
   }
 

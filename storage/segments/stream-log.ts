@@ -1,5 +1,5 @@
 /**
- * The interface between streams and their store. The log of a stream is the log of a replica, also on a single node.
+ * The interface between a stream and its log. That is the log of a replica, also on a single node.
  * Its entries are those of proto/stream/entry.ts, and it differs from the log of a queue in these points:
  *
  *   - All operations are persistent, and there is only lane 0. There are no delivery counts.
@@ -8,7 +8,7 @@
  *   - A settle removes the beginning of the log. Only a leader that lacks positions settles others (rule 31).
  */
 import type { EntryKey } from '../../proto/stream/entry.ts';
-import type { ReplicaLog, ReplicaLogListener, StoredEntry } from '../replicas/replica-store.ts';
+import type { ReplicaLog, StoredEntry } from '../replicas/replica-store.ts';
 
 /** The calls with a callback may run concurrently. It never runs inside the call, nor after `remove` or `close`. */
 export interface StreamLog extends ReplicaLog {
@@ -39,20 +39,4 @@ export interface StreamLog extends ReplicaLog {
   find(key: EntryKey, value: number, last: number, done: (position: number) => void): void;
   /** Ends the use of this object, and keeps the data. No other call may follow. */
   close(): void;
-}
-
-export interface StreamStore {
-  /**
-   * Opens the existing log, or an empty one. Synchronous, because the required data was read with the store. After
-   * `StreamLog.close`, it may be called again in the same turn, and finds every operation that was appended.
-   */
-  open(queueId: number, listener: ReplicaLogListener): StreamLog;
-  /** Removes the logs of all streams that are not in `queueIds`. */
-  keepOnly(queueIds: ReadonlySet<number>): void;
-  /** Bytes of all logs that are not synced yet. Publishers are slowed down when this grows. */
-  readonly unwrittenBytes: number;
-  /** Allows the reuse of the memory of one read, of which `part` is a view. None of its entries may be used afterwards. */
-  recycle(part: Buffer): void;
-  /** Writes pending data and closes the files. No other call may follow. */
-  close(): Promise<void>;
 }
