@@ -1,6 +1,6 @@
 /**
  * Types and limits for a waiting channel. A channel waits for one answer at a time, either from the metadata (a
- * promise) or from a queue's leader (leader-question.ts). Meanwhile, it buffers a limited amount of incoming
+ * promise) or from a queue's leader (`LeaderAsker`). Meanwhile, it buffers a limited amount of incoming
  * frames.
  */
 import { type Flushable, TurnStage } from '../../proto/base/turn-queue.ts';

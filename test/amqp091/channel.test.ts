@@ -200,8 +200,8 @@ test('a request is repeated if its queue has moved, and fails with NOT_FOUND if 
   const client = await openClient();
   const old = client.session.queue('q');
   old.replies.purge = { type: 'moved' };
-  client.session.queue('elsewhere').replies.purge = { type: 'purged', count: 7 };
-  client.session.moved = client.session.queue('elsewhere');
+  client.session.moved = Object.assign(client.session.queue('elsewhere'), { id: old.id });
+  client.session.moved.replies.purge = { type: 'purged', count: 7 };
   client.send(1, { name: 'queue.purge', queue: 'q', noWait: false });
   assert.equal((await client.one('queue.purge-ok')).messageCount, 7);
   client.session.moved = null;

@@ -252,7 +252,7 @@ test('when the leader fails over a consumer subscribes again by itself, unless i
   for (const cancels of [false, true]) {
     const table: FieldTable = cancels ? [['x-cancel-on-ha-failover', { t: 't', v: true }]] : [];
     const { client, queue } = await consuming({ arguments: table });
-    client.session.moved = client.session.queue('new leader');
+    client.session.moved = Object.assign(client.session.queue('new leader'), { id: queue.id });
     queue.consumer!.onCancelled(queue.request!.holder, 'failover');
     assert.deepEqual(await client.names(), cancels ? ['1 basic.cancel'] : []);
     assert.deepEqual(client.session.queue('new leader').calls, cancels ? [] : ['subscribe']);

@@ -3,15 +3,16 @@
  * request that fails loses no message.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { Slices } from '../../base/slices.ts';
+import { SystemTimers } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import { notFound } from '../../broker/declare/names.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
-import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
+import { type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
+import { askQueue, replyTo } from '../../network/consuming/ask-queue.ts';
 import type { TakenMessage, TakenMessages } from './message-operations.ts';
-import { ANSWER_MS, type MemoryBudget, RETRY_MS, unavailable } from './waiting.ts';
+import { ANSWER_MS, type MemoryBudget, unavailable } from './waiting.ts';
 
 /** Limits of one request. The message that reaches a limit is the last one. */
 export const GET_COUNT_MAX = 10_000;
@@ -54,24 +55,23 @@ export class Getter implements TakenMessages {
   async finish(outcome: keyof typeof SettleOutcome): Promise<boolean> {
     if (this.isFinished) return false;
     this.release(outcome === 'requeue' ? SettleOutcome.unsent : SettleOutcome[outcome]);
-    await replyOf((sink) => this.queue.barrier(sink, 0)); // so that the next request sees the result on any node
+    const stored = replyTo((sink) => this.queue.barrier(sink, 0));
+    await within(ANSWER_MS, stored); // so that the next request sees the result on any node
     return true;
   }
 
   /** @returns false if the queue is empty */
   private async takeOne(): Promise<boolean> {
-    const { name, vhost } = this.queue.definition;
-    for (const untilMs = performance.now() + ANSWER_MS; performance.now() < untilMs; await pause(RETRY_MS)) {
-      const reply = await replyOf((sink) => this.queue.get(this.holder, false, sink, 0));
-      if (reply === null) break;
-      if (reply.type === 'got') this.add({ ...reply, behaviour: behaviourOf(this.queue) });
-      if (reply.type === 'got' || reply.type === 'empty') return reply.type === 'got';
-      if (reply.type === 'refused') throw unavailable(reply.refusal.message);
-      const queue = reply.type === 'moved' ? this.session.findAgain(this.queue) : null;
-      if (queue?.id !== this.queue.id) throw notFound('queue', name, vhost);
+    const get = (queue: Queue, sink: QueueReplySink): void => {
       this.queue = queue;
-    }
-    throw unavailable(`the leader of queue '${name}' did not answer within ${ANSWER_MS} ms`);
+      queue.get(this.holder, false, sink, 0);
+    };
+    const limits = { timeoutMs: ANSWER_MS, retriesMax: Number.POSITIVE_INFINITY };
+    const reply = await askQueue(this.session, new SystemTimers(), this.queue, get, limits);
+    if (reply.type === 'refused') throw unavailable(reply.refusal.message);
+    if (reply.type === 'gone') throw notFound('queue', this.queue.definition.name, this.queue.definition.vhost);
+    if (reply.type === 'got') this.add({ ...reply, behaviour: behaviourOf(this.queue) });
+    return reply.type === 'got';
   }
 
   private add(taken: TakenMessage): void {
@@ -92,9 +92,4 @@ export class Getter implements TakenMessages {
     this.messages.length = 0;
     this.budget.bytes -= this.bytes;
   }
-}
-
-function replyOf(ask: (sink: QueueReplySink) => void): Promise<QueueReply | null> {
-  const reply = new Promise<QueueReply>((resolve) => ask({ onQueueReply: (_queue, _token, one) => resolve(one) }));
-  return within(ANSWER_MS, reply);
 }

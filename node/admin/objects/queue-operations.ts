@@ -3,12 +3,12 @@
  */
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { within } from '../../base/within.ts';
+import { SystemTimers } from '../../base/timers.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
-import { MOVED_RETRIES_MAX, MOVED_RETRY_MS, replyTo } from '../../network/consuming/ask-queue.ts';
+import { askQueue } from '../../network/consuming/ask-queue.ts';
 
 /** Where live queues are found. */
 export interface QueueFinder<Q extends Queue = LiveQueue> {
@@ -55,10 +55,7 @@ export class QueueOperations {
     }
   }
 
-  /**
-   * Calls the queue, and repeats the call if the leader has moved. Returns `gone` if the queue has ended meanwhile,
-   * which may be the effect of the first call. A new queue with the same name is not called.
-   */
+  /** Returns `gone` if the queue has ended while its leader moved, which may be the effect of the first attempt. */
   private async ask(
     vhost: string,
     name: string,
@@ -67,19 +64,10 @@ export class QueueOperations {
   ): Promise<QueueReply> {
     const first = this.queues.find(vhost, name);
     if (first === null) throw new AdminRefusal('no-queue', missing);
-    for (let attempt = 0; attempt < MOVED_RETRIES_MAX; attempt++) {
-      const queue = this.queues.find(vhost, name);
-      if (queue === null || queue.id !== first.id) return { type: 'gone' };
-      const answer = replyTo((sink) => put(queue, sink));
-      const reply = await within(ANSWER_MS_MAX, answer);
-      if (reply === null) {
-        throw new AdminRefusal('unavailable', `the leader of queue '${name}' did not answer in ${ANSWER_MS_MAX} ms`);
-      }
-      if (reply.type === 'refused') throw refusalOf(reply.refusal);
-      if (reply.type !== 'moved') return reply;
-      await new Promise((resolve) => setTimeout(resolve, MOVED_RETRY_MS));
-    }
-    throw new AdminRefusal('unavailable', `queue '${name}' in vhost '${vhost}' has no leader at the moment`);
+    const lookUp = { findAgain: () => this.queues.find(vhost, name) };
+    const reply = await askQueue(lookUp, new SystemTimers(), first, put, { timeoutMs: ANSWER_MS_MAX });
+    if (reply.type === 'refused') throw refusalOf(reply.refusal);
+    return reply;
   }
 }
 

@@ -22,13 +22,18 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../proto/base/random-pool.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumer-arguments.ts';
-import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
+import {
+  type HolderId,
+  type Queue,
+  type QueueReply,
+  type QueueReplySink,
+  SettleOutcome,
+} from '../../broker/queue/queue.ts';
 import { Refusal, resourceText } from '../../broker/refusal.ts';
 import { REPLY_NAME } from '../../broker/reply-to.ts';
 import { streamConsumingOf } from '../../broker/stream/consuming.ts';
 import { isStream, type StreamConsuming } from '../../broker/stream/stream.ts';
-import type { Channel } from '../channel/channel.ts';
-import type { LeaderQuestion } from '../channel/leader-question.ts';
+import type { Channel, ChannelQuestion } from '../channel/channel.ts';
 import { Consumer, ReplySubscription } from '../delivery/consumer.ts';
 import { writeCountedMessage, writeMessage } from '../delivery/content-writer.ts';
 import { connectionError, noQueue, preconditionFailed } from '../method-errors.ts';
@@ -70,27 +75,26 @@ export function qos(channel: Channel, method: BasicQos): void {
 // basic.get
 
 /** The request of one basic.get to the queue, with the state that its answer needs. */
-class GetQuestion implements LeaderQuestion {
+class GetQuestion implements ChannelQuestion {
   readonly methodId = MethodId.basicGet;
-  readonly queue: Queue;
+  queue: Queue;
   private readonly channel: Channel;
   private readonly isAutoAck: boolean;
-  /** Set for each attempt, because the holder depends on the queue. */
-  holder = 0;
+  readonly holder: HolderId;
 
   constructor(channel: Channel, queue: Queue, isAutoAck: boolean) {
     this.channel = channel;
     this.queue = queue;
     this.isAutoAck = isAutoAck;
+    this.holder = channel.consuming.getHolder(queue);
   }
 
   ask(queue: Queue, sink: QueueReplySink, token: number): void {
-    this.holder = this.channel.consuming.getHolder(queue);
     queue.get(this.holder, this.isAutoAck, sink, token);
   }
 
-  onReply(reply: QueueReply, queue: Queue): void {
-    const { channel } = this;
+  onReply(reply: QueueReply): void {
+    const { channel, queue } = this;
     if (reply.type === 'got') {
       this.sendGot(reply, queue);
     } else if (reply.type === 'empty') {
@@ -160,12 +164,12 @@ export function consume(channel: Channel, method: BasicConsume): void {
   const asked = consumerArgumentsOf(queue, method);
   const plain = subscribeRequest(channel, method, asked, consumerTag);
   const request = isStream(queue) ? { ...plain, stream: streamArgumentsOf(channel, queue, method) } : plain;
-  const consumer = new Consumer(channel.consuming, queue, request);
+  const consumer = new Consumer(channel.host.context, channel.host.session, channel.consuming, queue, request);
   channel.ask({
     methodId: MethodId.basicConsume,
     queue,
     holder: consumer.holder,
-    ask: (leader, sink, token) => consumer.subscribe(leader, sink, token),
+    ask: (leader, sink, token) => consumer.ask(leader, sink, token),
     onReply: (reply) => {
       if (reply.type !== 'subscribed') throw noQueue(name, queue.definition.vhost, MethodId.basicConsume);
       if (!method.noWait) channel.send({ name: 'basic.consume-ok', consumerTag });
@@ -178,7 +182,6 @@ function subscribeRequest(channel: Channel, method: BasicConsume, asked: Consume
   const { host, consuming, number } = channel;
   const { connectionName, user } = host.session.identity;
   return {
-    holder: host.nextHolderId(),
     consumerTag,
     isAutoAck: method.noAck,
     isExclusive: method.exclusive,

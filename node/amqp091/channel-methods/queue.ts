@@ -144,11 +144,7 @@ export function deleteQueue(channel: Channel, method: QueueDelete): void {
     methodId: MethodId.queueDelete,
     queue,
     holder: null,
-    ask: (asked, sink, token) => {
-      // The first attempt may have deleted the queue, and another client may have declared its name again.
-      if (asked.id === queue.id) asked.remove(conditions, sink, token);
-      else sink.onQueueReply(asked, token, { type: 'gone' });
-    },
+    ask: (asked, sink, token) => asked.remove(conditions, sink, token),
     onReply: answer,
   });
 }

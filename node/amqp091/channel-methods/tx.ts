@@ -13,7 +13,7 @@ export function txSelect(channel: Channel): void {
 /** Sends commit-ok when all operations are applied and stored. */
 export function txCommit(channel: Channel): void {
   const transaction = transactionOf(channel, MethodId.txCommit);
-  const commit = new Commit(channel.consuming);
+  const commit = new Commit(channel.host.session, channel.host.timers);
   channel.publishing.commitPublishes(transaction, commit);
   channel.consuming.refill();
   channel.waitFor(commit.result, MethodId.txCommit, (result) => {

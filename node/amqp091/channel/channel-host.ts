@@ -31,7 +31,7 @@ export interface ChannelHost {
   readonly routeBudget: RouteBudget;
   readonly keptBudget: KeptBudget;
   readonly unfinished: UnfinishedShare;
-  readonly context: Pick<FrontEndContext, 'unfinished'>;
+  readonly context: Pick<FrontEndContext, 'unfinished' | 'broker' | 'timers'>;
   readonly maxMessageBytes: number;
   readonly settings: Pick<
     FrontEndSettings,

@@ -14,9 +14,9 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Undecided } from '../../access/access.ts';
 import type { TimerHandle } from '../../base/timers.ts';
 import { ChannelCounters, type ChannelStatus } from '../../broker/front-end.ts';
-import type { Queue, QueueReply } from '../../broker/queue/queue.ts';
+import type { HolderId, Queue, QueueReply } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { MOVED_RETRY_MS } from '../../network/consuming/ask-queue.ts';
+import { LeaderAsker, type LeaderQuestion } from '../../network/consuming/leader-asker.ts';
 import { handleMethod } from '../channel-methods/dispatch.ts';
 import { ChannelConsume } from '../delivery/channel-consume.ts';
 import { DropConnection, methodOf } from '../method-errors.ts';
@@ -32,13 +32,22 @@ import {
   NextTurn,
 } from '../waiting.ts';
 import type { ChannelHost } from './channel-host.ts';
-import { LeaderAsker, type LeaderQuestion, type QuestionOwner } from './leader-question.ts';
 import type { LeftQueues } from './left-queues.ts';
 
 /** Longest time that closing waits for the deletion of auto-delete queues. The metadata may be unavailable. */
 const LEFT_QUEUES_MS_MAX = 5000;
 
-export class Channel implements QuestionOwner {
+/** The request of a method to the leader of a queue, such as basic.get or queue.purge. */
+export interface ChannelQuestion extends LeaderQuestion {
+  /** The method that an error names: class id * 65536 + method id. */
+  readonly methodId: number;
+  /** The holder of messages that the answer delivers, or null. It is released if the channel closes first. */
+  readonly holder: HolderId | null;
+  /** Handles any reply except `moved` and `refused`. May throw AmqpError. */
+  onReply(reply: QueueReply): void;
+}
+
+export class Channel {
   readonly number: number;
   readonly host: ChannelHost;
   readonly leftQueues: LeftQueues;
@@ -49,7 +58,7 @@ export class Channel implements QuestionOwner {
   /** The queue that an empty queue name refers to (behaviour 64). Empty before the first declaration. */
   lastDeclaredQueue = '';
 
-  private readonly asker = new LeaderAsker(this);
+  private readonly asker: LeaderAsker<ChannelQuestion>;
   private isWaiting = false;
   private isWaitingForRoom = false;
   private readonly kept = new RingQueue<KeptFrame>();
@@ -61,12 +70,9 @@ export class Channel implements QuestionOwner {
     this.number = number;
     this.host = host;
     this.leftQueues = leftQueues;
+    this.asker = new LeaderAsker(host.session, host.timers, (reply, question) => this.onAnswer(reply, question));
     this.publishing = new ChannelPublish(this);
     this.consuming = new ChannelConsume(this);
-  }
-
-  get isOpen(): boolean {
-    return this.state === 'open';
   }
 
   /** True while the channel waits for an answer or has buffered frames. */
@@ -134,16 +140,16 @@ export class Channel implements QuestionOwner {
   }
 
   /** Pauses the channel until the leader of a queue has answered. */
-  ask(question: LeaderQuestion): void {
+  ask(question: ChannelQuestion): void {
     this.isWaiting = true;
     this.asker.ask(question);
   }
 
-  onAnswer(question: LeaderQuestion, reply: QueueReply, queue: Queue): void {
+  private onAnswer(reply: QueueReply, question: ChannelQuestion): void {
     this.isWaiting = false;
     try {
       if (reply.type === 'refused') throw refusalError(reply.refusal, question.methodId);
-      question.onReply(reply, queue);
+      question.onReply(reply);
     } catch (error) {
       this.onError(error);
     }
@@ -177,6 +183,7 @@ export class Channel implements QuestionOwner {
   end(): void {
     if (this.state !== 'open') return;
     this.state = 'ending';
+    this.asker.stop();
     this.publishing.end();
     this.consuming.end();
   }
@@ -254,19 +261,8 @@ export class Channel implements QuestionOwner {
     }
   }
 
-  findAgain(queue: Queue): Queue | null {
-    return this.host.session.findAgain(queue);
-  }
-
   send(method: Method): void {
     this.host.send(this.number, method);
-  }
-
-  /** Calls `run` after a short delay, if the channel is still open. */
-  later(run: () => void): void {
-    this.host.timers.after(MOVED_RETRY_MS, () => {
-      if (this.state === 'open') run();
-    });
   }
 
   status(): ChannelStatus {
@@ -395,14 +391,15 @@ export class Channel implements QuestionOwner {
   }
 
   private releaseAll(): void {
-    const holder = this.asker.abandon();
+    this.asker.stop();
     this.isWaiting = false;
     this.isWaitingForRoom = false;
     this.kept.clear();
     this.countKept(-this.keptBytes);
     if (this.isReadingPaused) this.resumeReading();
     this.publishing.close();
-    this.asker.release(holder);
+    const { question } = this.asker; // the channel cannot deliver the messages of a late answer
+    if (question !== null && question.holder !== null) question.queue.release(question.holder);
     this.consuming.close();
     const { session } = this.host;
     session.closeChannel();

@@ -90,23 +90,16 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Called when the queue has answered `subscribed`. */
   addConsumer(consumer: Consumer): void {
     this.consumersByTag.set(consumer.consumerTag, consumer);
-    if (consumer.state === 'subscribing') consumer.activate();
-    this.tell(consumer, true);
-  }
-
-  private tell(consumer: Consumer, isCreated: boolean): void {
-    const { events, identity } = this.channel.host.session;
-    events.listener?.onConsumer(identity, consumer.queue.definition.name, consumer.request, isCreated);
+    consumer.onSubscribed();
   }
 
   /** Removes a cancelled consumer. Its unsettled deliveries can still be settled (behaviour 115). */
   removeConsumer(consumer: Consumer): void {
-    consumer.state = 'ended';
+    consumer.markCancelled();
     this.consumersByTag.delete(consumer.consumerTag);
-    this.tell(consumer, false);
     this.giveBackHeld(consumer);
     if (consumer.unsettledCount > 0) this.lingering.add(consumer);
-    else consumer.queue.release(consumer.holder);
+    else consumer.release();
   }
 
   // Deliveries.
@@ -121,8 +114,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     failedCount: number,
   ): void {
     if (this.isClosed) return;
-    if (consumer.state === 'ended') {
-      this.giveBack(consumer, epoch, position);
+    if (consumer.isEnded) {
+      consumer.settle(epoch, position, SettleOutcome.unsent); // the client does not know this consumer
       return;
     }
     if (!consumer.isAutoAck && this.limitedCount >= this.limit) {
@@ -292,30 +285,22 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     const { lastServed } = this;
     let isBehind = false;
     for (const consumer of this.consumersByTag.values()) {
-      if (isBehind) consumer.setFlow(this.isFlowOpenFor(consumer));
+      if (isBehind) consumer.updateFlow(this.isFlowOpenFor(consumer));
       else isBehind = consumer === lastServed;
     }
     for (const consumer of this.consumersByTag.values()) {
-      consumer.setFlow(this.isFlowOpenFor(consumer));
+      consumer.updateFlow(this.isFlowOpenFor(consumer));
       if (isBehind && consumer === lastServed) break;
     }
     this.replySubscription?.setFlow(this.channel.host.outbox.isFlowOpen);
   }
 
   isFlowOpenFor(consumer: Consumer): boolean {
-    if (!this.channel.host.outbox.isFlowOpen) return false;
+    if (this.isClosed || !this.channel.host.outbox.isFlowOpen) return false;
     return consumer.isAutoAck || this.limitedCount < this.limit;
   }
 
   // Calls from consumers.
-
-  findAgain(queue: Queue): Queue | null {
-    return this.channel.findAgain(queue);
-  }
-
-  later(run: () => void): void {
-    this.channel.later(run);
-  }
 
   onConsumerCancelled(consumer: Consumer): void {
     if (this.isClosed) return;
@@ -346,8 +331,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (this.isClosed) return;
     if (behaviourOf(consumer.queue).cancelsOnTimeout && this.channel.host.capabilities.consumerCancelNotify) {
       // The delivery tags stay valid, and the queue ignores their settles.
-      consumer.queue.cancel(consumer.holder, consumer, 0);
-      consumer.endByBroker();
+      consumer.cancel();
+      this.onConsumerCancelled(consumer);
       return;
     }
     const what = `delivery acknowledgement on channel ${this.number} timed out. Timeout value used: ${timeoutMs} ms. `;
@@ -360,7 +345,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
       this.getsByQueueId.delete(holding.queue.id);
       holding.queue.release(holding.holder);
     } else if (holding instanceof Consumer && this.lingering.delete(holding)) {
-      holding.queue.release(holding.holder);
+      holding.release();
     }
   }
 
@@ -376,7 +361,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   /** Pauses the consumers, so that their queues choose other consumers. Call it after `end`. */
   stop(): void {
-    for (const consumer of this.consumersByTag.values()) consumer.setFlow(false);
+    for (const consumer of this.consumersByTag.values()) consumer.updateFlow(false);
     this.replySubscription?.setFlow(false);
   }
 
@@ -410,17 +395,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   }
 
   private releaseConsumer(consumer: Consumer): void {
-    const isSubscribed = consumer.state !== 'ended';
-    consumer.state = 'ended';
-    consumer.queue.release(consumer.holder);
-    if (!isSubscribed) return;
-    this.channel.leftQueues.add(consumer.queue);
-    this.tell(consumer, false);
-  }
-
-  /** Requeues a delivery for a consumer that the client no longer knows. */
-  private giveBack(consumer: Consumer, epoch: number, position: number): void {
-    if (!consumer.isAutoAck) consumer.queue.settle(consumer.holder, epoch, position, SettleOutcome.unsent);
+    if (!consumer.isEnded) this.channel.leftQueues.add(consumer.queue);
+    consumer.release();
   }
 
   private giveBackHeld(consumer: Consumer): void {
@@ -428,7 +404,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
       const next = this.held.shift()!;
       const [owner, epoch, position] = next;
       if (owner !== consumer) this.held.push(next);
-      else this.giveBack(consumer, epoch, position);
+      else consumer.settle(epoch, position, SettleOutcome.unsent);
     }
   }
 }

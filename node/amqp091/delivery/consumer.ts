@@ -2,20 +2,16 @@
  * One subscription of a channel. It receives deliveries from the queue and passes them to the channel, which assigns
  * their tags and writes them. It is also the holder of its unsettled deliveries.
  *
- * When the queue's leader moves, the consumer subscribes again. With x-cancel-on-ha-failover, it is cancelled instead.
+ * The channel makes the first subscription itself, so that it sends consume-ok before the first delivery.
  */
 import type { Message } from '../../../proto/entry/message.ts';
-import type {
-  CancelReason,
-  ConsumerSink,
-  HolderId,
-  Queue,
-  QueueReply,
-  QueueReplySink,
-  SubscribeRequest,
-} from '../../broker/queue/queue.ts';
-import type { ReplyConsumer } from '../../broker/session.ts';
-import { MOVED_RETRIES_MAX } from '../../network/consuming/ask-queue.ts';
+import type { ConsumerSink, HolderId, Queue } from '../../broker/queue/queue.ts';
+import type { ReplyConsumer, Session } from '../../broker/session.ts';
+import {
+  type OwnRequest,
+  QueueSubscription,
+  type SubscriptionContext,
+} from '../../network/consuming/queue-subscription.ts';
 import { DeliverTemplates } from './deliver-templates.ts';
 import type { Holding } from './holding.ts';
 
@@ -31,50 +27,31 @@ export interface ConsumerOwner {
     deliveryCount: number,
     failedCount: number,
   ): void;
-  /** Looks the queue up again after its leader has changed. Returns null if it was deleted. */
-  findAgain(queue: Queue): Queue | null;
   /** Called when the broker cancels the consumer, so that the client is notified. */
   onConsumerCancelled(consumer: Consumer): void;
   onAckTimeout(consumer: Consumer, timeoutMs: number): void;
   onHoldingEmpty(holding: Holding): void;
-  /** Calls `run` after a short while, unless the channel is closed by then. */
-  later(run: () => void): void;
   isFlowOpenFor(consumer: Consumer): boolean;
 }
 
-export class Consumer implements ConsumerSink, QueueReplySink, Holding {
+export class Consumer extends QueueSubscription implements Holding {
   readonly owner: ConsumerOwner;
-  readonly request: SubscribeRequest;
   readonly consumerTag: string;
-  readonly holder: HolderId;
   readonly isAutoAck: boolean;
   readonly isLimited: boolean;
   readonly templates: DeliverTemplates;
   /** True if first deliveries have the header x-delivery-count too. */
   readonly showsDeliveryCount: boolean;
-  queue: Queue;
   unsettledCount = 0;
-  isFlowOpen = true;
-  state: 'subscribing' | 'active' | 'resubscribing' | 'ended' = 'subscribing';
-  private resubscribeToken = 0;
-  private movedCount = 0;
 
-  constructor(owner: ConsumerOwner, queue: Queue, request: SubscribeRequest) {
+  constructor(node: SubscriptionContext, session: Session, owner: ConsumerOwner, queue: Queue, request: OwnRequest) {
+    super(node, session, queue, request);
     this.owner = owner;
-    this.queue = queue;
-    this.request = request;
     this.consumerTag = request.consumerTag;
-    this.holder = request.holder;
     this.isAutoAck = request.isAutoAck;
     this.isLimited = !request.isAutoAck;
     this.showsDeliveryCount = queue.definition.type === 'quorum';
     this.templates = new DeliverTemplates(owner.number, request.consumerTag);
-  }
-
-  /** Subscribes to `queue`, also after a change of leader. The answer goes to `sink`. */
-  subscribe(queue: Queue, sink: QueueReplySink, token: number): void {
-    this.queue = queue;
-    queue.subscribe(this.request, this, sink, token);
   }
 
   onDelivery(
@@ -89,58 +66,26 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     this.owner.deliver(this, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 
-  onCancelled(_holder: HolderId, reason: CancelReason): void {
-    if (this.state === 'ended') return;
-    if (reason === 'failover' && !this.request.isCancelledOnFailover) this.resubscribe();
-    else this.endByBroker();
-  }
-
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
-    if (this.state !== 'ended') this.owner.onAckTimeout(this, timeoutMs);
+    if (!this.isEnded) this.owner.onAckTimeout(this, timeoutMs);
   }
 
   onAllSettled(): void {
     this.owner.onHoldingEmpty(this);
   }
 
-  setFlow(isOpen: boolean): void {
-    if (this.isFlowOpen === isOpen) return;
-    this.isFlowOpen = isOpen;
-    if (this.state === 'active') this.queue.setFlow(this.holder, isOpen);
+  /** Like `cancel`, if the queue has already ended the subscription. */
+  markCancelled(): void {
+    this.end('cancelled');
   }
 
-  /** Called when the queue has accepted the subscription. Passes on a pause that was requested meanwhile. */
-  activate(): void {
-    this.state = 'active';
-    this.movedCount = 0;
-    this.isFlowOpen = this.owner.isFlowOpenFor(this);
-    if (!this.isFlowOpen) this.queue.setFlow(this.holder, false);
-  }
-
-  endByBroker(): void {
-    this.state = 'ended';
+  protected onLost(): void {
+    this.markCancelled();
     this.owner.onConsumerCancelled(this);
   }
 
-  private resubscribe(): void {
-    this.state = 'resubscribing';
-    const queue = this.owner.findAgain(this.queue);
-    if (queue === null || ++this.movedCount > MOVED_RETRIES_MAX) this.endByBroker();
-    else this.subscribe(queue, this, ++this.resubscribeToken);
-  }
-
-  /** Handles the answer to `resubscribe`. The answer to the first subscription goes to the channel. */
-  onQueueReply(_queue: Queue, token: number, reply: QueueReply): void {
-    if (this.state !== 'resubscribing' || token !== this.resubscribeToken) return;
-    if (reply.type === 'subscribed') this.activate();
-    else if (reply.type === 'moved') this.resubscribeLater();
-    else this.endByBroker();
-  }
-
-  private resubscribeLater(): void {
-    this.owner.later(() => {
-      if (this.state === 'resubscribing') this.resubscribe();
-    });
+  protected wantsDeliveries(): boolean {
+    return this.owner.isFlowOpenFor(this);
   }
 }
 

@@ -2,27 +2,24 @@
  * Tracks one tx.commit. Its commit-ok waits until every publish has a result, and every affected queue has stored its
  * operations.
  */
-import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
-import { MOVED_RETRIES_MAX } from '../../network/consuming/ask-queue.ts';
-
-export interface CommitOwner {
-  findAgain(queue: Queue): Queue | null;
-  later(run: () => void): void;
-}
+import type { Timers } from '../../base/timers.ts';
+import type { Queue } from '../../broker/queue/queue.ts';
+import { LeaderAsker, type QueueLookUp } from '../../network/consuming/leader-asker.ts';
 
 export type CommitResult = 'committed' | 'partial';
 
-export class Commit implements QueueReplySink {
+export class Commit {
   /** Resolves when all queues have answered. */
   readonly result: Promise<CommitResult>;
   private resolve: (result: CommitResult) => void = () => {};
-  private readonly owner: CommitOwner;
+  private readonly lookUp: QueueLookUp;
+  private readonly timers: Timers;
   private outstanding = 1; // the initial 1 is removed by `seal`
   private isPartial = false;
-  private movedCount = 0;
 
-  constructor(owner: CommitOwner) {
-    this.owner = owner;
+  constructor(lookUp: QueueLookUp, timers: Timers) {
+    this.lookUp = lookUp;
+    this.timers = timers;
     this.result = new Promise((resolve) => {
       this.resolve = resolve;
     });
@@ -45,29 +42,16 @@ export class Commit implements QueueReplySink {
 
   waitForBarrier(queue: Queue): void {
     this.outstanding++;
-    queue.barrier(this, 0);
+    const asker = new LeaderAsker(this.lookUp, this.timers, (reply) => {
+      if (reply.type === 'refused') this.isPartial = true;
+      this.countDown(); // stored, or the queue was deleted with its messages
+    });
+    asker.ask({ queue, ask: (leader, sink, token) => leader.barrier(sink, token) });
   }
 
   /** Marks the commit as complete. Call it after the last operation was added. */
   seal(): void {
     this.countDown();
-  }
-
-  onQueueReply(queue: Queue, _token: number, reply: QueueReply): void {
-    if (reply.type === 'moved') this.askAgain(queue);
-    else {
-      if (reply.type === 'refused') this.isPartial = true;
-      this.countDown(); // stored, or the queue was deleted with its messages
-    }
-  }
-
-  private askAgain(queue: Queue): void {
-    const again = this.owner.findAgain(queue);
-    if (again !== null && ++this.movedCount <= MOVED_RETRIES_MAX) this.owner.later(() => again.barrier(this, 0));
-    else {
-      if (again !== null) this.isPartial = true;
-      this.countDown();
-    }
   }
 
   private countDown(): void {

@@ -11,6 +11,7 @@
  *   - Results arrive at the sink that was passed, with the caller's token. Only `publish` can return its result.
  *   - A reply can arrive before the call returns, so record the token first.
  *   - Every call can be answered with `moved`. Look up the queue again, and repeat the calls in their order.
+ *     `QueueWriter` does that for publishes, and `LeaderAsker` for questions.
  *   - Deliveries and settles identify a message by (epoch, position).
  *
  * "Rule N" refers to docs/internals/replication.md, and "behaviour N" to docs/reference/behaviours.md.

@@ -6,13 +6,13 @@
  * protocol must call `release` in the end, also after `subscribe` has failed and after `onLost`.
  */
 import type { Message } from '../../../proto/entry/message.ts';
-import { delay, type Timers } from '../../base/timers.ts';
+import type { Timers } from '../../base/timers.ts';
 import type {
   CancelReason,
   ConsumerSink,
   HolderId,
   Queue,
-  QueueReply,
+  QueueReplySink,
   SettleOutcome,
   SubscribeRequest,
 } from '../../broker/queue/queue.ts';
@@ -20,25 +20,29 @@ import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../connection-status.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
-import { MOVED_RETRIES_MAX, MOVED_RETRY_MS } from './ask-queue.ts';
+import { LeaderAsker, type LeaderQuestion } from './leader-asker.ts';
 
 const DEFAULTS = { isCancelledOnFailover: false, isExclusive: false, priority: 0 };
 
 export type SubscriptionContext = Pick<FrontEndContext, 'broker' | 'timers'>;
 export type OwnRequest = Omit<SubscribeRequest, 'holder' | 'description' | keyof typeof DEFAULTS> &
-  Partial<Pick<SubscribeRequest, 'priority' | 'description'>>;
+  Partial<Pick<SubscribeRequest, 'description' | keyof typeof DEFAULTS>>;
 
-export abstract class QueueSubscription implements ConsumerSink {
+export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion {
   readonly session: Session;
   readonly request: SubscribeRequest;
   readonly holder: HolderId;
   queue: Queue;
   state: 'subscribing' | 'active' | 'cancelled' | 'released' = 'subscribing';
+  /** True in the states `cancelled` and `released`. It is a field because deliveries read it. */
+  isEnded = false;
   private readonly timers: Timers;
   private isFlowOpen = true;
   private isAnnounced = false;
-  /** Ends the wait in `subscribe`. It is needed because a queue may never answer a holder that was released. */
-  private endAsking: ((reply: QueueReply) => void) | null = null;
+  /** Ends the wait for the leader. It is needed because a queue may never answer a holder that was released. */
+  private endAsking: (() => void) | null = null;
+  /** A cancel that has overtaken the answer of the leader. For example, the metadata reports a deletion first. */
+  private earlyCancel: CancelReason | null = null;
 
   constructor(node: SubscriptionContext, session: Session, queue: Queue, own: OwnRequest) {
     const { connectionName, user } = session.identity;
@@ -68,34 +72,37 @@ export abstract class QueueSubscription implements ConsumerSink {
   /** Returns whether the queue may deliver. Called by `updateFlow`, and after each successful subscription. */
   protected abstract wantsDeliveries(): boolean;
 
-  get isEnded(): boolean {
-    return this.state === 'cancelled' || this.state === 'released';
-  }
-
   /**
    * Subscribes to the queue. Also resolves if the subscription is cancelled or released meanwhile.
    * @throws Refusal
    */
-  async subscribe(): Promise<void> {
-    for (let attempt = 1; this.state === 'subscribing'; attempt++) {
-      const queue = this.session.findAgain(this.queue);
-      // A new queue with the same name is another queue.
-      if (queue?.id !== this.queue.id) throw this.lost('queue-deleted');
-      this.queue = queue;
-      const reply = await this.askQueue();
-      this.endAsking = null;
-      if (this.state !== 'subscribing') return;
-      if (reply.type === 'refused') throw reply.refusal;
-      if (reply.type === 'gone') throw this.lost('queue-deleted');
-      if (attempt === MOVED_RETRIES_MAX) throw this.lost('unavailable');
-      await delay(this.timers, MOVED_RETRY_MS);
-    }
+  subscribe(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.isEnded) resolve();
+      else this.askLeader(reject, resolve);
+    });
   }
 
-  /** Pauses or resumes the queue. Call it when the result of `wantsDeliveries` may have changed. */
-  updateFlow(): void {
+  /** Makes one attempt to subscribe. A protocol with its own `LeaderAsker` uses this and `onSubscribed`. */
+  ask(queue: Queue, sink: QueueReplySink, token: number): void {
+    this.queue = queue;
+    this.earlyCancel = null;
+    queue.subscribe(this.request, this, sink, token);
+  }
+
+  /** Call it inside the answer `subscribed`, because deliveries can follow immediately. */
+  onSubscribed(): void {
+    this.activate();
+    if (this.earlyCancel !== null) this.onCancelled(this.holder, this.earlyCancel);
+  }
+
+  /**
+   * Pauses or resumes the queue. Call it when the result of `wantsDeliveries` may have changed.
+   * @param isWanted that result, if the caller knows it
+   */
+  updateFlow(isWanted?: boolean): void {
     if (this.state !== 'active') return;
-    const isFlowOpen = this.wantsDeliveries();
+    const isFlowOpen = isWanted ?? this.wantsDeliveries();
     if (isFlowOpen === this.isFlowOpen) return;
     this.isFlowOpen = isFlowOpen;
     this.queue.setFlow(this.holder, isFlowOpen);
@@ -121,9 +128,10 @@ export abstract class QueueSubscription implements ConsumerSink {
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {
+    if (this.state === 'subscribing') this.earlyCancel = reason;
     if (this.state !== 'active') return;
     this.state = 'subscribing';
-    if (reason === 'failover') this.subscribe().catch((error: unknown) => this.onLost(error));
+    if (reason === 'failover' && !this.request.isCancelledOnFailover) this.askLeader((error) => this.onLost(error));
     else this.onLost(this.lost(reason));
   }
 
@@ -135,20 +143,24 @@ export abstract class QueueSubscription implements ConsumerSink {
   /** Called by `cancel` and `release`. */
   protected end(state: 'cancelled' | 'released'): void {
     this.state = state;
-    this.endAsking?.({ type: 'cancelled' });
+    this.isEnded = true;
+    this.endAsking?.();
     this.announce(false);
   }
 
-  private askQueue(): Promise<QueueReply> {
-    return new Promise((resolve) => {
-      this.endAsking = resolve;
-      const onQueueReply = (_queue: Queue, _token: number, reply: QueueReply): void => {
-        // Activate now, because deliveries can arrive before the code that awaits the promise runs.
-        if (reply.type === 'subscribed' && this.state === 'subscribing') this.activate();
-        resolve(reply);
-      };
-      this.queue.subscribe(this.request, this, { onQueueReply }, 0);
+  private askLeader(onRefused: (refusal: Refusal) => void, onDone?: () => void): void {
+    const asker = new LeaderAsker(this.session, this.timers, (reply) => {
+      this.endAsking = null;
+      if (reply.type === 'subscribed') {
+        this.onSubscribed();
+        onDone?.();
+      } else onRefused(reply.type === 'refused' ? reply.refusal : this.lost('queue-deleted'));
     });
+    this.endAsking = () => {
+      asker.stop();
+      onDone?.();
+    };
+    asker.findAndAsk(this);
   }
 
   /** Called each time the queue accepts `subscribe`. */

@@ -8,11 +8,10 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { TimerHandle } from '../../base/timers.ts';
 import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
-import { type HolderId, type Queue, type QueueReply, SettleOutcome } from '../../broker/queue/queue.ts';
+import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
-import { replyTo } from '../../network/consuming/ask-queue.ts';
 import { QueueSubscription } from '../../network/consuming/queue-subscription.ts';
 import type { ConsumeContext } from './context.ts';
 import { newConsumerId, type Token } from './tokens.ts';
@@ -148,13 +147,6 @@ export class HttpConsumer extends QueueSubscription {
     if (outcome === SettleOutcome.accept) this.channelCounters.ack++;
     this.endLease(lease, outcome);
     return true;
-  }
-
-  /** Asks the queue to answer when all settles so far are stored. */
-  barrier(): Promise<QueueReply> {
-    const queue = this.session.findAgain(this.queue);
-    if (queue?.id !== this.queue.id) return Promise.resolve({ type: 'gone' });
-    return replyTo((sink) => queue.barrier(sink, 0));
   }
 
   /** Ends the consumer and requeues its messages. */

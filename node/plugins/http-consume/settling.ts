@@ -9,11 +9,9 @@
  */
 
 import { REPORT_TIMEOUT_MS, type Report } from '../../admin/peers/peer-questions.ts';
-import { delay } from '../../base/timers.ts';
-import { within } from '../../base/within.ts';
-import { SettleOutcome } from '../../broker/queue/queue.ts';
+import { type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { MOVED_RETRY_MS } from '../../network/consuming/ask-queue.ts';
+import { askQueue } from '../../network/consuming/ask-queue.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { type ConsumeContext, QUESTION_SUBJECT } from './context.ts';
 import type { Outcome, Settlement } from './operations.ts';
@@ -109,13 +107,10 @@ export class Settling {
     return { gone, unconfirmed: stored.includes(false) ? settled : [] };
   }
 
-  private async isStored(consumer: HttpConsumer): Promise<boolean> {
-    for (const untilMs = performance.now() + STORED_MS_MAX; performance.now() < untilMs; ) {
-      const reply = await within(untilMs - performance.now(), consumer.barrier());
-      if (reply?.type !== 'moved') return reply?.type === 'stored' || reply?.type === 'gone';
-      await delay(this.context.timers, MOVED_RETRY_MS);
-    }
-    return false;
+  private async isStored({ session, queue }: HttpConsumer): Promise<boolean> {
+    const barrier = (leader: Queue, sink: QueueReplySink): void => leader.barrier(sink, 0);
+    const reply = await askQueue(session, this.context.timers, queue, barrier, { timeoutMs: STORED_MS_MAX });
+    return reply.type === 'stored' || reply.type === 'gone';
   }
 
   private find(owner: Owner, consumerId: string): HttpConsumer | null {

@@ -14,6 +14,7 @@ test('a purge waits up to 5 s for a new leader', async (context) => {
   ] as const) {
     let nowMs = 0;
     const queue = {
+      definition: { name: 'q', vhost: '/' },
       purge(sink: QueueReplySink, token: number): void {
         sink.onQueueReply(queue, token, nowMs < electedMs ? { type: 'moved' } : { type: 'purged', count: 3 });
       },

@@ -3,28 +3,40 @@
  * as the process, follows queues that move, and does nothing while the process is paused.
  */
 
+import type { Timers } from '../../../node/base/timers.ts';
+import type { Broker } from '../../../node/broker/broker.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../../node/broker/queue/queue.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
 import type { Session } from '../../../node/broker/session.ts';
+import { LeaderAsker } from '../../../node/network/consuming/leader-asker.ts';
 import { FakeRights } from '../../broker/support/world.ts';
 import type { BrokerPart } from './broker-part.ts';
 
-/** The same value as in AMQP channels. */
-const MOVED_RETRY_MS = 50;
-const MOVED_RETRIES_MAX = 100;
-
 export class SimConnection {
   readonly part: BrokerPart;
+  readonly broker: Broker;
   readonly session: Session;
   readonly name: string;
   isOpen = true;
   /** Called when the process has ended. */
   onLost: () => void = () => {};
+  readonly timers: Timers = {
+    after: (delayMs, run) => {
+      let isCancelled = false;
+      this.later(delayMs, () => isCancelled || run());
+      return {
+        cancel: () => {
+          isCancelled = true;
+        },
+      };
+    },
+  };
 
   constructor(part: BrokerPart) {
     const broker = part.broker!;
     const connectionId = broker.nextConnectionId();
     this.part = part;
+    this.broker = broker;
     this.name = `${part.process.machine.name}.${connectionId.split('.').slice(1).join('.')}`;
     const rights = new FakeRights();
     const connectionName = this.name;
@@ -65,23 +77,12 @@ export class SimConnection {
   ask(
     queue: Queue,
     how: (queue: Queue, sink: QueueReplySink, token: number) => void,
-    done: (reply: QueueReply, queue: Queue) => void,
+    done: (reply: QueueReply) => void,
   ): void {
-    let moved = 0;
-    const sink: QueueReplySink = {
-      onQueueReply: (asked, token, reply) => {
-        if (!this.isOpen || token !== moved) return;
-        if (reply.type !== 'moved' || ++moved > MOVED_RETRIES_MAX) {
-          done(reply, asked);
-          return;
-        }
-        this.later(moved === 1 ? 0 : MOVED_RETRY_MS, () => {
-          const again = this.session.findAgain(queue);
-          if (again === null) done({ type: 'gone' }, queue);
-          else how((queue = again), sink, moved);
-        });
-      },
-    };
-    how(queue, sink, moved);
+    const lookUp = { findAgain: (asked: Queue) => (this.isOpen ? this.session.findAgain(asked) : null) };
+    const asker = new LeaderAsker(lookUp, this.timers, (reply) => {
+      if (this.isOpen) done(reply);
+    });
+    asker.ask({ queue, ask: how });
   }
 }

@@ -127,22 +127,18 @@ export class SimConsumer extends Taker implements ConsumerOwner {
       return;
     }
     const { isPeaceful } = this.world.ledger;
-    const consumer = new Consumer(this, queue, {
-      holder: connection.nextHolderId,
+    const consumer = new Consumer(connection, connection.session, this, queue, {
       isCancelledOnFailover: this.random.oneIn(10),
       consumerTag: 't',
       isAutoAck: isPeaceful ? this.random.oneIn(2) : this.plan.isLossy && this.random.oneIn(3),
-      isExclusive: false,
-      priority: 0,
       prefetch: this.random.pick([0, 1, 3, 20]),
       ackTimeoutMs: 0,
-      description: { connectionName: connection.name, channelNumber: 1, user: 'guest', arguments: {} },
     });
     this.consumer = consumer;
     this.consumers.push(consumer);
     connection.ask(
       queue,
-      (now, sink, token) => consumer.subscribe(now, sink, token),
+      (now, sink, token) => consumer.ask(now, sink, token),
       (reply) => this.onSubscribed(connection, consumer, reply),
     );
   }
@@ -153,10 +149,11 @@ export class SimConsumer extends Taker implements ConsumerOwner {
 
   private onSubscribed(connection: SimConnection, consumer: Consumer, reply: QueueReply): void {
     if (reply.type !== 'subscribed') {
+      consumer.markCancelled();
       this.onConsumerCancelled(consumer);
       return;
     }
-    consumer.activate();
+    consumer.onSubscribed();
     const { isPeaceful } = this.world.ledger;
     if (isPeaceful || this.random.oneIn(2)) {
       const forMs = this.random.below(isPeaceful ? 200 : 3000);
@@ -167,7 +164,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
   /** Replaces the consumer. Either closes its channel, or cancels it and keeps its deliveries. */
   private change(connection: SimConnection, consumer: Consumer): void {
     if (this.consumer !== consumer || consumer.state !== 'active') return;
-    consumer.state = 'ended';
+    consumer.markCancelled();
     if (!this.mustCancel(consumer) && this.random.oneIn(2)) this.release(connection, consumer);
     else this.cancel(connection, consumer);
     if (!this.isStopped) connection.later(this.random.below(500), () => this.begin(connection));
@@ -193,7 +190,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
   private release(connection: SimConnection, consumer: Consumer): void {
     this.world.tally('channel closed');
     this.world.ledger.onReleased(connection, consumer.holder);
-    consumer.queue.release(consumer.holder);
+    consumer.release();
   }
 
   deliver(consumer: Consumer, epoch: number, position: number, message: Message, isRedelivered: boolean): void {
@@ -213,25 +210,16 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     );
   }
 
-  findAgain(queue: Queue): Queue | null {
-    return this.connection?.session.findAgain(queue) ?? null;
-  }
-
   onConsumerCancelled(consumer: Consumer): void {
     const { connection } = this;
     if (connection === null || this.consumer !== consumer) return;
     this.world.tally('consumer cancelled by the broker');
-    consumer.state = 'ended';
     if (!this.isStopped) connection.later(AGAIN_MS, () => this.begin(connection));
   }
 
   onAckTimeout(): void {}
 
   onHoldingEmpty(): void {}
-
-  later(run: () => void): void {
-    this.connection?.later(50, run);
-  }
 
   isFlowOpenFor(): boolean {
     return true;
@@ -242,7 +230,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     const { connection } = this;
     if (connection === null) return;
     for (const consumer of this.consumers) {
-      consumer.state = 'ended';
+      consumer.markCancelled();
       if (this.mustCancel(consumer)) this.cancel(connection, consumer);
       else this.release(connection, consumer);
     }

@@ -2,7 +2,6 @@
  * A simulated client that consumes with credit, using the CreditSubscription of the front-end. It changes its credit at
  * random times, and asks for drains and echoes. A CreditAccount checks what it gets.
  */
-import type { Timers } from '../../../node/base/timers.ts';
 import { type Queue, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
 import { CreditSubscription } from '../../../node/network/consuming/credit-subscription.ts';
@@ -20,14 +19,8 @@ class Link extends CreditSubscription {
   private readonly owner: SimReceiver;
 
   constructor(world: ClientWorld, owner: SimReceiver, connection: SimConnection, queue: Queue) {
-    const timers: Timers = {
-      after: (delayMs, run) => {
-        connection.later(delayMs, run);
-        return { cancel: () => {} };
-      },
-    };
     const own = { consumerTag: 't', isAutoAck: false, prefetch: 0, ackTimeoutMs: 0 } as const;
-    super({ broker: connection.part.broker!, timers }, connection.session, queue, own);
+    super(connection, connection.session, queue, own);
     this.owner = owner;
     this.connection = connection;
     this.world = world;

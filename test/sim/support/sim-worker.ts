@@ -3,10 +3,9 @@
  * channel closes with all its jobs. It connects again when its channel or its node has ended.
  */
 import { Consumer, type ConsumerOwner } from '../../../node/amqp091/delivery/consumer.ts';
-import { type Queue, SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Random } from '../../fuzz/core/random.ts';
-import { SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import type { JobWorld } from './job-world.ts';
 import type { SimConnection } from './sim-connection.ts';
 
@@ -37,8 +36,8 @@ export class SimWorker implements ConsumerOwner {
       this.world.after(AGAIN_MS, () => this.start());
       return;
     }
-    const request = { ...SUBSCRIBE_DEFAULTS, holder: connection.nextHolderId, prefetch: this.random.pick([1, 3, 0]) };
-    const consumer = new Consumer(this, queue, request);
+    const request = { consumerTag: 't', isAutoAck: false, ackTimeoutMs: 0, prefetch: this.random.pick([1, 3, 0]) };
+    const consumer = new Consumer(connection, connection.session, this, queue, request);
     this.connection = connection;
     this.consumer = consumer;
     connection.onLost = () => this.world.after(this.random.below(2 * AGAIN_MS), () => this.start());
@@ -46,8 +45,8 @@ export class SimWorker implements ConsumerOwner {
     else {
       connection.ask(
         queue,
-        (now, sink, token) => consumer.subscribe(now, sink, token),
-        (reply) => (reply.type === 'subscribed' ? consumer.activate() : this.onConsumerCancelled(consumer)),
+        (now, sink, token) => consumer.ask(now, sink, token),
+        (reply) => (reply.type === 'subscribed' ? consumer.onSubscribed() : this.onConsumerCancelled(consumer)),
       );
     }
   }
@@ -91,25 +90,16 @@ export class SimWorker implements ConsumerOwner {
     });
   }
 
-  findAgain(queue: Queue): Queue | null {
-    return this.connection?.session.findAgain(queue) ?? null;
-  }
-
   /** Closes the channel. */
   onConsumerCancelled(consumer: Consumer): void {
     if (consumer !== this.consumer || !this.connection?.isOpen) return;
-    consumer.state = 'ended';
     this.connection.lose();
-    consumer.queue.release(consumer.holder);
+    consumer.release();
   }
 
   onAckTimeout(): void {}
 
   onHoldingEmpty(): void {}
-
-  later(run: () => void): void {
-    this.connection?.later(50, run);
-  }
 
   isFlowOpenFor(): boolean {
     return true;
