@@ -6,7 +6,7 @@
 import type { ByteWriter } from '../base/byte-writer.ts';
 import { hasParts } from '../entry/entry-codec.ts';
 import type { Message } from '../entry/message.ts';
-import type { QueuedMessage } from '../entry/queued-message.ts';
+import { QueuedMessage } from '../entry/queued-message.ts';
 import { QueueFramePacker } from './queue-frame-packer.ts';
 import {
   AnswerType,
@@ -17,13 +17,15 @@ import {
   type HeldMessage,
   type Modification,
   ModificationFlag,
+  type QueueAnswerHandler,
   type QueueQuestion,
+  type QueueRequestHandler,
   RequestType,
   type SubscribeFields,
 } from './queue-frames.ts';
 
 /** Writes requests. */
-export class QueueRequestWriter extends QueueFramePacker {
+export class QueueRequestWriter extends QueueFramePacker implements QueueRequestHandler {
   private blockQueue = -1;
   private nextSequence = -1;
   private blockRepeats = false;
@@ -50,8 +52,8 @@ export class QueueRequestWriter extends QueueFramePacker {
   }
 
   /** Writes a publish. The caller keeps the message, which now points into the frame (see `Message.pointTo`). */
-  publish(queueId: number, sequence: number, isRepeated: boolean, item: QueuedMessage, message: Message): void {
-    if (this.isCopy(item, message) && this.mayShare()) {
+  onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void {
+    if (this.isCopy(message, isRedelivered) && this.mayShare()) {
       this.beginPublish(RequestType.copy, queueId, sequence, isRepeated);
       return;
     }
@@ -67,11 +69,14 @@ export class QueueRequestWriter extends QueueFramePacker {
       this.blockRepeats = isRepeated;
     }
     this.nextSequence = sequence + 1;
+    // The leader assigns the epoch and the position.
+    const item = new QueuedMessage(0, 0, message, 0, message.isPersistent, message.bodyBytes, 0, 0);
+    item.isRedelivered = isRedelivered;
     this.entry(item, message, true);
     this.original = message;
     this.originalPublisher = message.isIdempotent ? message.publisherId : 0;
     this.originalSequence = message.sequence;
-    this.isOriginalRedelivered = item.isRedelivered;
+    this.isOriginalRedelivered = isRedelivered;
   }
 
   private beginPublish(type: number, queueId: number, sequence: number, isRepeated: boolean): void {
@@ -81,8 +86,8 @@ export class QueueRequestWriter extends QueueFramePacker {
     out.u8(isRepeated ? 1 : 0);
   }
 
-  private isCopy(item: QueuedMessage, message: Message): boolean {
-    if (message !== this.original || item.isRedelivered !== this.isOriginalRedelivered) return false;
+  private isCopy(message: Message, isRedelivered: boolean): boolean {
+    if (message !== this.original || isRedelivered !== this.isOriginalRedelivered) return false;
     // The leader uses the publisher and sequence of a message only if it is idempotent.
     if (!message.isIdempotent) return this.originalPublisher === 0;
     return message.publisherId === this.originalPublisher && message.sequence === this.originalSequence;
@@ -97,7 +102,7 @@ export class QueueRequestWriter extends QueueFramePacker {
     this.original = null;
   }
 
-  subscribe(fields: SubscribeFields): void {
+  onSubscribe(fields: SubscribeFields): void {
     const out = this.record(RequestType.subscribe);
     out.u64(fields.request);
     out.u64(fields.queueId);
@@ -116,28 +121,28 @@ export class QueueRequestWriter extends QueueFramePacker {
     writeHeld(out, fields.held);
   }
 
-  attach(queueId: number, holder: number, held: readonly HeldMessage[]): void {
+  onAttach(queueId: number, holder: number, held: readonly HeldMessage[]): void {
     const out = this.record(RequestType.attach);
     out.u64(queueId);
     out.u64(holder);
     writeHeld(out, held);
   }
 
-  cancel(request: number, queueId: number, holder: number): void {
+  onCancel(request: number, queueId: number, holder: number): void {
     const out = this.record(RequestType.cancel);
     out.u64(request);
     out.u64(queueId);
     out.u64(holder);
   }
 
-  flow(queueId: number, holder: number, isOpen: boolean): void {
+  onFlow(queueId: number, holder: number, isOpen: boolean): void {
     const out = this.record(RequestType.flow);
     out.u64(queueId);
     out.u64(holder);
     out.u8(isOpen ? 1 : 0);
   }
 
-  credit(holder: number, limit: number, question: CreditQuestion | null): void {
+  onCredit(holder: number, limit: number, question: CreditQuestion | null): void {
     const out = this.record(RequestType.credit);
     out.u64(holder);
     out.u64(limit);
@@ -145,13 +150,13 @@ export class QueueRequestWriter extends QueueFramePacker {
     if (question !== null) out.u8(question.isDrain ? 1 : 0);
   }
 
-  mark(holder: number, mark: number): void {
+  onMark(holder: number, mark: number): void {
     const out = this.record(RequestType.mark);
     out.u64(holder);
     out.u64(mark);
   }
 
-  get(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
+  onGet(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
     const out = this.record(RequestType.get);
     out.u64(request);
     out.u64(queueId);
@@ -160,7 +165,7 @@ export class QueueRequestWriter extends QueueFramePacker {
   }
 
   /** Writes `count` settles, beginning with `number` and `position`. Consecutive settles share one record. */
-  settle(
+  onSettle(
     queueId: number,
     number: number,
     holder: number,
@@ -212,13 +217,13 @@ export class QueueRequestWriter extends QueueFramePacker {
     this.runEnd = -1;
   }
 
-  release(queueId: number, holder: number): void {
+  onRelease(queueId: number, holder: number): void {
     const out = this.record(RequestType.release);
     out.u64(queueId);
     out.u64(holder);
   }
 
-  question(request: number, queueId: number, question: QueueQuestion, flags: number): void {
+  onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {
     const out = this.record(RequestType.question);
     out.u64(request);
     out.u64(queueId);
@@ -226,7 +231,7 @@ export class QueueRequestWriter extends QueueFramePacker {
     out.u8(flags);
   }
 
-  ask(request: number, queueId: number, holder: number, question: string): void {
+  onAsk(request: number, queueId: number, holder: number, question: string): void {
     const out = this.record(RequestType.ask);
     out.u64(request);
     out.u64(queueId);
@@ -234,7 +239,7 @@ export class QueueRequestWriter extends QueueFramePacker {
     longText(out, question);
   }
 
-  lead(request: number, queueId: number, epoch: number): void {
+  onLead(request: number, queueId: number, epoch: number): void {
     const out = this.record(RequestType.lead);
     out.u64(request);
     out.u64(queueId);
@@ -251,7 +256,7 @@ interface PublishedRun {
 }
 
 /** Writes answers. */
-export class QueueAnswerWriter extends QueueFramePacker {
+export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHandler {
   private blockHolder = -1;
   /** Answers that are not written yet, by queue. They are written before any other record. */
   private readonly runs = new Map<number, PublishedRun>();
@@ -263,7 +268,7 @@ export class QueueAnswerWriter extends QueueFramePacker {
     super(kind, AnswerType.part, sink);
   }
 
-  delivery(holder: number, item: QueuedMessage, message: Message): void {
+  onDelivery(holder: number, item: QueuedMessage, message: Message): void {
     this.writeRuns();
     if (!this.isBlockOpen || this.blockHolder !== holder) {
       this.record(AnswerType.deliveries).u64(holder);
@@ -274,14 +279,14 @@ export class QueueAnswerWriter extends QueueFramePacker {
   }
 
   /** Adds an answer. Consecutive sequences of a queue share one record, even if other queues answer in between. */
-  published(queueId: number, outcome: number, sequence: number): void {
+  onPublished(queueId: number, outcome: number, first: number, count: number): void {
     const run = this.lastRun?.queueId === queueId ? this.lastRun : this.runs.get(queueId);
-    if (run?.outcome === outcome && run.first + run.count === sequence) {
-      run.count++;
+    if (run?.outcome === outcome && run.first + run.count === first) {
+      run.count += count;
       return;
     }
     if (run !== undefined) this.writeRuns();
-    this.lastRun = { queueId, outcome, first: sequence, count: 1 };
+    this.lastRun = { queueId, outcome, first, count };
     this.runs.set(queueId, this.lastRun);
   }
 
@@ -303,11 +308,7 @@ export class QueueAnswerWriter extends QueueFramePacker {
     return super.record(type);
   }
 
-  /**
-   * Writes a reply.
-   * @param got the message of a `got` reply, and its place in the queue
-   */
-  reply(request: number, body: string, got: { readonly item: QueuedMessage; readonly message: Message } | null): void {
+  onReply(request: number, body: string, got: QueuedMessage | null): void {
     const out = this.record(AnswerType.reply);
     out.u64(request);
     longText(out, body);
@@ -315,35 +316,35 @@ export class QueueAnswerWriter extends QueueFramePacker {
     if (got === null) return;
     this.beginBlock();
     this.blockHolder = -1; // no further entries may follow in this record
-    this.entry(got.item, got.message, false);
+    this.entry(got, got.message!, false);
   }
 
-  flow(queueId: number, isOpen: boolean): void {
+  onFlow(queueId: number, isOpen: boolean): void {
     const out = this.record(AnswerType.flow);
     out.u64(queueId);
     out.u8(isOpen ? 1 : 0);
   }
 
-  cancelled(holder: number, reason: string): void {
+  onCancelled(holder: number, reason: string): void {
     const out = this.record(AnswerType.cancelled);
     out.u64(holder);
     text(out, reason);
   }
 
-  credit(holder: number, token: number, available: number): void {
+  onCreditAnswer(holder: number, token: number, available: number): void {
     const out = this.record(AnswerType.credit);
     out.u64(holder);
     out.u64(token);
     out.u64(available);
   }
 
-  mark(holder: number, mark: number): void {
+  onMark(holder: number, mark: number): void {
     const out = this.record(AnswerType.mark);
     out.u64(holder);
     out.u64(mark);
   }
 
-  ackTimeout(holder: number, timeoutMs: number): void {
+  onAckTimeout(holder: number, timeoutMs: number): void {
     const out = this.record(AnswerType.ackTimeout);
     out.u64(holder);
     out.u64(timeoutMs);
@@ -353,7 +354,7 @@ export class QueueAnswerWriter extends QueueFramePacker {
    * Reports settles as safe. `through` rises from call to call, so only the last of several consecutive calls for one
    * queue is sent.
    */
-  settled(queueId: number, through: number): void {
+  onSettled(queueId: number, through: number): void {
     this.writeRuns();
     if (this.lastSettled === this.out.at && this.settledQueue === queueId) {
       this.out.at -= 8;

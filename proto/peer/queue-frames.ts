@@ -134,13 +134,15 @@ export interface SubscribeFields {
   readonly held: readonly HeldMessage[];
 }
 
+/** Implemented by the leader's node, and by the writer of the frames that carry the calls there. */
 export interface QueueRequestHandler {
   /**
    * Handles a publish.
    * `sequence` is counted by the client's node for each queue, without gaps. `isRepeated`: the publish may
-   * have been sent before. Consecutive calls can get the same `message`.
+   * have been sent before. Consecutive calls can get the same `message`, so `isRedelivered` is the value of its
+   * `isRepeated` for this queue.
    */
-  onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message): void;
+  onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void;
   onSubscribe(fields: SubscribeFields): void;
   /** Reports messages that are held without a subscription (basic.get). */
   onAttach(queueId: number, holder: number, held: readonly HeldMessage[]): void;
@@ -178,6 +180,7 @@ export interface QueueRequestHandler {
   onLead(request: number, queueId: number, epoch: number): void;
 }
 
+/** Implemented by the clients' node, and by the writer of the frames that carry the calls there. */
 export interface QueueAnswerHandler {
   /**
    * Handles a delivery. `item` belongs to no local queue. It carries the message's identity, redelivered flag and
@@ -185,7 +188,7 @@ export interface QueueAnswerHandler {
    */
   onDelivery(holder: number, item: QueuedMessage, message: Message): void;
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void;
-  /** Handles a reply. `body` is JSON, and `got` is the message of a `got` reply. */
+  /** Handles a reply. `body` is JSON, and `got` is the entry of a `got` reply, with its message. */
   onReply(request: number, body: string, got: QueuedMessage | null): void;
   onFlow(queueId: number, isOpen: boolean): void;
   onCancelled(holder: number, reason: string): void;

@@ -21,8 +21,9 @@ import {
 } from '../../../cluster/peer-network.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
+import type { QueueAnswerHandler, QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { LaneBacklog } from './lane-backlog.ts';
-import type { QueueAnswers, QueueLane, QueueRequests, QueueSession } from './queue-session.ts';
+import type { OutcomeHandler, QueueLane, QueueSession } from './queue-session.ts';
 
 export interface SessionFeatures {
   /** Returns whether a message for several queues may be sent once. */
@@ -41,11 +42,15 @@ class LargeQueue implements QueueLane {
     this.session = session;
   }
 
-  get requests(): QueueRequests {
+  get requests(): QueueRequestHandler {
     return this.write().requests;
   }
 
-  get answers(): QueueAnswers {
+  get answers(): QueueAnswerHandler {
+    return this.write().answers;
+  }
+
+  get outcomes(): OutcomeHandler {
     return this.write().answers;
   }
 
@@ -108,12 +113,17 @@ export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flusha
     return queue;
   }
 
-  get requests(): QueueRequests {
+  get requests(): QueueRequestHandler {
     this.turn.markDirty(this);
     return this.main.requests;
   }
 
-  get answers(): QueueAnswers {
+  get answers(): QueueAnswerHandler {
+    this.turn.markDirty(this);
+    return this.main.answers;
+  }
+
+  get outcomes(): OutcomeHandler {
     this.turn.markDirty(this);
     return this.main.answers;
   }

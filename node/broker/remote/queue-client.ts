@@ -162,7 +162,7 @@ export class QueueClient implements LiveQueue {
   }
 
   touch(isDeclared = false): void {
-    this.session?.requests.question(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
+    this.session?.requests.onQuestion(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
   }
 
   onDeleted(): void {
@@ -187,7 +187,7 @@ export class QueueClient implements LiveQueue {
   }
 
   hurry(): void {
-    if (this.definition.replication !== null) this.session?.requests.question(0, this.id, QueueQuestion.hurry, 0);
+    if (this.definition.replication !== null) this.session?.requests.onQuestion(0, this.id, QueueQuestion.hurry, 0);
   }
 
   private isFull(session: QueueLane | null): boolean {
@@ -259,7 +259,7 @@ export class QueueClient implements LiveQueue {
     }
     // Until the leader answers, the client still gets the deliveries that preceded the cancel.
     const asker = this.asker(sink, token, () => known?.endSubscription(), { type: 'cancelled' });
-    session.requests.cancel(this.leader.ask(this, asker), this.id, holder);
+    session.requests.onCancel(this.leader.ask(this, asker), this.id, holder);
   }
 
   setFlow(holder: HolderId, isOpen: boolean): void {
@@ -267,7 +267,7 @@ export class QueueClient implements LiveQueue {
   }
 
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
-    this.session?.requests.credit(holder, limit, question);
+    this.session?.requests.onCredit(holder, limit, question);
   }
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
@@ -279,7 +279,7 @@ export class QueueClient implements LiveQueue {
       if (reply.type === 'got' && !isAutoAck) known.hold(reply.epoch, reply.position, reply.deliveryCount);
       else if (known.held.size === 0 && known.request === null) this.holders.drop(holder);
     });
-    session.requests.get(this.leader.ask(this, asker), this.id, holder, isAutoAck);
+    session.requests.onGet(this.leader.ask(this, asker), this.id, holder, isAutoAck);
   }
 
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
@@ -289,7 +289,7 @@ export class QueueClient implements LiveQueue {
   release(holder: HolderId): void {
     this.parked.drop(holder);
     if (!this.holders.drop(holder)) return;
-    this.session?.requests.release(this.id, holder);
+    this.session?.requests.onRelease(this.id, holder);
   }
 
   // Questions
@@ -318,14 +318,14 @@ export class QueueClient implements LiveQueue {
     const { session } = this;
     if (!this.canAsk(sink, token, null, () => this.ask(holder, question, sink, token)) || session === null) return;
     const request = this.leader.ask(this, this.asker(sink, token, null));
-    session.requests.ask(request, this.id, holder, JSON.stringify(question));
+    session.requests.onAsk(request, this.id, holder, JSON.stringify(question));
   }
 
   private question(question: QueueQuestion, flags: number, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     const { session } = this;
     if (!this.canAsk(sink, token, null, () => this.question(question, flags, sink, token)) || session === null) return;
-    session.requests.question(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
+    session.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
   }
 
   /**
@@ -394,7 +394,7 @@ export class QueueClient implements LiveQueue {
         else this.leader.askAgain(this);
       },
     };
-    session.laneOf(this.id).requests.lead(this.leader.ask(this, asker), this.id, this.definition.epoch);
+    session.laneOf(this.id).requests.onLead(this.leader.ask(this, asker), this.id, this.definition.epoch);
   }
 
   onLinkDown(): void {
@@ -407,7 +407,7 @@ export class QueueClient implements LiveQueue {
     this.resume(session.laneOf(this.id));
     // For queues without replicas, RemotePeer sends one `resumed` for all.
     if (this.definition.replication !== null) {
-      session.laneOf(this.id).requests.question(0, this.id, QueueQuestion.resumed, 0);
+      session.laneOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
     }
     this.parked.runAll();
   }

@@ -6,9 +6,9 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { type CancelReason, type HolderId, type Modification, SettleOutcome } from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
-import type { QueueRequests } from './queue-session.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';
 import { RemoteSettles } from './remote-settles.ts';
@@ -39,7 +39,7 @@ export class RemoteHolders {
       return;
     }
     holder.mark = 0; // the leader begins a new window
-    session.requests.subscribe({
+    session.requests.onSubscribe({
       request: this.queue.leader.ask(this.queue, asker),
       queueId: this.queue.id,
       holder: id,
@@ -60,7 +60,7 @@ export class RemoteHolders {
     const known = this.holders.get(holder);
     if (known === undefined || known.isFlowOpen === isOpen) return;
     known.isFlowOpen = isOpen;
-    this.queue.session?.requests.flow(this.queue.id, holder, isOpen);
+    this.queue.session?.requests.onFlow(this.queue.id, holder, isOpen);
     if (known.mark !== 0) this.onMark(holder, known.mark);
   }
 
@@ -69,7 +69,7 @@ export class RemoteHolders {
     const holder = this.holders.get(id);
     if (holder === undefined) return;
     holder.mark = holder.isFlowOpen ? 0 : mark;
-    if (holder.isFlowOpen) this.queue.session?.requests.mark(id, mark);
+    if (holder.isFlowOpen) this.queue.session?.requests.onMark(id, mark);
   }
 
   /** Handles a delivery from the leader. */
@@ -152,11 +152,11 @@ export class RemoteHolders {
   }
 
   /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
-  repeat(requests: QueueRequests): void {
+  repeat(requests: QueueRequestHandler): void {
     this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
     for (const [id, holder] of this.holders) {
       holder.sink?.onResubscribing?.(id);
-      if (holder.request === null) requests.attach(this.queue.id, id, holder.list(this.settles.of(id)));
+      if (holder.request === null) requests.onAttach(this.queue.id, id, holder.list(this.settles.of(id)));
       else this.sendSubscribe(id, holder, this.resubscriber(id));
     }
     this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));

@@ -81,13 +81,13 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
       if (type === 'leading') this.onServing(session);
       else this.askAgain(null);
     };
-    session.laneOf(NO_QUEUE).requests.lead(this.ask(null, { onAnswer }), 0, 0);
+    session.laneOf(NO_QUEUE).requests.onLead(this.ask(null, { onAnswer }), 0, 0);
   }
 
   private onServing(session: QueueSession): void {
     this.isServing = true;
     for (const queue of this.queues.values()) queue.onLink();
-    session.laneOf(NO_QUEUE).requests.question(0, 0, QueueQuestion.resumed, 0);
+    session.laneOf(NO_QUEUE).requests.onQuestion(0, 0, QueueQuestion.resumed, 0);
   }
 
   detach(): void {

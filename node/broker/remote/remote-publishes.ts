@@ -6,9 +6,9 @@
  * would make garbage collection the largest cost of a fan-out.
  */
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
-import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import type { PublishOutcome, PublishSink, Queue } from '../queue/queue.ts';
-import type { QueueLane, QueueRequests } from './queue-session.ts';
+import type { QueueLane } from './queue-session.ts';
 
 /**
  * Publishers are paused when the unanswered publishes exceed one of these limits. The limits are low because the acks
@@ -86,9 +86,8 @@ export class RemotePublishes {
     this.bytes += message.memoryBytes;
     const { id } = this.queue;
     if (lane === null) message.own();
-    else if (lane.publishHere === undefined) {
-      lane.requests.publish(id, sequence, false, unplaced(message, message.isRepeated), message);
-    } else if (lane.publishHere(id, sequence, message)) return this.forget(sequence);
+    else if (lane.publishHere === undefined) lane.requests.onPublish(id, sequence, false, message, message.isRepeated);
+    else if (lane.publishHere(id, sequence, message)) return this.forget(sequence);
     return false;
   }
 
@@ -103,12 +102,12 @@ export class RemotePublishes {
   }
 
   /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
-  repeat(writer: QueueRequests): void {
+  repeat(writer: QueueRequestHandler): void {
     for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
       const message = this.unanswered(sequence);
       if (message === null) continue;
       const isSecond = this.slots.repeated[sequence & this.slots.mask] === 1;
-      writer.publish(this.queue.id, sequence, true, unplaced(message, isSecond), message);
+      writer.onPublish(this.queue.id, sequence, true, message, isSecond);
     }
   }
 
@@ -145,11 +144,4 @@ export class RemotePublishes {
       this.slots.set(sequence, messages[slot] ?? null, sinks[slot] ?? null, tokens[slot]!, repeated[slot] === 1);
     }
   }
-}
-
-/** Returns an entry without epoch and position, which the leader assigns. */
-export function unplaced(message: Message, isSecond: boolean): QueuedMessage {
-  const item = new QueuedMessage(0, 0, message, 0, message.isPersistent, message.bodyBytes, 0, 0);
-  item.isRedelivered = isSecond;
-  return item;
 }

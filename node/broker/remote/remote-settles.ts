@@ -5,9 +5,9 @@
  * Source: replication rule 33.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { HELD_MAX, type HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import { type HolderId, type Modification, SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../queue/queue.ts';
-import type { QueueRequests } from './queue-session.ts';
 
 /** A run of `count` consecutive settles, whose numbers and positions rise by one. */
 class SettleRun {
@@ -75,7 +75,7 @@ export class RemoteSettles {
     epoch: number,
     position: number,
     outcome: SettleOutcome,
-    writer: QueueRequests | null,
+    writer: QueueRequestHandler | null,
     change?: Modification,
     deliveryCount = 0,
   ): void {
@@ -85,7 +85,7 @@ export class RemoteSettles {
       this.runs.push(new SettleRun(number, holder, epoch, position, outcome, kept, deliveryCount));
     }
     this.count++;
-    writer?.settle(this.queueId, number, holder, epoch, position, outcome, 1, kept);
+    writer?.onSettle(this.queueId, number, holder, epoch, position, outcome, 1, kept);
   }
 
   /** Counts the annotations of a change, or removes them if too many are waiting. */
@@ -162,19 +162,19 @@ export class RemoteSettles {
    * @param namesCounts false if the leader may be unable to read a delivery count. It then copies a changed message to a
    * new position, so a repetition finds no later delivery
    */
-  repeat(writer: QueueRequests, isHolder: (holder: HolderId) => boolean, namesCounts: boolean): void {
+  repeat(writer: QueueRequestHandler, isHolder: (holder: HolderId) => boolean, namesCounts: boolean): void {
     const released = new Set<HolderId>();
     for (let i = 0; i < this.runs.length; i++) {
       const { holder } = this.runs.at(i);
       if (!isHolder(holder)) released.add(holder);
     }
-    for (const holder of released) writer.attach(this.queueId, holder, this.of(holder));
+    for (const holder of released) writer.onAttach(this.queueId, holder, this.of(holder));
     for (let i = 0; i < this.runs.length; i++) {
       const { number, holder, epoch, position, outcome, count, change, deliveryCount } = this.runs.at(i);
       const repeated = change !== undefined && namesCounts ? { ...change, deliveryCount } : change;
-      writer.settle(this.queueId, number, holder, epoch, position, outcome, count, repeated);
+      writer.onSettle(this.queueId, number, holder, epoch, position, outcome, count, repeated);
     }
-    for (const holder of released) writer.release(this.queueId, holder);
+    for (const holder of released) writer.onRelease(this.queueId, holder);
   }
 
   clear(): void {

@@ -6,7 +6,6 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
 import { type DistantReplies, HELD_REPLY_BYTES_MAX } from '../reply-to.ts';
 import type { QueueSession } from './queue-session.ts';
-import { unplaced } from './remote-publishes.ts';
 
 export class RepliesOut implements DistantReplies {
   readonly nodeId: string;
@@ -37,6 +36,6 @@ export class RepliesOut implements DistantReplies {
       this.excessBytes.set(session, bytes);
     }
     const { requests } = session.laneOf(REPLY_QUEUE_ID, message.bodyBytes);
-    requests.publish(REPLY_QUEUE_ID, ++this.sequence, false, unplaced(message, false), message);
+    requests.onPublish(REPLY_QUEUE_ID, ++this.sequence, false, message, false);
   }
 }

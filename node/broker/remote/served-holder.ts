@@ -88,7 +88,8 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
 
   onCreditAnswer(_holder: HolderId, token: number, available: number): void {
     // Before the subscription is repeated, deliveries that preceded this answer may be missing.
-    if (this.isAttached) this.clients.session?.laneOf(this.queue.id).answers.credit(this.remoteId, token, available);
+    if (this.isAttached)
+      this.clients.session?.laneOf(this.queue.id).answers.onCreditAnswer(this.remoteId, token, available);
   }
 
   /** Cancels a subscription that the client ended while there was no link. The holder keeps its messages. */
@@ -113,7 +114,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     if (session === null) return; // the message is requeued when the next link reports that the client lacks it
     const lane = session.laneOf(this.queue.id, message.bodyBytes);
     const item = placed(epoch, position, message, isRedelivered, deliveryCount, failedCount);
-    lane.answers.delivery(this.remoteId, item, message);
+    lane.answers.onDelivery(this.remoteId, item, message);
     if (this.window.add(message.memoryBytes)) this.sendMark(lane);
     if (!lane.isOpen) this.clients.updateFlow();
   }
@@ -121,7 +122,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   private sendMark(lane: QueueLane): void {
     const { readsMarks } = this.clients;
     const mark = this.window.mark(readsMarks);
-    if (readsMarks) lane.answers.mark(this.remoteId, mark);
+    if (readsMarks) lane.answers.onMark(this.remoteId, mark);
     this.updateFlow();
   }
 
@@ -132,12 +133,12 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {
     this.isSubscribed = false;
-    this.clients.session?.laneOf(this.queue.id).answers.cancelled(this.remoteId, reason);
+    this.clients.session?.laneOf(this.queue.id).answers.onCancelled(this.remoteId, reason);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
     this.held.clear();
-    this.clients.session?.laneOf(this.queue.id).answers.ackTimeout(this.remoteId, timeoutMs);
+    this.clients.session?.laneOf(this.queue.id).answers.onAckTimeout(this.remoteId, timeoutMs);
   }
 
   /** Forwards a reply of the queue. The token is the number of the other node's request. */

@@ -164,19 +164,20 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   reply(queueId: number, request: number, reply: QueueReply): void {
     const message = 'message' in reply ? reply.message : null;
     if (message === null) {
-      this.session?.laneOf(queueId).answers.reply(request, encodeReply(reply), null);
+      this.session?.laneOf(queueId).answers.onReply(request, encodeReply(reply), null);
       return;
     }
     const item =
       reply.type === 'got'
         ? placed(reply.epoch, reply.position, message, reply.isRedelivered, reply.deliveryCount, reply.failedCount)
         : placed(0, 0, message, false, 0);
-    this.session?.laneOf(queueId, message.bodyBytes).answers.reply(request, encodeReply(reply), { item, message });
+    this.session?.laneOf(queueId, message.bodyBytes).answers.onReply(request, encodeReply(reply), item);
   }
 
   // Requests
 
-  onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message): void {
+  onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void {
+    message.isRepeated = isRedelivered; // rule 22 may have set the flag for another queue
     if (queueId === REPLY_QUEUE_ID) {
       this.context()?.onReply(message);
       return;
@@ -184,7 +185,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const queue = this.find(queueId);
     if (typeof queue === 'string') {
       const outcome = queue === 'gone' ? PublishOutcome.gone : PublishOutcome.moved;
-      this.session?.laneOf(queueId).answers.published(queueId, outcome, sequence);
+      this.session?.laneOf(queueId).outcomes.onPublished(queueId, outcome, sequence, 1);
       return;
     }
     let publisher = this.publishers.get(queueId);
@@ -348,7 +349,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count, change);
     // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
     if (led === null && this.find(queueId) !== 'moved')
-      this.session?.laneOf(queueId).answers.settled(queueId, number + count - 1);
+      this.session?.laneOf(queueId).answers.onSettled(queueId, number + count - 1);
     else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1, Boolean(change?.annotations));
   }
 

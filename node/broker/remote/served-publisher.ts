@@ -73,16 +73,16 @@ export class ServedPublisher implements PublishSink {
 
   /** Sends an answer. Without a link it is dropped, and the other node repeats the publish. */
   answer(sequence: number, outcome: PublishOutcome): void {
-    this.session()?.laneOf(this.queue.id).answers.published(this.queue.id, outcome, sequence);
+    this.session()?.laneOf(this.queue.id).outcomes.onPublished(this.queue.id, outcome, sequence, 1);
   }
 
   onFlow(queue: Queue, isOpen: boolean): void {
     this.isFlowOpen = isOpen;
-    this.session()?.laneOf(this.queue.id).answers.flow(queue.id, isOpen);
+    this.session()?.laneOf(this.queue.id).answers.onFlow(queue.id, isOpen);
   }
 
   /** Tells the other node again, on a new link, that its publishers must pause. */
   onResumed(): void {
-    if (!this.isFlowOpen) this.session()?.laneOf(this.queue.id).answers.flow(this.queue.id, false);
+    if (!this.isFlowOpen) this.session()?.laneOf(this.queue.id).answers.onFlow(this.queue.id, false);
   }
 }

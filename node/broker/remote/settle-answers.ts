@@ -68,7 +68,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   onQueueReply(_queue: Queue, through: number, reply: QueueReply): void {
     this.isAsking = false;
     if (reply.type !== 'stored') return; // the queue is deleted
-    this.session()?.laneOf(this.queue.id).answers.settled(this.queue.id, through);
+    this.session()?.laneOf(this.queue.id).answers.onSettled(this.queue.id, through);
     this.plan();
   }
 }

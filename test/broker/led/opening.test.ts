@@ -17,7 +17,7 @@ import { type HeldMessage, QueueQuestion } from '../../../proto/peer/queue-frame
 import { oneLane } from '../support/one-lane.ts';
 
 const held = (...positions: number[]): HeldMessage[] => positions.map((position) => ({ epoch: 1, position }));
-const session = (): QueueSession => oneLane({ answers: { reply: () => {} } });
+const session = (): QueueSession => oneLane({ answers: { onReply: () => {} } });
 
 /** Queue 1, led here since epoch 2; node b has clients. */
 class Opening {

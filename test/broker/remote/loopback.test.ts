@@ -20,7 +20,8 @@ test('each publish gets one answer: as the result if it is accepted at once, oth
   const queues: Partial<QueueRequestHandler> = {
     onPublish: (queueId, sequence) => {
       if (sequence === 2) assert.equal(publish(30), false, 'a nested publish, as for a dead letter');
-      loopback.answers.published(queueId, sequence === 4 ? PublishOutcome.rejected : PublishOutcome.accepted, sequence);
+      const outcome = sequence === 4 ? PublishOutcome.rejected : PublishOutcome.accepted;
+      loopback.outcomes.onPublished(queueId, outcome, sequence, 1);
     },
   };
   const clients: Partial<QueueAnswerHandler> = {

@@ -69,7 +69,7 @@ test('a leader that is starting gets publishes only once it serves', () => {
   leader.isServing = true;
   q.onLink();
   q.publish(messageTo('', 'q'), sink, 2);
-  assert.deepEqual(leader.said, ['publish', 'publish']);
+  assert.deepEqual(leader.said, ['onPublish', 'onPublish']);
   q.onLink(); // nothing is sent twice
   assert.equal(leader.said.length, 2);
 });
@@ -91,9 +91,9 @@ function setUp(): { readonly leader: Leader; readonly next: Leader; readonly q: 
 test('a leader that confirms its leadership twice gets the unsettled messages of clients once', () => {
   const { leader, q } = setUp();
   q.onLink();
-  assert.deepEqual(leader.said.splice(0), ['lead', 'lead']);
+  assert.deepEqual(leader.said.splice(0), ['onLead', 'onLead']);
   leader.answerAll({ type: 'leading' });
-  assert.deepEqual(leader.said, ['question'], 'that this was all');
+  assert.deepEqual(leader.said, ['onQuestion'], 'that this was all');
 });
 
 test('a pending subscription is dropped if its channel closes before the leader answers', () => {
@@ -103,7 +103,7 @@ test('a pending subscription is dropped if its channel closes before the leader 
   q.release(1);
   leader.said.length = 0;
   leader.answerAll({ type: 'leading' });
-  assert.deepEqual(leader.said, ['question', 'subscribe']);
+  assert.deepEqual(leader.said, ['onQuestion', 'onSubscribe']);
 });
 
 test('F12, rule 34: deliveries from a former leader reach no client', () => {
@@ -129,5 +129,5 @@ test('F2, rule 3: an ack of a lost message does not settle the message that reus
   q.settle(1, 1, 0, SettleOutcome.accept);
   assert.deepEqual(leader.said, []);
   q.settle(1, 2, 0, SettleOutcome.accept);
-  assert.deepEqual(leader.said, ['settle']);
+  assert.deepEqual(leader.said, ['onSettle']);
 });

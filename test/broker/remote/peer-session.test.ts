@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { PACED_BYTES_MAX } from '../../../cluster/link-pace.ts';
 import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES } from '../../../cluster/peer-network.ts';
 import { PeerSession } from '../../../node/broker/remote/peer-session.ts';
-import { unplaced } from '../../../node/broker/remote/remote-publishes.ts';
+import { placed } from '../../../node/broker/remote/served-holder.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { HeldFrames } from '../../support/held-frames.ts';
 import { message } from '../support/messages.ts';
@@ -25,7 +25,8 @@ function setUp() {
   /** Writes deliveries of queue 1. */
   const write = (bytes: number, bodyBytes = SMALL_BYTES): void => {
     const m = message('', 'q', { body: 'x'.repeat(bodyBytes) });
-    for (let i = 0; i < bytes / bodyBytes; i++) session.laneOf(1, bodyBytes).answers.delivery(1, unplaced(m, false), m);
+    for (let i = 0; i < bytes / bodyBytes; i++)
+      session.laneOf(1, bodyBytes).answers.onDelivery(1, placed(0, 0, m, false, 0), m);
   };
   return { line, session, opened, endTurns, write };
 }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../../../node/broker/queue/queue.ts';
-import type { QueueRequests } from '../../../node/broker/remote/queue-session.ts';
 import { RemoteSettles } from '../../../node/broker/remote/remote-settles.ts';
+import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 
 test('an answer for some settles of a range leaves the others pending', () => {
   const settles = new RemoteSettles(1);
@@ -29,10 +29,10 @@ test('a closed channel is attached at the next leader only to resend its settles
   settles.add(4, 1, 11, SettleOutcome.accept, null);
   const said: unknown[] = [];
   const requests = {
-    attach: (...what: unknown[]) => said.push(['attach', ...what]),
-    settle: (_queueId: number, number: number, holder: number) => said.push(['settle', number, holder]),
-    release: (...what: unknown[]) => said.push(['release', ...what]),
-  } as unknown as QueueRequests;
+    onAttach: (...what: unknown[]) => said.push(['attach', ...what]),
+    onSettle: (_queueId: number, number: number, holder: number) => said.push(['settle', number, holder]),
+    onRelease: (...what: unknown[]) => said.push(['release', ...what]),
+  } as unknown as QueueRequestHandler;
   settles.repeat(requests, (holder) => holder === 4, true);
   assert.deepEqual(said, [
     ['attach', 1, 3, [{ epoch: 1, position: 10 }]],
@@ -72,9 +72,10 @@ test('a settle is sent without its annotations while too many wait for the leade
   const settles = new RemoteSettles(1);
   const change = { isFailed: true, annotations: Buffer.alloc(WAITING_ANNOTATIONS_BYTES_MAX / 2) };
   const kept: boolean[] = [];
-  const settle: QueueRequests['settle'] = (...fields) => kept.push(fields[7]?.annotations === change.annotations);
+  const onSettle: QueueRequestHandler['onSettle'] = (...fields) =>
+    kept.push(fields[7]?.annotations === change.annotations);
   const add = (position: number) =>
-    settles.add(3, 1, position, SettleOutcome.requeue, { settle } as QueueRequests, change);
+    settles.add(3, 1, position, SettleOutcome.requeue, { onSettle } as QueueRequestHandler, change);
   for (const position of [1, 2, 3]) add(position);
   settles.answer(1);
   add(4);
@@ -89,8 +90,8 @@ for (const namesCounts of [true, false]) {
     settles.add(3, 1, 11, SettleOutcome.requeue, null);
     settles.forgetReturned((_holder, position) => (position === 12 ? 1 : undefined));
     const said: unknown[] = [];
-    const settle: QueueRequests['settle'] = (...fields) => said.push([fields[4], fields[7]]);
-    settles.repeat({ settle } as QueueRequests, () => true, namesCounts);
+    const onSettle: QueueRequestHandler['onSettle'] = (...fields) => said.push([fields[4], fields[7]]);
+    settles.repeat({ onSettle } as QueueRequestHandler, () => true, namesCounts);
     assert.deepEqual(said, [[10, namesCounts ? { ...change, deliveryCount: 2 } : change]]);
     assert.equal(settles.count, 1);
   });

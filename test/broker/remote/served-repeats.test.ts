@@ -45,19 +45,19 @@ function setUp(takenUntil: number) {
   } as unknown as ServedPeerContext;
   const peer = new ServedPeer(() => context, 'b', 1);
   clientNodes.add(peer);
-  const published = (_queueId: number, outcome: number, sequence: number): void => {
+  const onPublished = (_queueId: number, outcome: number, sequence: number): void => {
     answers.push([sequence, outcome]);
   };
   const settles: number[] = [];
-  const settled = (_queueId: number, through: number): void => void settles.push(through);
-  peer.attach(oneLane({ answers: { published, settled } }));
+  const onSettled = (_queueId: number, through: number): void => void settles.push(through);
+  peer.attach(oneLane({ answers: { onSettled }, outcomes: { onPublished } }));
   const commit = (sequence: number): void => sink!.onPublished(queue, sequence, PublishOutcome.accepted);
   return { peer, taken, answers, settles, commit, clientNodes, deadlines };
 }
 
 test('rule 20: a publish that a former leader accepted is confirmed without being enqueued again', () => {
   const { peer, taken, answers } = setUp(2);
-  for (const sequence of [1, 2, 3]) peer.onPublish(1, sequence, true, message('', 'q'));
+  for (const sequence of [1, 2, 3]) peer.onPublish(1, sequence, true, message('', 'q'), false);
   assert.deepEqual(taken, [3]);
   assert.deepEqual(answers, [
     [1, PublishOutcome.accepted],
@@ -67,11 +67,11 @@ test('rule 20: a publish that a former leader accepted is confirmed without bein
 
 test('F7c: a duplicate of an uncommitted publish is confirmed only after the commit', () => {
   const { peer, taken, answers, commit } = setUp(0);
-  peer.onPublish(1, 1, false, message('', 'q'));
-  peer.onPublish(1, 1, true, message('', 'q'));
+  peer.onPublish(1, 1, false, message('', 'q'), false);
+  peer.onPublish(1, 1, true, message('', 'q'), false);
   assert.deepEqual([taken, answers], [[1], []]);
   commit(1);
-  peer.onPublish(1, 1, true, message('', 'q'));
+  peer.onPublish(1, 1, true, message('', 'q'), false);
   assert.deepEqual(taken, [1]);
   assert.deepEqual(answers, [
     [1, PublishOutcome.accepted],
@@ -82,10 +82,10 @@ test('F7c: a duplicate of an uncommitted publish is confirmed only after the com
 test('rule 34: a publish for a former epoch is refused, so that it cannot overtake the repetition of earlier ones', () => {
   const { peer, taken, answers, clientNodes } = setUp(0);
   clientNodes.delete(peer);
-  peer.onPublish(1, 2, false, message('', 'q'));
+  peer.onPublish(1, 2, false, message('', 'q'), false);
   assert.deepEqual(answers, [[2, PublishOutcome.moved]]);
   clientNodes.add(peer);
-  for (const sequence of [1, 2]) peer.onPublish(1, sequence, true, message('', 'q'));
+  for (const sequence of [1, 2]) peer.onPublish(1, sequence, true, message('', 'q'), false);
   assert.deepEqual(taken, [1, 2]);
 });
 
@@ -110,4 +110,14 @@ test('one answer covers the settles of a period, unless they are many or carry a
   peer.onSettle(1, 4, 70, 1, 4, SettleOutcome.requeue, 1, { isFailed: true, annotations: Buffer.of(1) });
   peer.onSettle(1, 5, 70, 1, 5, SettleOutcome.accept, UNANSWERED_MAX);
   assert.deepEqual(settles, [3, 4, 4 + UNANSWERED_MAX]);
+});
+
+test('the mark of a repeated publish does not pass to the next publish of the same message', () => {
+  const { peer } = setUp(0);
+  const shared = message('', 'q');
+  const markOf = (sequence: number, isRepeated: boolean, isRedelivered: boolean): boolean => {
+    peer.onPublish(1, sequence, isRepeated, shared, isRedelivered);
+    return shared.isRepeated;
+  };
+  assert.deepEqual([markOf(1, true, false), markOf(2, false, false), markOf(3, false, true)], [true, false, true]);
 });

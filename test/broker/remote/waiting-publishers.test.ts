@@ -22,9 +22,9 @@ const nothing = (): void => {};
 function setUp(isReplicated = true) {
   const heard: string[] = [];
   const requests = {
-    publish: (_id: number, sequence: number) => heard.push(`publish ${sequence}`),
-    lead: nothing,
-    question: (_request: number, _id: number, question: number) => {
+    onPublish: (_id: number, sequence: number) => heard.push(`publish ${sequence}`),
+    onLead: nothing,
+    onQuestion: (_request: number, _id: number, question: number) => {
       if (question === QueueQuestion.hurry) heard.push('hurry');
     },
   };

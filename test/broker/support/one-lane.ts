@@ -2,7 +2,7 @@
 import type { QueueLane, QueueSession } from '../../../node/broker/remote/queue-session.ts';
 
 /** Returns a session whose only lane is open. @param writers the methods that the test needs */
-export function oneLane(writers: { readonly requests?: object; readonly answers?: object }): QueueSession {
+export function oneLane(writers: Partial<Record<'requests' | 'answers' | 'outcomes', object>>): QueueSession {
   const lane = { ...writers, isOpen: true } as QueueLane;
   return { laneOf: () => lane };
 }

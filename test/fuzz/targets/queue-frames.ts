@@ -1,6 +1,5 @@
 /** Fuzzes the requests that another node sends to this node's queues for its clients. */
 import assert from 'node:assert/strict';
-import { unplaced } from '../../../node/broker/remote/remote-publishes.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
@@ -18,13 +17,13 @@ function sampleFrames(): Buffer[] {
   for (const queueIds of [[1], [1, 2, 3]]) {
     for (const sequence of [1, 2]) {
       const content = message('x', 'k', { body: 'hello' });
-      for (const queueId of queueIds) writer.publish(queueId, sequence, false, unplaced(content, false), content);
+      for (const queueId of queueIds) writer.onPublish(queueId, sequence, false, content, false);
     }
-    writer.attach(1, 2, [{ epoch: 1, position: 2 }]);
-    writer.settle(1, 2, 3, 4, 5, 0, 6);
-    writer.credit(1, 2, { token: 3, isDrain: true });
-    writer.settle(1, 7, 3, 4, 10, 1, 1, { isFailed: false, annotations: null, deliveryTimeMs: 9, deliveryCount: 2 });
-    writer.settle(1, 8, 3, 4, 11, 1, 1, { isFailed: true, annotations: Buffer.from('c10100', 'hex') });
+    writer.onAttach(1, 2, [{ epoch: 1, position: 2 }]);
+    writer.onSettle(1, 2, 3, 4, 5, 0, 6);
+    writer.onCredit(1, 2, { token: 3, isDrain: true });
+    writer.onSettle(1, 7, 3, 4, 10, 1, 1, { isFailed: false, annotations: null, deliveryTimeMs: 9, deliveryCount: 2 });
+    writer.onSettle(1, 8, 3, 4, 11, 1, 1, { isFailed: true, annotations: Buffer.from('c10100', 'hex') });
     writer.flush();
   }
   return frames;

@@ -120,12 +120,12 @@ test('every request is read as it was written, with consecutive publishes to one
           case 'publish': {
             const m = made(r[3]);
             const sequence = ++sequences[r[1]]!;
-            writer.publish(r[1], sequence, r[2], itemOf(m, 0, 0), m);
-            expected.push(['onPublish', r[1], sequence, r[2], shown(m)]);
+            writer.onPublish(r[1], sequence, r[2], m, false);
+            expected.push(['onPublish', r[1], sequence, r[2], shown(m), false]);
             break;
           }
           case 'settle':
-            writer.settle(r[1], r[2], r[3], r[4], r[5], r[6], r[7]);
+            writer.onSettle(r[1], r[2], r[3], r[4], r[5], r[6], r[7]);
             expected.push(['onSettle', r[1], r[2], r[3], r[4], r[5], r[6], r[7]]);
             break;
           case 'subscribe': {
@@ -144,36 +144,36 @@ test('every request is read as it was written, with consecutive publishes to one
               description: '{"a":1}',
               held: r[4],
             };
-            writer.subscribe(fields);
+            writer.onSubscribe(fields);
             expected.push(['onSubscribe', fields]);
             break;
           }
           case 'attach':
-            writer.attach(r[1], r[2], r[3]);
+            writer.onAttach(r[1], r[2], r[3]);
             expected.push(['onAttach', r[1], r[2], r[3]]);
             break;
           case 'cancel':
-            writer.cancel(r[1], r[2], r[3]);
+            writer.onCancel(r[1], r[2], r[3]);
             expected.push(['onCancel', r[1], r[2], r[3]]);
             break;
           case 'release':
-            writer.release(r[1], r[2]);
+            writer.onRelease(r[1], r[2]);
             expected.push(['onRelease', r[1], r[2]]);
             break;
           case 'mark':
-            writer.mark(r[1], r[2]);
+            writer.onMark(r[1], r[2]);
             expected.push(['onMark', r[1], r[2]]);
             break;
           case 'flow':
-            writer.flow(r[1], r[2], r[3]);
+            writer.onFlow(r[1], r[2], r[3]);
             expected.push(['onFlow', r[1], r[2], r[3]]);
             break;
           case 'get':
-            writer.get(r[1], 4, r[2], r[3]);
+            writer.onGet(r[1], 4, r[2], r[3]);
             expected.push(['onGet', r[1], 4, r[2], r[3]]);
             break;
           case 'question':
-            writer.question(r[1], r[2], r[3], r[4]);
+            writer.onQuestion(r[1], r[2], r[3], r[4]);
             expected.push(['onQuestion', r[1], r[2], r[3], r[4]]);
             break;
           case 'flush':
@@ -205,11 +205,11 @@ test('consecutive settles share one record', () => {
     [2, 21, 7, 5, 112, 1, 1], // another queue
     [2, 30, 7, 5, 113, 1, 1], // a number is missing
   ];
-  for (const settle of settles) writer.settle(...settle);
-  writer.publish(1, 1, false, itemOf(small, 0, 0), small);
-  writer.settle(2, 31, 7, 5, 114, 1, 1);
+  for (const settle of settles) writer.onSettle(...settle);
+  writer.onPublish(1, 1, false, small, false);
+  writer.onSettle(2, 31, 7, 5, 114, 1, 1);
   writer.flush();
-  writer.settle(2, 32, 7, 5, 115, 1, 1);
+  writer.onSettle(2, 32, 7, 5, 115, 1, 1);
   writer.flush();
   const calls: Call[] = [];
   const reader = new QueueRequestReader(recorder<QueueRequestHandler>(calls));
@@ -217,7 +217,7 @@ test('consecutive settles share one record', () => {
   assert.deepEqual(calls, [
     ['onSettle', 1, 10, 3, 4, 100, 0, 7],
     ...settles.slice(3).map((settle) => ['onSettle', ...settle]),
-    ['onPublish', 1, 1, false, shown(small)],
+    ['onPublish', 1, 1, false, shown(small), false],
     ['onSettle', 2, 31, 7, 5, 114, 1, 1],
     ['onSettle', 2, 32, 7, 5, 115, 1, 1],
   ]);
@@ -235,7 +235,7 @@ test('a published message points into its frame, and later frames do not change 
   const before = messages.map((m) => [shown(m), m.properties().toString('hex')]);
   const sent: string[] = [];
   for (const [i, m] of messages.entries()) {
-    writer.publish(1, i + 1, false, itemOf(m, 0, 0), m);
+    writer.onPublish(1, i + 1, false, m, false);
     if (i % 7 === 0) writer.flush();
     while (sent.length < frames.all.length) sent.push(frames.all[sent.length]!.toString('latin1'));
   }
@@ -255,18 +255,18 @@ test('every answer is read as it was written, and consecutive confirms and settl
   const writer = new QueueAnswerWriter(KIND, frames);
   const small = message('x', 'k', { body: 'small' });
   const large = message('x', 'k', { body: 'l'.repeat(INLINE_BODY_BYTES_MAX + 1) });
-  for (const sequence of [1, 2, 3, 5]) writer.published(9, 1, sequence);
-  writer.published(9, 2, 6);
-  for (const through of [10, 11, 12]) writer.settled(9, through);
-  writer.settled(8, 13);
-  writer.delivery(4, itemOf(small, 1, 2, true, 3), small);
-  writer.delivery(4, itemOf(large, 1, 3), large);
-  writer.delivery(4, itemOf(small, 1, 4), small);
-  writer.reply(77, '{"type":"got"}', { item: itemOf(large, 5, 6), message: large });
-  writer.reply(78, '{"type":"empty"}', null);
-  writer.flow(9, false);
-  writer.cancelled(4, 'queue-deleted');
-  writer.ackTimeout(4, 1800);
+  for (const sequence of [1, 2, 3, 5]) writer.onPublished(9, 1, sequence, 1);
+  writer.onPublished(9, 2, 6, 1);
+  for (const through of [10, 11, 12]) writer.onSettled(9, through);
+  writer.onSettled(8, 13);
+  writer.onDelivery(4, itemOf(small, 1, 2, true, 3), small);
+  writer.onDelivery(4, itemOf(large, 1, 3), large);
+  writer.onDelivery(4, itemOf(small, 1, 4), small);
+  writer.onReply(77, '{"type":"got"}', itemOf(large, 5, 6));
+  writer.onReply(78, '{"type":"empty"}', null);
+  writer.onFlow(9, false);
+  writer.onCancelled(4, 'queue-deleted');
+  writer.onAckTimeout(4, 1800);
   writer.flush();
   const calls: Call[] = [];
   const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls));
@@ -303,8 +303,8 @@ test('a frame with another version is refused with its number, and so is a body 
   const frames = new Frames();
   const writer = new QueueRequestWriter(KIND, { onFrame: (frame) => frames.onFrame(frame), onBody: () => {} });
   const large = message('', 'q', { body: 'x'.repeat(INLINE_BODY_BYTES_MAX + 1) });
-  writer.publish(1, 1, false, itemOf(large, 0, 0), large);
-  writer.release(1, 1);
+  writer.onPublish(1, 1, false, large, false);
+  writer.onRelease(1, 1);
   writer.flush();
   const readAll = (): void => {
     for (const frame of frames.all) reader.read(frame);
@@ -323,10 +323,10 @@ test('arbitrary bytes cause calls or a RangeError, and never use more memory tha
   const frames = new Frames();
   const writer = new QueueRequestWriter(KIND, frames);
   const small = message('x', 'k', { body: 'hello' });
-  writer.publish(1, 1, false, itemOf(small, 0, 0), small);
-  writer.publish(1, 2, false, itemOf(small, 0, 0), small);
-  writer.attach(1, 2, [{ epoch: 1, position: 2 }]);
-  writer.settle(1, 2, 3, 4, 5, 0, 6);
+  writer.onPublish(1, 1, false, small, false);
+  writer.onPublish(1, 2, false, small, false);
+  writer.onAttach(1, 2, [{ epoch: 1, position: 2 }]);
+  writer.onSettle(1, 2, 3, 4, 5, 0, 6);
   writer.flush();
   const valid = frames.all[0]!;
   const changes = fc.array(fc.tuple(fc.nat({ max: valid.length - 1 }), fc.nat({ max: 255 })), { maxLength: 4 });
@@ -358,7 +358,7 @@ test('ten thousand answers of one turn are read as they were written, across the
   const writer = new QueueAnswerWriter(KIND, frames);
   const bodies = Array.from({ length: 10_000 }, (_, i) => 'b'.repeat(1 + (i % 61)));
   bodies.forEach((text, i) => {
-    writer.reply(i, text, null);
+    writer.onReply(i, text, null);
   });
   writer.flush();
   const calls: Call[] = [];
@@ -385,15 +385,14 @@ test('queues share a message until its redelivered flag or its idempotent identi
   ] as const;
   for (const [index, [isRedelivered, publisherId, sequence]] of publishes.entries()) {
     Object.assign(m, { publisherId, sequence });
-    writer.publish(index + 1, 1, false, itemOf(m, 0, 0, isRedelivered), m);
+    writer.onPublish(index + 1, 1, false, m, isRedelivered);
   }
   writer.flush();
   const read: unknown[] = [];
   const objects = new Set<Message>();
-  const onPublish: QueueRequestHandler['onPublish'] = (_queueId, _sequence, _isRepeated, got) => {
-    read.push([got.isRepeated, got.publisherId, got.sequence]);
+  const onPublish: QueueRequestHandler['onPublish'] = (_queueId, _sequence, _isRepeated, got, isRedelivered) => {
+    read.push([isRedelivered, got.publisherId, got.sequence]);
     objects.add(got);
-    got.isRepeated = true; // as replication rule 22 does
   };
   new QueueRequestReader({ onPublish } as QueueRequestHandler).read(frames.all[0]!);
   assert.deepEqual([read, objects.size], [publishes, 5]);
@@ -404,7 +403,7 @@ test('a copy is refused before the first publish, and after a large message was 
   const writer = new QueueRequestWriter(KIND, frames, () => true);
   const large = message('', 'q', { body: 'x'.repeat(INLINE_BODY_BYTES_MAX + 1) });
   for (const queueId of [1, 2]) {
-    writer.publish(queueId, 1, false, itemOf(large, 0, 0), large);
+    writer.onPublish(queueId, 1, false, large, false);
     writer.forget();
   }
   writer.flush();
@@ -419,9 +418,9 @@ test('alternating answers of queues share one record per queue, and no other ans
   const frames = new Frames();
   const writer = new QueueAnswerWriter(KIND, frames);
   const queueIds = Array.from({ length: 5000 }, (_, i) => i + 1);
-  for (const sequence of [1, 2, 3]) for (const queueId of queueIds) writer.published(queueId, 1, sequence);
-  writer.flow(1, false);
-  writer.published(1, 1, 4);
+  for (const sequence of [1, 2, 3]) for (const queueId of queueIds) writer.onPublished(queueId, 1, sequence, 1);
+  writer.onFlow(1, false);
+  writer.onPublished(1, 1, 4, 1);
   writer.flush();
   const calls: Call[] = [];
   const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls));
@@ -447,7 +446,7 @@ test('a modification carries its delivery time, within the limits of a frame, an
   ]) {
     const frames = new Frames();
     const writer = new QueueRequestWriter(KIND, frames);
-    writer.settle(1, 2, 3, 4, 5, 1, 1, sent);
+    writer.onSettle(1, 2, 3, 4, 5, 1, 1, sent);
     writer.flush();
     const changes: unknown[] = [];
     const onSettle: QueueRequestHandler['onSettle'] = (...fields) => changes.push(fields[7]);
