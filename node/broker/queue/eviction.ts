@@ -198,6 +198,10 @@ export class Eviction {
    * @returns null if no message is ready, the next one is not in memory, or `isHeldAside` is true
    */
   nextReady(): QueuedMessage | null {
+    return this.hasDeadlines || this.contents.aside !== null ? this.skipToReady() : this.lanes.peek();
+  }
+
+  private skipToReady(): QueuedMessage | null {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
       const item = this.contents.aside?.isFull === true ? this.lanes.peekIn(this.passingLane()) : this.lanes.peek();
       if (item !== null && this.isDelayed(item)) {
