@@ -14,17 +14,21 @@ const usage = `node bench/work-queues.mjs [options]
   --rounds N      runs with and without groups (3)
   --seconds S     measured seconds per run (4)
   --retries N     messages that wait for their retry (100000)
+  --failures N    messages that fail per second (5000)
   --backlog N     messages of one key; a tenth of it is measured first (10000000)`;
+/** V8 needs this long under load to compile a node. */
+const WARMUP_SECONDS = 8;
 const scenarios = { groups, rate, retries, 'hot-key': hotKey };
 const options = readOptions(usage, {
   only: { type: 'string', default: Object.keys(scenarios).join() },
   rounds: { type: 'string', default: '3' },
   seconds: { type: 'string', default: '4' },
   retries: { type: 'string', default: '100000' },
+  failures: { type: 'string', default: '5000' },
   backlog: { type: 'string', default: '10000000' },
 });
 const chosen = options.only.split(',');
-const arePositive = ['rounds', 'seconds', 'retries', 'backlog'].every((name) => Number(options[name]) > 0);
+const arePositive = ['rounds', 'seconds', 'retries', 'failures', 'backlog'].every((name) => Number(options[name]) > 0);
 if (!arePositive || !chosen.every((name) => name in scenarios)) exitWithUsage(usage);
 
 const workshop = new Workshop();
@@ -79,7 +83,7 @@ async function rate(cluster) {
   const rows = [];
   for (const wanted of [100, 5000]) {
     const supply = ['--rate', 1.5 * wanted, '--size', 100, '--confirm', 1000, '--duration', options.seconds];
-    const workers = ['--consumers', 3, '--prefetch', 100, '--ack-every', 1];
+    const workers = ['--consumers', 3, '--prefetch', 100, '--ack-every', 1, '--warmup', WARMUP_SECONDS];
     const figures = await load(cluster, `rate${wanted}.`, [`x-delivery-rate=${wanted}`], [...supply, ...workers]);
     rows.push([`\`delivery-rate\` of ${number(wanted)}`, `${number(figures.consumed_per_s)}/s`]);
   }
@@ -89,7 +93,7 @@ async function rate(cluster) {
 /** The first wave passes without retries, so that the memory of an active node is not counted. */
 async function retries(cluster) {
   const count = Number(options.retries);
-  const delayMs = 5000 + count / 5;
+  const delayMs = 5000 + (1000 * count) / options.failures;
   const queueArguments = ['x-delayed-retry-type=all', `x-delayed-retry-min=${Math.ceil(delayMs)}`];
   const fill = ['--size', 1024, '--confirm', 1000, '--preload', count];
   await load(cluster, 'retry', queueArguments, [...fill, '--ack-every', 1, '--prefetch', 100]);
@@ -98,17 +102,22 @@ async function retries(cluster) {
   const channel = await channelOf(cluster);
   const rejectedAtMs = [];
   const lateMs = [];
-  await channel.prefetch(100);
+  const received = [];
+  await channel.prefetch(500);
   await channel.consume('retry0', (message) => {
     if (message.fields.redelivered) {
       lateMs.push(performance.now() - rejectedAtMs[lateMs.length] - delayMs); // equal delays keep the order
       channel.ack(message);
-    } else {
-      rejectedAtMs.push(performance.now());
+    } else received.push(message);
+  });
+  for (let lastMs = performance.now(); rejectedAtMs.length < count; await sleep(10)) {
+    const nowMs = performance.now();
+    for (const message of received.splice(0, Math.ceil(((nowMs - lastMs) * options.failures) / 1000))) {
+      rejectedAtMs.push(nowMs);
       channel.reject(message);
     }
-  });
-  while (rejectedAtMs.length < count) await sleep(100);
+    lastMs = nowMs;
+  }
   if (lateMs.length > 0) throw new Error('the first retry was due before the last message was rejected');
   const addedMb = Math.max(...cluster.pids.map((pid, i) => anonMb(pid) - before[i]));
   while (lateMs.length < count) await sleep(100);
