@@ -9,8 +9,8 @@
  */
 import type { ChainEntry } from './chain-entry.ts';
 
-/** Maximum memory of all chains together: 262,144 records with one message each, or two million messages in full ones. */
-const BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum memory of all chains together: 131,072 records with one message each, or a million messages in full ones. */
+const BYTES_MAX = 16 * 1024 * 1024;
 /** Approximate memory of a record without its numbers, and of one number. */
 const RECORD_BYTES = 112;
 const NUMBER_BYTES = 8;
@@ -31,6 +31,9 @@ export interface RecentRecord {
   readonly messages: readonly number[];
   live: number;
 }
+
+/** Takes the place of a removed record, so that its memory is freed before the array is packed. */
+const REMOVED: RecentRecord = { key: -1, messages: [], live: 0 };
 
 export class RecentRecords {
   private readonly budget: RecentBudget;
@@ -70,14 +73,15 @@ export class RecentRecords {
   shift(): RecentRecord | null {
     const record = this.records[this.start];
     if (record === undefined) return null;
-    this.start++;
+    this.records[this.start++] = REMOVED;
     this.budget.bytes -= bytesOf(record);
     this.pack();
     return record;
   }
 
   private pack(): void {
-    while (this.start < this.records.length && this.records[this.start]!.live === 0) this.start++;
+    while (this.start < this.records.length && this.records[this.start]!.live === 0)
+      this.records[this.start++] = REMOVED;
     if (this.start < 64 || this.start * 2 < this.records.length) return;
     this.records = this.records.slice(this.start);
     this.start = 0;
