@@ -5,7 +5,7 @@
  * The native memory of classic-level is freed only when V8 collects its objects. That happens late, because V8 does not
  * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
  */
-import { Level } from 'level';
+import { ClassicLevel } from 'classic-level';
 import { removeOrphans } from '../level-files/orphans.ts';
 import type { MeasureDone, ReadDone, WriteBatch, WriteDone } from './key-value.ts';
 import { DamageError, isNoSpace, type KeyRange, type KeyValue, type KeyValueDatabase } from './key-value.ts';
@@ -23,14 +23,7 @@ export interface LevelDatabaseOptions {
   readonly createIfMissing: boolean;
 }
 
-/** Functions that `level` has outside of browsers, but does not declare. */
-interface FileCalls {
-  approximateSize(first: Buffer, last: Buffer): Promise<number>;
-  compactRange(first: Buffer, last: Buffer): Promise<void>;
-  getProperty(name: string): string;
-}
-
-type Bytes = Level<Buffer, Buffer> & FileCalls;
+type Bytes = ClassicLevel<Buffer, Buffer>;
 type Steps = Pick<ReturnType<Bytes['iterator']>, 'seek' | 'nextv' | 'close'>;
 
 /**
@@ -188,10 +181,8 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   /** Removes what LevelDB can't read. Call it only if the operator has accepted the loss. */
-  static async repair(path: string): Promise<void> {
-    const repair: unknown = Reflect.get(Level, 'repair');
-    if (typeof repair !== 'function') throw new Error('this build of level can not repair');
-    await Reflect.apply(repair, Level, [path]);
+  static repair(path: string): Promise<void> {
+    return ClassicLevel.repair(path);
   }
 }
 
@@ -227,7 +218,7 @@ export class DatabaseLocked extends Error {
 }
 
 async function openLevel(path: string, options: LevelDatabaseOptions): Promise<Bytes> {
-  const level = new Level<Buffer, Buffer>(path, {
+  const level = new ClassicLevel<Buffer, Buffer>(path, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     compression: false,
@@ -236,17 +227,12 @@ async function openLevel(path: string, options: LevelDatabaseOptions): Promise<B
     maxOpenFiles: options.isSmall === true ? OPEN_FILES_SMALL : OPEN_FILES_MAX,
     cacheSize: 8 * 1024 * 1024,
   });
-  if (!hasFileCalls(level)) throw new Error('this build of level can not give disk space back');
   try {
     await level.open();
     return level;
   } catch (error) {
     throw openError(path, asError(error)); // fault: disk, lock or damage
   }
-}
-
-function hasFileCalls(level: Level<Buffer, Buffer>): level is Bytes {
-  return 'approximateSize' in level && 'compactRange' in level && 'getProperty' in level;
 }
 
 function openError(path: string, error: Error): Error {

@@ -29,10 +29,10 @@ export class NativeBatch {
   /**
    * Wraps a batch of classic-level.
    * @param batch the result of `level.batch()`
-   * @throws Error if this build of level has other batches
+   * @throws Error if this release of classic-level has other batches
    */
   static of(batch: object): NativeBatch {
-    if (!hasNativeCalls(batch)) throw new Error('this build of level has batches that can not be used again');
+    if (!hasNativeCalls(batch)) throw new Error('the batches of this classic-level can not be reused');
     return new NativeBatch(batch);
   }
 

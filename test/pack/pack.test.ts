@@ -24,7 +24,7 @@ import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { usePrefixExchange } from './plugin-in-cluster.ts';
 
-const packagesMax = 124;
+const packagesMax = 122;
 const stepTimeoutMs = 180_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'warren-pack-'));

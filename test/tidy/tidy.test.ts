@@ -63,7 +63,7 @@ test('nothing that is shipped imports a test', () => {
 test('each package is imported only by the files that may use it', () => {
   const places: readonly (readonly [name: RegExp, places: RegExp])[] = [
     [/^@coaty\//, /^cluster\/raft\/port(-prefill)?\.ts$/],
-    [/^(level|classic-level)$/, /^storage\//],
+    [/^classic-level$/, /^storage\//],
     [/^@grpc\//, /^(cluster\/drivers|node\/admin|node\/cli)\//],
     [/^protobufjs/, /^(cluster\/drivers|node\/admin)\//],
     [/^prom-client$/, /^node\/plugins\/prometheus\//],
@@ -88,6 +88,26 @@ test('each package is imported only by the files that may use it', () => {
       if (!rule[1].test(file.path)) return `imports ${name}, which belongs to ${rule[1]}`;
     }
     return null;
+  });
+});
+
+test('private members are used only in known files, and only patch releases of their packages are accepted', () => {
+  const owners: Readonly<Record<string, string>> = {
+    'cluster/drivers/peer/descriptors.ts': 'node',
+    'cluster/drivers/peer/socket/read-into.ts': 'node',
+    'cluster/drivers/peer/stream-gate.ts': '@grpc/grpc-js',
+    'cluster/drivers/peer/tls.ts': '@grpc/grpc-js',
+    'node/plugins/email/smtp-service.ts': 'smtp-server',
+    'node/plugins/pgsql-listen/connection.ts': 'pg',
+    'storage/database/native-batch.ts': 'classic-level',
+  };
+  const privateUse = /[\w)?]\._[a-z]|override _|\b_handle\b|\bprocess\.binding\b|\bgetOwnPropertySymbols\b|'node:_/;
+  const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
+  const { dependencies } = JSON.parse(read('package.json'));
+  check(production, ({ path }) => {
+    const owner = owners[path];
+    if (owner === undefined) return privateUse.test(read(path)) ? 'uses a private member' : null;
+    return owner === 'node' || dependencies[owner].startsWith('~') ? null : `expected a range with ~ for ${owner}`;
   });
 });
 

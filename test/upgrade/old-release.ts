@@ -60,7 +60,10 @@ export function oldRelease(name: Release): string {
   return join(folder, 'bin/warren');
 }
 
-/** Returns whether this checkout has every package that the release needs, in the same version. */
+/**
+ * Returns whether this checkout has every package that the release needs, in the same version. `level` is among our
+ * devDependencies only for this purpose.
+ */
 function hasOurPackages(folder: string): boolean {
   const packagesOf = (root: string): Record<string, { readonly version: string }> =>
     JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')).packages;

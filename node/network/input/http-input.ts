@@ -43,10 +43,13 @@ export class HttpInput {
   /** Gives a paused socket to the server, and starts reading. */
   serve(socket: Duplex): void {
     this.server.emit('connection', socket);
-    const parse = socket.listeners('data').at(-1) as Source['parse'];
-    const source: Source = { socket, parse, turn: -1, isCheap: false, isWaiting: false };
-    // A new listener also stops the server from reading directly from the socket's handle.
-    socket.off('data', parse).on('data', (chunk: Buffer) => this.onData(source, chunk));
+    const parse = socket.listeners('data').at(-1) as Source['parse'] | undefined;
+    // Node.js does not document that the server listens for 'data'. If it reads in another way, it gets no slices.
+    if (parse !== undefined) {
+      const source: Source = { socket, parse, turn: -1, isCheap: false, isWaiting: false };
+      // A new listener also stops the server from reading directly from the socket's handle.
+      socket.off('data', parse).on('data', (chunk: Buffer) => this.onData(source, chunk));
+    }
     socket.resume();
   }
 

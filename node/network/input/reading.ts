@@ -8,6 +8,7 @@
  * Most reads are small, so copying them from a shared buffer is cheaper. Large bodies are copied in any case.
  */
 import type { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
 import { type ReadTarget, readInto } from '../../../cluster/drivers/peer/socket/read-into.ts';
 
 export interface ReadTaker {
@@ -57,6 +58,13 @@ class Reading implements ReadTarget {
 export function withOwnReads(accepted: Socket, taker: ReadTaker): void {
   if (!readInto(accepted, new Reading(taker))) accepted.on('data', (chunk: Buffer) => taker.onData(chunk));
   accepted.resume();
+}
+
+/** Lets a paused stream flow as soon as it gets a listener for 'data', as a new stream does. */
+export function flowWhenRead(paused: Readable): void {
+  // Node.js documents this property only for reading.
+  if (Reflect.set(paused, 'readableFlowing', null)) return;
+  paused.on('newListener', (event) => event === 'data' && paused.resume());
 }
 
 function copyOf(chunk: Buffer): Buffer {

@@ -12,6 +12,7 @@ import type { Accepted } from '../../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { connectionName, SocketTransport } from '../../network/client-socket.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
+import { flowWhenRead } from '../../network/input/reading.ts';
 import { UnfinishedShare } from '../../network/input/unfinished-contents.ts';
 import {
   type AcceptedLogin,
@@ -74,8 +75,7 @@ export class PluginConnection implements PendingHandshake {
     this.setTimer(node.settings.handshakeTimeoutMs, () => this.fail('no login within handshake_timeout'));
     socket.on('error', () => {}); // a fault of the network: 'close' follows
     socket.once('close', () => this.onClosed(served));
-    // The socket is paused. Like a new one, it must flow as soon as the plugin listens for data.
-    Reflect.set(socket, 'readableFlowing', null);
+    flowWhenRead(socket);
     this.guardEvents();
     const client: api.Client = {
       peerAddress: this.transport.peerHost,
