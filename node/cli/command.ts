@@ -5,7 +5,7 @@ import type { Fields } from '../admin/admin-codec.ts';
 import type { NodeRecord } from '../admin/reach/node-records.ts';
 import type { AdminLink, LinkOptions } from './admin-link.ts';
 import type { TableSink } from './formatters.ts';
-import { type CliOptions, ownOptionsIn } from './options.ts';
+import { type CliOptions, type FlagOwner, flagsIn } from './options.ts';
 
 /** The environment of the process, injected: variables, files, standard input and output, connections. */
 export interface CliWorld {
@@ -52,8 +52,7 @@ export interface CommandContext {
 /** The context of a command that runs without a node. `nodeName` is the name that the node probably has. */
 export type OfflineContext = Omit<CommandContext, 'link' | 'table'>;
 
-export interface CliCommand {
-  readonly name: string;
+export interface CliCommand extends FlagOwner {
   readonly group: string;
   /** The arguments after the command's name, for the usage line. */
   readonly usage: string;
@@ -62,10 +61,6 @@ export interface CliCommand {
   readonly details?: string;
   readonly argsMin: number;
   readonly argsMax: number;
-  /** Names of the command's own options in `CliOptions.own`. */
-  readonly ownOptions: readonly string[];
-  /** Own options that `options.ts` does not list, such as `--limit <count>`. */
-  readonly flags?: readonly string[];
   /** Returns the state that the broker must have: running (the default), stopped, or any ('nothing'). */
   needs?(options: CliOptions): 'running' | 'stopped' | 'nothing';
   /** Returns the text that is printed before the command does anything. */
@@ -88,10 +83,11 @@ export interface Declaration extends Partial<Omit<CliCommand, 'argsMin' | 'argsM
   run(context: CommandContext): Promise<unknown>;
 }
 
-/** Creates a command. By default, it has no arguments or banner, and accepts the options of its usage line. */
-export function command({ args = 0, usage = '', ...rest }: Declaration): CliCommand {
+/** Creates a command. By default, it has no arguments or banner. It accepts the options of `usage` and of `flags`. */
+export function command({ args = 0, usage = '', flags = [], ...rest }: Declaration): CliCommand {
   const [argsMin, argsMax] = typeof args === 'number' ? [args, args] : args;
-  return { usage, ownOptions: ownOptionsIn(usage), banner: () => null, check: () => {}, ...rest, argsMin, argsMax };
+  const defaults = { banner: () => null, check: () => {} };
+  return { ...defaults, ...rest, usage, flags: [...flagsIn(usage), ...flags], argsMin, argsMax };
 }
 
 /** Returns a function like `command`, for commands that have these fields in common. */

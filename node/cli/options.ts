@@ -5,7 +5,7 @@
 import { textOrNull } from '../../proto/base/json.ts';
 import { Command, CommanderError, Option } from './commander.ts';
 import { type FormatterName, formatterNames } from './formatters.ts';
-import { withLongFlags } from './short-flags.ts';
+import { withLongFlags, withShortFlag } from './short-flags.ts';
 
 export interface CliOptions {
   readonly node: string | null;
@@ -31,6 +31,13 @@ export interface CliOptions {
   readonly own: Readonly<Record<string, string | true>>;
 }
 
+/** A command, as far as the parser knows it. */
+export interface FlagOwner {
+  readonly name: string;
+  /** Its own options, such as `--limit <count>`. Their keys in `CliOptions.own` are the flags in camel case. */
+  readonly flags: readonly string[];
+}
+
 export interface ParsedLine {
   readonly command: string | null;
   readonly args: readonly string[];
@@ -47,7 +54,8 @@ export class UsageMistake extends Error {
 /** The separator that joins the values of a repeated option. */
 export const VALUE_SEPARATOR = '\n';
 
-const HEADER_FLAG = '--header <name=value>';
+/** Ends a flag that can be repeated, as in `--header <name=value> ...`. */
+const REPEATED = ' ...';
 
 /** Options that all commands have. */
 const COMMON_FLAGS: readonly string[] = [
@@ -70,74 +78,11 @@ const COMMON_FLAGS: readonly string[] = [
   '--version',
 ];
 
-/** Options that only some commands have. Their keys in `CliOptions.own` are the long flags in camel case. */
-const OWN_FLAGS: readonly string[] = [
-  '--online',
-  '--offline',
-  '-a, --all',
-  '-d, --duration <seconds>',
-  '-P, --pid <pid>',
-  '-v, --verbose',
-  '-m, --minimal',
-  '-E, --enabled',
-  '--implicitly-enabled',
-  '--local',
-  '--by-source',
-  '--global',
-  '--user <username>',
-  '-e, --if-empty',
-  '-u, --if-unused',
-  '--pre-hashed-password',
-  '--description <text>',
-  '--tags <tags>',
-  '--default-queue-type <type>',
-  '--format <format>',
-  '--priority <priority>',
-  '--apply-to <apply-to>',
-  '--vhost-pattern <pattern>',
-  '--queue-pattern <pattern>',
-  '--errors-only',
-  '--skip-if-unchanged',
-  '--skip-unsupported',
-  '--dry-run',
-  '--used',
-  '--idempotent',
-  '--within <period>',
-  '--unit <unit>',
-  '--ids <ids>',
-  '--exchange <exchange>',
-  '--routing-key <key>',
-  '--body <text>',
-  '--count <count>',
-  '-N, --number <count>',
-  '--offset <count>',
-  '--truncate <bytes>',
-  '--rate <count>',
-  '--to-queue <queue>',
-  '--to-exchange <exchange>',
-  '--to-routing-key <key>',
-  '--to-origin',
-  '--address-family <family>',
-  '--listener-address <ip>',
-  '--object-type <type>',
-  '--pattern <pattern>',
-  '--queue-timeout <timeout>',
-  '--limit <count>',
-  '--per-connection-delay <ms>',
-  '--membership <membership>',
-  '--experimental',
-  '--wait',
-  '--skip-wait',
-  '--json <key>',
-  '--pem <key>',
-  '--pem-file <file>',
-  '--list-commands',
-  '--disc',
-  '--ram',
-  '--service-account <directory>',
-  '--queue <queue>',
-  HEADER_FLAG,
-];
+/** An option of `help`, which is not a declared command. */
+const HELP_FLAG = '--list-commands';
+
+/** A flag of a usage line, with its value if it has one: `--limit <count>`, `--pid|-P <pid>`, `--format text|json`. */
+const FLAG_IN_USAGE = /(--(?!no-)[a-z0-9-]+)(?:\|-\w)?(?: "?(<[^>]*>|[a-z]+)( \.\.\.)?)?/g;
 
 /** Commands whose time limit is not 60 s by default, as in RabbitMQ. */
 const DEFAULT_TIMEOUTS = new Map([
@@ -157,22 +102,25 @@ export function flagOfOwnOption(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
-/** Returns the keys in `CliOptions.own` of the options that a usage line names. */
-export function ownOptionsIn(usage: string): readonly string[] {
-  const flags = (usage.match(/--[a-z0-9-]+/g) ?? []).filter((flag) => !isCommonFlag(flag));
-  return flags.map((flag) => new Option(flag).attributeName());
+/** Returns the own options that a usage line names. */
+export function flagsIn(usage: string): readonly string[] {
+  return [...usage.matchAll(FLAG_IN_USAGE)].flatMap(([, flag = '', value, repeated = '']) => {
+    if (isCommonFlag(flag)) return [];
+    return value === undefined ? flag : `${flag} ${/^<[\w=-]+>$/.test(value) ? value : '<value>'}${repeated}`;
+  });
 }
 
 export function isCommonFlag(flag: string): boolean {
   return COMMON_FLAGS.some((common) => common.split(' ').includes(flag));
 }
 
-/** Returns the options for a command that has the additional `flags`. They replace own options of the same name. */
-function ownOptionsOf(flags: readonly string[]): readonly Option[] {
-  const options = [...OWN_FLAGS, ...flags].map((flag) =>
-    flag === HEADER_FLAG ? new Option(flag).argParser(joined) : new Option(flag),
-  );
-  return [...new Map(options.map((option) => [option.long, option])).values()];
+/** Returns the options of all commands. A later flag replaces an earlier one of the same name. */
+function ownOptionsOf(commands: readonly FlagOwner[]): readonly Option[] {
+  const flags = [HELP_FLAG, ...commands.flatMap((command) => command.flags)];
+  return [...new Map(flags.map((flag) => [flag.split(' ')[0], flag])).values()].map((flag) => {
+    const option = new Option(withShortFlag(flag.replace(REPEATED, '')));
+    return flag.endsWith(REPEATED) ? option.argParser(joined) : option;
+  });
 }
 
 function newProgram(own: readonly Option[]): Command {
@@ -191,22 +139,22 @@ function joined(value: string, former: unknown): string {
 }
 
 /** Returns the first word that is neither an option nor its value, or ''. The options may be invalid. */
-export function commandNameOf(words: readonly string[]): string {
-  const withValue = newProgram(ownOptionsOf([])).options.flatMap(({ required, short, long }) =>
-    required ? [short, long] : [],
-  );
+export function commandNameOf(words: readonly string[], commands: readonly FlagOwner[]): string {
+  const flags = [...COMMON_FLAGS, ...commands.flatMap((command) => command.flags.map(withShortFlag))];
+  const withValue = flags.flatMap((flag) => (flag.includes('<') ? flag.split(' <')[0]!.split(', ') : []));
   return words.find((word, index) => !word.startsWith('-') && !withValue.includes(words[index - 1] ?? '')) ?? '';
 }
 
 /**
- * @param flags the additional options of the command. With null, only the common options are read and checked.
+ * @param isCommonOnly true to read and check only the options that all commands have
  * @throws UsageMistake
  */
-export function parseLine(words: readonly string[], flags: readonly string[] | null = []): ParsedLine {
-  const own = flags === null ? [] : ownOptionsOf(flags);
-  const program = newProgram(own).allowUnknownOption(flags === null);
+export function parseLine(words: readonly string[], commands: readonly FlagOwner[], isCommonOnly = false): ParsedLine {
+  const name = commandNameOf(words, commands);
+  const own = isCommonOnly ? [] : ownOptionsOf([...commands, ...commands.filter((command) => command.name === name)]);
+  const program = newProgram(own).allowUnknownOption(isCommonOnly);
   try {
-    program.parse([...withLongFlags(commandNameOf(words), words)], { from: 'user' });
+    program.parse([...withLongFlags(name, words)], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     throw new UsageMistake(textOf(error));

@@ -39,33 +39,37 @@ export function isKnownName(name: string, commands: readonly CliCommand[]): bool
 }
 
 export async function runCli(given: readonly string[], world: CliWorld, commands = allCommands([])): Promise<ExitCode> {
-  const words = given[0] === STREAMS_SCRIPT ? forStreams(given.slice(1)) : given;
-  const first = commandNameOf(words);
-  const name = first === 'help' ? commandNameOf(words.slice(words.indexOf(first) + 1)) : first;
+  const words = given[0] === STREAMS_SCRIPT ? forStreams(given.slice(1), commands) : given;
+  const first = commandNameOf(words, commands);
+  const name = first === 'help' ? commandNameOf(words.slice(words.indexOf(first) + 1), commands) : first;
   if (name === '' || isKnownName(name, commands)) return runLine(words, world, commands);
   let added: readonly CliCommand[] = [];
   let fault: Error | null = null;
   try {
-    added = await askForCommands(parseLine(words, null).options, world);
+    added = await askForCommands(parseLine(words, commands, true).options, world);
   } catch (error) {
     if (error instanceof UsageMistake) return usageFailure(world, words, error.message, null);
     if (!(error instanceof LinkFault || error instanceof NodeRefusal || error instanceof CommandFailure)) throw error;
     fault = error;
   }
-  if (commandOf(added, name) !== null) return runLine(words, world, added);
+  const found = commandOf(added, name);
+  if (found !== null) return runLine(words, world, [...commands, found]);
   const code = unknownCommand(world, [...commands, ...added], name);
   if (fault !== null) world.writeErr(`The node could not be asked for the commands of its plugins: ${fault.message}\n`);
   return code;
 }
 
 /** In rabbitmq-streams, `grow` and `shrink` apply to streams. */
-function forStreams(words: readonly string[]): readonly string[] {
-  const name = commandNameOf(words.filter((word) => word !== 'help'));
+function forStreams(words: readonly string[], commands: readonly CliCommand[]): readonly string[] {
+  const name = commandNameOf(
+    words.filter((word) => word !== 'help'),
+    commands,
+  );
   return name === 'grow' || name === 'shrink' ? words.with(words.indexOf(name), `${name}_streams`) : words;
 }
 
 async function runLine(words: readonly string[], world: CliWorld, commands: readonly CliCommand[]): Promise<ExitCode> {
-  const first = commandNameOf(words);
+  const first = commandNameOf(words, commands);
   const advice = whyUnavailable(first);
   if (advice !== null) {
     world.writeErr(`${advice}\n`);
@@ -73,7 +77,7 @@ async function runLine(words: readonly string[], world: CliWorld, commands: read
   }
   let line: ParsedLine;
   try {
-    line = parseLine(words, commandOf(commands, first)?.flags);
+    line = parseLine(words, commands);
   } catch (error) {
     if (!(error instanceof UsageMistake)) throw error;
     return usageFailure(world, words, error.message, commandOf(commands, first));
@@ -250,7 +254,8 @@ function commandOf(commands: readonly CliCommand[], name: string): CliCommand | 
 function mistakeOf(command: CliCommand, args: readonly string[], options: CliOptions): string | null {
   if (args.length < command.argsMin) return 'not enough arguments.';
   if (args.length > command.argsMax) return 'too many arguments.';
-  const foreign = Object.keys(options.own).filter((name) => !command.ownOptions.includes(name));
+  const accepted = command.flags.map((flag) => flag.split(' ')[0]);
+  const foreign = Object.keys(options.own).filter((name) => !accepted.includes(flagOfOwnOption(name)));
   if (foreign.length === 0) return null;
   const lines = foreign.map((name) => `${flagOfOwnOption(name)} : ${String(options.own[name])}`);
   return `Invalid options for this command:\n${lines.join('\n')}`;

@@ -1,6 +1,12 @@
-/** RabbitMQ's flags whose meaning depends on the command. They are replaced before the command line is parsed. */
+/** RabbitMQ's other spellings of the commands' own options. */
 import { isIP } from 'node:net';
 
+const SHORT_FLAGS = [
+  ...['-a, --all', '-d, --duration', '-E, --enabled', '-e, --if-empty', '-u, --if-unused'],
+  ...['-m, --minimal', '-N, --number', '-P, --pid', '-v, --verbose'],
+];
+
+/** Flags whose meaning depends on the command. They are replaced before the command line is parsed. */
 const FLAGS = new Map([
   ['add_vhost -d', '--description'],
   ['update_vhost_metadata -d', '--description'],
@@ -9,6 +15,11 @@ const FLAGS = new Map([
   ['resolve_hostname -a', '--address-family'],
   ['check_port_connectivity -a', '--listener-address'],
 ]);
+
+/** Returns `-N, --number <count>` for `--number <count>`. */
+export function withShortFlag(flag: string): string {
+  return flag.replace(/^\S+/, (long) => SHORT_FLAGS.find((both) => both.endsWith(` ${long}`)) ?? long);
+}
 
 export function withLongFlags(command: string, words: readonly string[]): readonly string[] {
   const end = words.includes('--') ? words.indexOf('--') : words.length;

@@ -71,6 +71,6 @@ test('no secret has a default value, and the health check uses warrenctl', () =>
     }
     const [type, program, ...words] = healthcheck.test;
     assert.deepEqual([type, program], ['CMD', 'warrenctl']);
-    assert.ok(cliCommands.some(({ name }) => name === parseLine(words).command));
+    assert.ok(cliCommands.some(({ name }) => name === parseLine(words, cliCommands).command));
   }
 });

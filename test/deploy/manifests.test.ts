@@ -165,7 +165,7 @@ test('probes and hook run valid warrenctl commands and have enough time', () => 
   const { values } = configOfPod();
   const secondsOf = ({ exec }: { exec?: ExecAction }): number => {
     const [program, ...words] = exec!.command!;
-    const { command, options } = parseLine(words);
+    const { command, options } = parseLine(words, cliCommands);
     assert.equal(program, 'warrenctl');
     assert.ok(
       cliCommands.some(({ name }) => name === command),

@@ -22,7 +22,7 @@ export const clusterCommands: readonly CliCommand[] = [
     usage: '<all | feature_flag>',
     summary: 'Enables a feature flag and those that are not newer. The upgrade then cannot be rolled back',
     args: 1,
-    ownOptions: ['experimental'],
+    flags: ['--experimental'],
     banner: ([name]) => (name === 'all' ? 'Enabling all feature flags ...' : `Enabling feature flag "${name}" ...`),
     run: enableFeatureFlag,
   }),

@@ -50,7 +50,7 @@ export const healthCommands = [
   command({
     name: 'check_port_connectivity',
     usage: '[--address <ip>]',
-    ownOptions: ['listenerAddress'],
+    flags: ['--listener-address <ip>'],
     summary: "Basic TCP connectivity health check for each listener's port on the target node",
     banner: (_args, _options, nodeName) => `Testing TCP connections to all active listeners on node ${nodeName} ...`,
     run: checkPorts,

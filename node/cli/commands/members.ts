@@ -24,7 +24,7 @@ export const memberCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <queue> <node> [--timeout <timeout>]',
     summary: 'Adds a quorum queue member (replica) on the given node.',
     args: 2,
-    ownOptions: ['membership'],
+    flags: ['--membership <membership>'],
     banner: ([name, node]) => `Adding a replica for queue ${name} on node ${node}...`,
     check: (_args, options) => checkMembership(options),
     run: ({ link, args: [name, node], options: { vhost } }) => link.call('AddMember', { vhost, name, node }),
@@ -34,7 +34,7 @@ export const memberCommands: readonly CliCommand[] = [
     usage: '<node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
     summary: 'Grows quorum queue clusters by adding a member (replica) on the specified node for all matching queues',
     args: 2,
-    ownOptions: ['vhostPattern', 'queuePattern', 'errorsOnly', 'membership'],
+    flags: ['--errors-only', '--membership <membership>'],
     banner: ([node, strategy]) => `Growing ${strategy} quorum queues on ${node}...`,
     check: ([, strategy], options) => {
       checkMembership(options);

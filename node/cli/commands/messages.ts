@@ -33,7 +33,6 @@ export const messageCommands: readonly CliCommand[] = [
     summary: 'Shows ready messages of a queue, or messages of a stream, without changing them',
     details:
       '\n--from <start>\n\tonly for a stream: first, last, an offset, an age such as 1h, or a time in ISO 8601 with a zone\n',
-    flags: ['--from <start>'],
     args: 1,
     check: (args, options) => void peekRequest(args, options),
     run: peek,

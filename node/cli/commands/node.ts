@@ -44,7 +44,7 @@ export const nodeCommands: readonly CliCommand[] = [
     group: 'Nodes',
     usage: '[--wait | --no-wait]',
     summary: 'Stops the node, and waits until it does not answer any more',
-    ownOptions: ['wait', 'skipWait'],
+    flags: ['--skip-wait'],
     banner: (_args, _options, nodeName) => `Shutting down RabbitMQ node ${nodeName} ...`,
     needs: () => 'nothing',
     run: stop,

@@ -50,7 +50,6 @@ export function reportCommands(find: CommandFinder): readonly CliCommand[] {
       group,
       usage: '[--number <count>]',
       summary: 'Prints the latest lines of the log of the node, 50 by default',
-      ownOptions: ['number'],
       check: (_args, { own: { number = '0' } }) => {
         if (!/^\d{1,9}$/.test(String(number))) throw new UsageMistake(`${number}: expected a number of lines`);
       },

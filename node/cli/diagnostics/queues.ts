@@ -41,7 +41,6 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] [--across-all-vhosts] <pattern>',
     summary: 'Health check that fails if a matching quorum queue has no leader that answers and has a majority',
     args: 1,
-    flags: ['--across-all-vhosts'],
     banner: ([pattern]) => `Checking leader replicas of quorum queues matching '${pattern}' ...`,
     run: checkLeaders,
   }),

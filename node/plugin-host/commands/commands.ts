@@ -28,7 +28,7 @@ export function pluginsCommand(catalogue: Catalogue): CliCommand {
       '(list [<pattern>] [-E] [-e] [-m] [-v] | enable|disable <plugin>...|--all | set [<plugin>...] | is_enabled <plugin>... | directories) [--offline | --online]',
     summary: 'Lists, enables and disables plugins, as rabbitmq-plugins does',
     args: [1, Number.POSITIVE_INFINITY],
-    ownOptions: ['online', 'offline', 'all', 'verbose', 'minimal', 'enabled', 'implicitlyEnabled', 'ifEmpty'],
+    flags: ['--verbose', '--minimal', '--enabled', '--implicitly-enabled', '--if-empty'],
     needs: () => 'nothing',
     check,
     run: (context) => runOn(context, nodeTarget(catalogue, context.link)),

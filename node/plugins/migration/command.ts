@@ -35,7 +35,7 @@ abort\tmoves back what has been cut over, and ends the migration when no applica
 --amqp-url\tthe AMQP port of the old broker, if it differs from the one that it reports; also --mqtt-url and --stomp-url
 `,
   args: [1, 2],
-  flags: ['--amqp-url <url>', '--mqtt-url <url>', '--stomp-url <url>', '--unordered', '--force'],
+  flags: ['--mqtt-url <url>', '--stomp-url <url>'],
   check: ([step = '', url]) => {
     if (!STEPS.includes(step)) throw new UsageMistake(`migrate: expected one of ${STEPS.join(', ')}`);
     const needsUrl = step === 'check' || step === 'start';

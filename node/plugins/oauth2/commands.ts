@@ -12,7 +12,6 @@ export const signingKeyCommands: readonly CliCommand[] = ['add_signing_key', 'ad
     usage: '<name> (--json <json_key> | --pem <public_key> | --pem-file <pem_file>)',
     summary: 'Adds an OAuth 2 signing key to this node until its broker restarts',
     args: 1,
-    ownOptions: ['json', 'pem', 'pemFile'],
     check: (_args, { own }) => {
       if (Object.keys(own).length !== 1) throw badKey('expected exactly one of --json, --pem and --pem-file');
     },

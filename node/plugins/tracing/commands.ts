@@ -34,7 +34,6 @@ export const traceCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] [--format text|json] <name> [<pattern> [<max payload bytes>]]',
     summary: "Writes the messages of this node's clients to the file <name>.log",
     args: [1, 3],
-    ownOptions: ['format'],
     check: ([, , bytes = '0']) => {
       if (!/^\d{1,9}$/.test(bytes)) throw new UsageMistake(`${bytes}: expected a number of payload bytes`);
     },

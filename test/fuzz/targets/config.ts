@@ -12,6 +12,7 @@ import { parseRabbitmqConf } from '../../../node/config/rabbitmq-conf.ts';
 import type { Entry, Problem } from '../../../node/config/setting.ts';
 import { parseWarrenLine } from '../../../node/host/main-options.ts';
 import { pluginSettings } from '../../../node/wiring/built-in-plugins.ts';
+import { cliCommands } from '../../../node/wiring/commands.ts';
 import { parseClassicConfig, resolveConfig } from '../../support/config.ts';
 import type { Random } from '../core/random.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';
@@ -188,7 +189,7 @@ function checkLine(input: Buffer): number {
   if (parsed.type === 'mistake') assert.ok(parsed.text.length > 0, 'an error must have a text');
   if (parsed.type === 'run') resolve({ entries: parsed.entries, problems: [], warnings: [] });
   const command = refusedOr(
-    () => parseLine(line),
+    () => parseLine(line, cliCommands),
     (error) => error instanceof UsageMistake,
   );
   return command === null ? REFUSED : command.args.join(' ').length;
