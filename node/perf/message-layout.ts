@@ -11,10 +11,10 @@
 import { FRAME_OVERHEAD_BYTES } from '../../proto/amqp091/frame-parser.ts';
 import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../proto/amqp091/frame-writer.ts';
 import { encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
+import { readU16LE, readU32LE, TWO_TO_32, writeU32LE } from '../../proto/base/integers.ts';
 
 /** Minimum body size for time and sequence number. Messages with shorter bodies are only counted. */
 export const STAMP_BYTES = 16;
-export const TWO_TO_32 = 4_294_967_296;
 /** Class, weight and body size, which precede the properties in a header frame. */
 const CONTENT_HEADER_BYTES = 12;
 
@@ -77,39 +77,25 @@ function bodyOf(content: PublishContent): Buffer {
 }
 
 /** Writes time and sequence number of one message. Publisher and run are already in the template. */
-export function stampMessage(into: Buffer, at: number, timeLow: number, timeHigh: number, sequence: number): void {
-  into[at] = timeLow;
-  into[at + 1] = timeLow >>> 8;
-  into[at + 2] = timeLow >>> 16;
-  into[at + 3] = timeLow >>> 24;
-  into[at + 4] = timeHigh;
-  into[at + 5] = timeHigh >>> 8;
-  into[at + 6] = timeHigh >>> 16;
-  into[at + 7] = timeHigh >>> 24;
-  const low = sequence >>> 0;
-  into[at + 12] = low;
-  into[at + 13] = low >>> 8;
-  into[at + 14] = low >>> 16;
-  into[at + 15] = low >>> 24;
+export function stampMessage(into: Buffer, at: number, timeNs: number, sequence: number): void {
+  writeU32LE(into, at, timeNs);
+  writeU32LE(into, at + 4, timeNs / TWO_TO_32);
+  writeU32LE(into, at + 12, sequence);
 }
 
 export function sentAtNs(bytes: Buffer, at: number): number {
-  return u32(bytes, at + 4) * TWO_TO_32 + u32(bytes, at);
+  return readU32LE(bytes, at + 4) * TWO_TO_32 + readU32LE(bytes, at);
 }
 
 export function publisherOf(bytes: Buffer, at: number): number {
-  return bytes[at + 8]! | (bytes[at + 9]! << 8);
+  return readU16LE(bytes, at + 8);
 }
 
 export function runIdOf(bytes: Buffer, at: number): number {
-  return bytes[at + 10]! | (bytes[at + 11]! << 8);
+  return readU16LE(bytes, at + 10);
 }
 
 /** Returns the lowest 32 bits of the sequence number. */
 export function sequenceLowOf(bytes: Buffer, at: number): number {
-  return u32(bytes, at + 12);
-}
-
-function u32(bytes: Buffer, at: number): number {
-  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
+  return readU32LE(bytes, at + 12);
 }

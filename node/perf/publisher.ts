@@ -20,7 +20,6 @@ import {
   STAMP_BYTES,
   sequenceLowOf,
   stampMessage,
-  TWO_TO_32,
 } from './message-layout.ts';
 import type { Meter } from './meter.ts';
 import { monotonicNs } from './monotonic.ts';
@@ -156,10 +155,7 @@ export class Publisher implements ConnectionUser {
     const sequence = stream.published;
     const at = output.reserve(bytes.length);
     bytes.copy(output.bytes, at);
-    if (this.options.bodyBytes >= STAMP_BYTES) {
-      const high = Math.floor(timeNs / TWO_TO_32);
-      stampMessage(output.bytes, at + template.bodyAt, timeNs - high * TWO_TO_32, high, sequence);
-    }
+    if (this.options.bodyBytes >= STAMP_BYTES) stampMessage(output.bytes, at + template.bodyAt, timeNs, sequence);
     this.window?.add(stream, sequence, timeNs);
     stream.published = sequence + 1;
     if (++way.next === way.templates.length) way.next = 0;

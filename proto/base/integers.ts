@@ -4,7 +4,7 @@
  *
  * The names follow Buffer's. A write drops the fraction and the higher bits, and returns the next offset.
  */
-const TWO_TO_32 = 4_294_967_296;
+export const TWO_TO_32 = 4_294_967_296;
 
 export function readU32BE(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
@@ -12,6 +12,11 @@ export function readU32BE(bytes: Uint8Array, at: number): number {
 
 export function readU48BE(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 8) | bytes[at + 1]!) * TWO_TO_32 + readU32BE(bytes, at + 2);
+}
+
+/** Exact up to 2 ** 53. */
+export function readU64BE(bytes: Uint8Array, at: number): number {
+  return readU32BE(bytes, at) * TWO_TO_32 + readU32BE(bytes, at + 4);
 }
 
 export function readU16LE(bytes: Uint8Array, at: number): number {

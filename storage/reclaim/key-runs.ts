@@ -20,7 +20,7 @@ const MIDDLE_BYTES = 18;
 /** Maximum number of splits of one run. A run that can't be split further is a single large key. */
 const CUTS_MAX = 128;
 
-export function byFirstKey(a: DeadKeys, b: DeadKeys): number {
+export function byFirstKey(a: DeadKeys | KeyRun, b: DeadKeys | KeyRun): number {
   return a.first.compare(b.first);
 }
 

@@ -203,7 +203,7 @@ export class Reclaimer implements CommitSource {
     const isDue = ({ run, inMemory }: Judged): boolean => run.dead > 0 || inMemory > 0;
     const later = judged.filter((one) => !isDue(one));
     const due = judged.filter(isDue).map((one) => one.run);
-    const runs = await joinRuns(due.sort(byFirstKeyOfRun), this.measure);
+    const runs = await joinRuns(due.sort(byFirstKey), this.measure);
     this.writtenAtFlush = this.db.bytesWritten;
     for (const run of runs) await this.compactRun(run);
     if (isIdle) for (const run of runs) await this.compactRest(run);
@@ -295,10 +295,6 @@ function isWorthIt(judged: readonly Judged[], bytesMin: number, unflushed: numbe
 /** Returns a run whose size was not measured yet. */
 function unjudged({ first, last, bytes }: DeadKeys): Judged {
   return { span: null, bytes, inMemory: 0, run: { first, last, size: 0, dead: 0 } };
-}
-
-function byFirstKeyOfRun(a: KeyRun, b: KeyRun): number {
-  return a.first.compare(b.first);
 }
 
 /** Halves the number of runs by joining each one with its neighbour. */

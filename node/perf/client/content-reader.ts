@@ -6,7 +6,8 @@
  * bytes of a body are read.
  */
 import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
-import { STAMP_BYTES, TWO_TO_32 } from '../message-layout.ts';
+import { readU64BE } from '../../../proto/base/integers.ts';
+import { STAMP_BYTES } from '../message-layout.ts';
 import type { ConnectionUser } from './connection.ts';
 
 const methodDeliver = 60;
@@ -38,7 +39,7 @@ export class ContentReader {
         return true;
       case methodAck:
       case methodNack:
-        this.user.onConfirm(u64(bytes, start), (bytes[start + 8]! & 1) !== 0, methodId === methodAck);
+        this.user.onConfirm(readU64BE(bytes, start), (bytes[start + 8]! & 1) !== 0, methodId === methodAck);
         return true;
       case methodReturn:
         this.begin('return');
@@ -50,7 +51,7 @@ export class ContentReader {
 
   onHeader(bytes: Buffer, start: number): void {
     if (this.kind === 'none' || this.bodyBytes !== -1) throw misplaced('a header frame');
-    this.bodyBytes = u64(bytes, start + 4);
+    this.bodyBytes = readU64BE(bytes, start + 4);
     if (this.bodyBytes === 0) this.end(this.head, 0);
   }
 
@@ -75,7 +76,7 @@ export class ContentReader {
     let consumer = 0;
     for (let at = start + 1; at < tagEnd; at++) consumer = consumer * 10 + bytes[at]! - 48;
     this.consumer = consumer;
-    this.deliveryTag = u64(bytes, tagEnd);
+    this.deliveryTag = readU64BE(bytes, tagEnd);
     this.isRedelivered = (bytes[tagEnd + 8]! & 1) !== 0;
   }
 
@@ -97,12 +98,4 @@ export class ContentReader {
 
 function misplaced(what: string): AmqpError {
   return new AmqpError('connection', ReplyCode.unexpectedFrame, `${what} where none is due`);
-}
-
-function u64(bytes: Buffer, at: number): number {
-  return u32(bytes, at) * TWO_TO_32 + u32(bytes, at + 4);
-}
-
-function u32(bytes: Buffer, at: number): number {
-  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }
