@@ -7,6 +7,8 @@
  * slice as soon as the listeners get it. Then the entry is answered, and its rows are saved under its index. A restart
  * finds either all of these rows or none. Until the rows are saved, the log must keep the entry.
  */
+
+import { asError } from '../../proto/base/error-text.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import { begin, isStepped, type SteppedApplication } from '../metadata/apply.ts';
 import { decodeProposal, isVoid, type Proposal } from '../metadata/command-codec.ts';
@@ -130,7 +132,7 @@ export class MetadataApplier implements Flushable {
       this.work();
     } catch (error) {
       this.isStopped = true;
-      this.events.onFault(error instanceof Error ? error : new Error(String(error)));
+      this.events.onFault(asError(error));
     }
   }
 

@@ -24,6 +24,8 @@
  *
  * Source: etcd raft 3.5, doc.go (usage of Ready); docs/decisions on the port.
  */
+
+import { asError } from '../../proto/base/error-text.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import type { RaftEntry } from '../../storage/raft/raft-store-api.ts';
 import { changedMembership, type MembershipChange } from './membership.ts';
@@ -416,7 +418,7 @@ export class RaftGroup implements Flushable {
 
   private fail(error: unknown): void {
     this.stop();
-    this.events.onFault(error instanceof Error ? error : new Error(String(error)));
+    this.events.onFault(asError(error));
   }
 }
 

@@ -9,8 +9,8 @@
  */
 import { hash } from 'node:crypto';
 import type { Clock } from '../../proto/base/clock.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 import type { AuthResult } from './access.ts';
-import { messageOf } from './backends/backend.ts';
 import { dropOldest } from './drop-oldest.ts';
 import { normalisedName } from './user-names.ts';
 
@@ -152,7 +152,7 @@ export class LoginLimit {
  * forever.
  */
 function unchecked(error: unknown): AuthResult {
-  return { type: 'refused', reason: `the login could not be checked: ${messageOf(error)}`, isUnanswered: true };
+  return { type: 'refused', reason: `the login could not be checked: ${errorText(error)}`, isUnanswered: true };
 }
 
 function throttled(retryAfterMs: number): AuthResult {

@@ -182,7 +182,7 @@ function ask(
       request.destroy();
     };
     const timer = setTimeout(() => fail(`did not answer within ${patienceMs / 1000} s`), patienceMs);
-    request.on('error', (error) => fail(`can't be asked: ${error.message}`));
+    request.on('error', (error) => fail(`can't be asked: ${errorText(error)}`));
   });
 }
 

@@ -12,6 +12,7 @@
  * Source: docs/decisions/0045-journal.md.
  */
 import { join } from 'node:path';
+import { asError } from '../../proto/base/error-text.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
 import { COMMIT_PREFIX } from './commit-record.ts';
@@ -257,7 +258,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     this.running = done;
     step().then(
       () => this.endStep(null),
-      (error: unknown) => this.endStep(error instanceof Error ? error : new Error(String(error))),
+      (error: unknown) => this.endStep(asError(error)),
     );
   }
 

@@ -6,6 +6,7 @@
  * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
  */
 import { ClassicLevel } from 'classic-level';
+import { asError } from '../../proto/base/error-text.ts';
 import { removeOrphans } from '../level-files/orphans.ts';
 import type { MeasureDone, ReadDone, WriteBatch, WriteDone } from './key-value.ts';
 import { DamageError, isNoSpace, type KeyRange, type KeyValue, type KeyValueDatabase } from './key-value.ts';
@@ -249,10 +250,6 @@ function asReadError(path: string, error: unknown): Error {
   const isDamage =
     ('code' in fault && fault.code === 'LEVEL_CORRUPTION') || /Corruption|sstable|bad /.test(fault.message);
   return isDamage ? new DamageError(`${path} can not be read: ${fault.message}`, { cause: fault }) : fault;
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }
 
 function isEnd(range: KeyRange, pairs: readonly KeyValue[]): boolean {

@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { asError } from '../../proto/base/error-text.ts';
 import type { Done, Files } from './files.ts';
 import { ReadBuffers } from './read-buffers.ts';
 
@@ -147,8 +148,4 @@ function finish(work: Promise<void>, done: Done): void {
     () => done(null),
     (error: unknown) => done(asError(error)),
   );
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }

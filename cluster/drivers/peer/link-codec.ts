@@ -6,6 +6,7 @@
  * characters, ranges), or a RangeError.
  */
 import protobuf from 'protobufjs';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { FRAME_HEADER_BYTES, FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import type { DiskStart } from '../../metadata/disk-starts.ts';
 import { NONCE_BYTES } from '../peer-auth.ts';
@@ -125,7 +126,7 @@ export class LinkCodec {
       fields = this.type.toObject(decoded, { longs: Number, defaults: true, oneofs: true });
     } catch (error) {
       // A fault of the other end. protobufjs throws several types of errors.
-      throw new RangeError(`a link message that is not protobuf: ${error instanceof Error ? error.message : error}`);
+      throw new RangeError(`a link message that is not protobuf: ${errorText(error)}`);
     }
     const step = fields['step'];
     if (typeof step !== 'string') throw new RangeError('a link message without a step that is known here');

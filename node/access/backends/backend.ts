@@ -5,7 +5,6 @@
 
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
-import { errorText } from '../../../proto/base/error-text.ts';
 import type { ResolvedConfig } from '../../config/config.ts';
 import type { AuthResult, LoginTarget } from '../access.ts';
 import type { AnswerCache } from '../answer-cache.ts';
@@ -42,11 +41,4 @@ export interface BackendContext<Config = ResolvedConfig> {
   readonly onRightsChanged: () => void;
   /** Logs a fault of another server. */
   readonly onNote: (note: string) => void;
-}
-
-/** Returns the text of an error for the log. */
-export function messageOf(error: unknown): string {
-  // A failed connection to a host with several addresses has no message of its own.
-  if (error instanceof AggregateError) return error.errors.map(messageOf).join(', ');
-  return errorText(error);
 }

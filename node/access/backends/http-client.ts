@@ -5,8 +5,8 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
-import { messageOf } from './backend.ts';
 import { checkSupported, secureOptions } from './secure-options.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 
 export interface HttpLimits {
   readonly connectionTimeoutMs: number;
@@ -103,7 +103,7 @@ export class HttpClient {
         // The server may close an idle connection just when it is reused. The number of retries is limited, because
         // each one discards an idle connection.
         if (sent.reusedSocket && error.code === 'ECONNRESET') resolve(this.exchange(request, agent, isSecure));
-        else reject(new Error(`${url.origin}${url.pathname}: ${messageOf(error)}`, { cause: error }));
+        else reject(new Error(`${url.origin}${url.pathname}: ${errorText(error)}`, { cause: error }));
       };
       sent.on('error', fail);
       sent.on('socket', (socket) => {

@@ -3,12 +3,14 @@
  *
  * The plugin can start and stop at any time, so its backend is looked up for each question.
  */
+
+import { errorText } from '../../../proto/base/error-text.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { within } from '../../base/within.ts';
 import type { Account, AuthBackend, User } from '../../plugin-api/auth-backend.ts';
 import type { AuthResult, RefusedLogin } from '../access.ts';
 import { AskedRights, type PermissionServer } from '../asked-rights.ts';
-import { type Backend, type BackendContext, type Login, messageOf } from './backend.ts';
+import type { Backend, BackendContext, Login } from './backend.ts';
 
 const ANSWER_MS_MAX = 10_000;
 const ACCOUNT_EXPECTED = 'expected null, or an object with an optional name and an optional array of tags';
@@ -86,7 +88,7 @@ export class PluginBackend implements Backend {
   }
 
   private textOf(fault: unknown): string {
-    return `the backend ${this.name} failed: ${messageOf(fault)}`;
+    return `the backend ${this.name} failed: ${errorText(fault)}`;
   }
 }
 

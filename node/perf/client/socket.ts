@@ -41,7 +41,7 @@ export async function connectSocket(
   socket.setNoDelay(true);
   let cause = 'closed by the server';
   socket.on('error', (error) => {
-    cause = wordsOf(error); // a fault of the network; 'close' follows
+    cause = errorText(error); // a fault of the network; 'close' follows
   });
   await new Promise<void>((resolve, reject) => {
     const refuse = (text: string): void => reject(new ConnectionFailure(endpointText(endpoint), text));
@@ -56,13 +56,4 @@ export async function connectSocket(
   socket.removeAllListeners('close');
   socket.on('close', () => user.onGone(cause));
   return socket;
-}
-
-/**
- * Returns the error's text. A host name with several addresses fails with an AggregateError, whose own
- * message is empty.
- */
-function wordsOf(error: Error): string {
-  if (error instanceof AggregateError) return error.errors.map(errorText).join('; ');
-  return error.message;
 }

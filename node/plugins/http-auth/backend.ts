@@ -7,9 +7,10 @@
 
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
-import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
+import { type Backend, type BackendContext, type Login } from '../../access/backends/backend.ts';
 import { HttpClient } from '../../access/backends/http-client.ts';
 import { type HttpAuthSettings, httpAuthSettings } from './settings.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 
 /** A parameter without a value is not sent. */
 type Parameters = Readonly<Record<string, string | null | undefined>>;
@@ -107,7 +108,7 @@ export class HttpBackend implements Backend {
       this.context.onNote(`authentication: ${where} answered ${found}, expected 'allow' or 'deny' with status 200`);
     } catch (error) {
       // A fault of the server or the network: the request is refused.
-      this.context.onNote(`authentication: ${messageOf(error)}`);
+      this.context.onNote(`authentication: ${errorText(error)}`);
     }
     return null;
   }

@@ -7,7 +7,7 @@
 import { hash } from 'node:crypto';
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
-import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
+import { type Backend, type BackendContext, type Login } from '../../access/backends/backend.ts';
 import { checkSupported, secureOptions } from '../../access/backends/secure-options.ts';
 import { type ErlangTerm, parseErlangTerm } from '../../config/classic/erlang-terms.ts';
 import { Secret } from '../../config/secret.ts';
@@ -16,6 +16,7 @@ import { LdapPool } from './pool.ts';
 import { compileQuery, compileTagQueries, type Query, type QueryContext, Unreadable } from './queries.ts';
 import { type LdapCredentials, type LdapSettings, ldapSettings } from './settings.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 
 interface LdapUser {
   readonly dn: string;
@@ -67,7 +68,7 @@ class LdapBackend implements Backend {
     // A refusal, or a fault of the server: either way, the login is refused.
     return this.login(login).catch((error: unknown) => ({
       type: 'refused',
-      reason: `user '${login.user}': ${messageOf(error)}`,
+      reason: `user '${login.user}': ${errorText(error)}`,
       isUnanswered: !(error instanceof Denied || error instanceof Unreadable),
     }));
   }
@@ -153,7 +154,7 @@ class LdapBackend implements Backend {
     const ask = (query: Query, more: Variables): Promise<boolean | null> =>
       query({ ...question, variables: { ...question.variables, ...more } }, true).catch((error: unknown) => {
         // A fault of the server, or an invalid pattern.
-        context.onNote(`LDAP: a query for user '${question.variables['username']}' failed: ${messageOf(error)}`);
+        context.onNote(`LDAP: a query for user '${question.variables['username']}' failed: ${errorText(error)}`);
         return null;
       });
     return {
@@ -179,6 +180,6 @@ function compileSetting<T>(name: string, text: string, compile: (term: ErlangTer
     return compile(parseErlangTerm(text.endsWith('.') ? text : `${text}.`) ?? undefined);
   } catch (error) {
     // A refusal of the setting.
-    throw new Error(`auth_ldap.queries.${name}: ${messageOf(error)}`, { cause: error });
+    throw new Error(`auth_ldap.queries.${name}: ${errorText(error)}`, { cause: error });
   }
 }

@@ -3,7 +3,8 @@
  * connection serves one caller at a time and is bound again for the next one.
  */
 
-import { type BackendContext, messageOf } from '../../access/backends/backend.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
+import type { BackendContext } from '../../access/backends/backend.ts';
 import { BindRefused, type ConnectionSettings, LdapConnection } from './connection.ts';
 import type { Directory } from './queries.ts';
 import type { LdapCredentials, LdapSettings } from './settings.ts';
@@ -89,6 +90,6 @@ async function tryBind(connection: LdapConnection, credentials: LdapCredentials)
   } catch (error) {
     connection.close();
     if (error instanceof BindRefused) throw error;
-    return messageOf(error);
+    return errorText(error);
   }
 }

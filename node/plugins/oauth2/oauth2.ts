@@ -7,8 +7,9 @@
 import type { KeyObject } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVerifyOptions, jwtVerify } from 'jose';
+import { errorText } from '../../../proto/base/error-text.ts';
 import type { AuthResult, PermissionKind, RefusedLogin, Rights } from '../../access/access.ts';
-import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
+import type { Backend, BackendContext, Login } from '../../access/backends/backend.ts';
 import { scopesOf, wordsOf } from './claims.ts';
 import { KeysUnavailable } from './provider-keys.ts';
 import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
@@ -70,7 +71,7 @@ export class Oauth2Backend implements Backend {
     // A refusal: jose reports invalid tokens with errors of many types.
     return this.read(text).catch((error: unknown) => ({
       type: 'refused',
-      reason: `invalid token: ${messageOf(error)}`,
+      reason: `invalid token: ${errorText(error)}`,
       isExpired: error instanceof errors.JWTExpired,
       isUnanswered: error instanceof KeysUnavailable,
     }));

@@ -7,11 +7,12 @@
 
 import type { KeyObject } from 'node:crypto';
 import { isObject } from '../../../proto/base/json.ts';
-import { type BackendContext, messageOf } from '../../access/backends/backend.ts';
+import { type BackendContext } from '../../access/backends/backend.ts';
 import { HttpClient } from '../../access/backends/http-client.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import type { Oauth2Settings } from './settings.ts';
 import { attempt, parseJwk } from './static-keys.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 
 /** Maximum age of the downloaded keys. A key that the provider has withdrawn is still accepted for this long. */
 export const KEYS_AGE_MS_MAX = 600_000;
@@ -93,7 +94,7 @@ export class ProviderKeys {
     } catch (error) {
       // A fault of the provider or the network.
       this.hasFailed = true;
-      this.context.onNote(`OAuth 2: the signing keys could not be downloaded: ${messageOf(error)}`);
+      this.context.onNote(`OAuth 2: the signing keys could not be downloaded: ${errorText(error)}`);
     }
     this.triedAtMs = this.context.clock.monotonicMs();
     this.downloading = null;

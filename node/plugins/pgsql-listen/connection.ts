@@ -11,6 +11,7 @@ import { isIP, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import pg from 'pg';
+import { errorText } from '../../../proto/base/error-text.ts';
 import type { Task } from '../../plugin-api/index.ts';
 import type { Server } from './settings.ts';
 
@@ -176,7 +177,7 @@ export class Connection {
     this.isClosed = true;
     this.socket?.destroy();
     this.stream.destroy();
-    this.sink.onClosed(typeof cause === 'string' ? cause : cause.message);
+    this.sink.onClosed(errorText(cause));
   };
 }
 

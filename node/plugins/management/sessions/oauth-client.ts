@@ -8,13 +8,13 @@
 import { hash, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../../proto/base/clock.ts';
 import { isObject, type JsonObject, type JsonValue, textOrNull } from '../../../../proto/base/json.ts';
-import { messageOf } from '../../../access/backends/backend.ts';
 import { HttpClient } from '../../../access/backends/http-client.ts';
 import { parseJson } from '../../../http/json-input.ts';
 import { ApiError, badRequest } from '../../../http/route.ts';
 import type { Log } from '../../../plugin-api/log.ts';
 import { type LoginSettings, type OauthResource, oauthResources } from './oauth-resources.ts';
 import type { SessionSecrets } from './session-key.ts';
+import { errorText } from '../../../../proto/base/error-text.ts';
 
 /** The data that is needed to refresh a token and to log out at the provider. */
 export interface Grant {
@@ -160,7 +160,7 @@ async function ask({ client }: Provider, url: URL, body: string | null): Promise
     refusal = isObject(answer) ? textOrNull(answer['error_description'] ?? answer['error']) : null;
     if (refusal === null) throw new Error(`${url.origin}${url.pathname}: status ${status}, expected 200 and JSON`);
   } catch (error) {
-    throw unavailable(messageOf(error)); // a fault of the provider or the network
+    throw unavailable(errorText(error)); // a fault of the provider or the network
   }
   throw new ApiError(401, 'not_authorized', `the OAuth 2 provider refused the request: ${refusal}`);
 }

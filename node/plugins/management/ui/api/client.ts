@@ -103,10 +103,6 @@ export function noResponse(): ApiError {
   return new ApiError(0, '', 'The node does not respond.');
 }
 
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
 function change(method: string) {
   return async <T = null>(target: string, body?: unknown, headers: HeaderValues = {}): Promise<T> =>
     bodyOf(await request(method, target, { body, headers }).finally(refresh));

@@ -1,8 +1,8 @@
 /** The frame around the pages: header, the page of the current address, footer and dialogs. */
 
 import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { errorText } from '../../../../../proto/base/error-text.ts';
 import { currentPath } from '../address.ts';
-import { messageOf } from '../api/client.ts';
 import { ConfirmationDialog } from '../components/dialog.tsx';
 import { type Link, Tabs } from '../components/page.tsx';
 import { Toasts } from '../components/toast.tsx';
@@ -48,7 +48,7 @@ export function Frame() {
 
 function Content({ match }: { readonly match: RouteMatch | null }) {
   const [error] = useErrorBoundary((bug) => reportError(bug));
-  if (error) return <Notice title="This page cannot be shown" text={`The web UI has a bug: ${messageOf(error)}.`} />;
+  if (error) return <Notice title="This page cannot be shown" text={`The web UI has a bug: ${errorText(error)}.`} />;
   if (match === null) return <Notice title="Page not found" text="No page has this address." />;
   const { tag = 'management', render } = match.route;
   if (!hasTag(tag)) return <Notice title="Not authorised" text={`This page needs a user with the tag "${tag}".`} />;

@@ -1,7 +1,7 @@
 /** Buttons: plain ones, those that send a request or copy text, and a group of alternatives. */
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { messageOf } from '../api/client.ts';
+import { errorText } from '../../../../../proto/base/error-text.ts';
 import { toast } from './toast.tsx';
 
 export interface ButtonProps {
@@ -39,7 +39,7 @@ export function ActionButton({ run, done, ...button }: ButtonProps & { run(): un
       await run();
       if (done !== undefined) toast(done);
     } catch (error) {
-      toast(messageOf(error), { isError: true });
+      toast(errorText(error), { isError: true });
     }
     isBusy.value = false;
   };

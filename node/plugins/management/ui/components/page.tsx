@@ -2,8 +2,8 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect } from 'preact/hooks';
+import { errorText } from '../../../../../proto/base/error-text.ts';
 import { currentPath } from '../address.ts';
-import { messageOf } from '../api/client.ts';
 import type { Resource } from '../api/use-api.ts';
 import { CopyButton } from './buttons.tsx';
 
@@ -107,7 +107,7 @@ export function Loaded<T>({ from: { data, error }, what = 'object', children }: 
 export function ErrorText({ error }: { readonly error: unknown }) {
   return error === null ? null : (
     <p class="error" role="alert">
-      {messageOf(error)}
+      {errorText(error)}
     </p>
   );
 }

@@ -3,7 +3,8 @@
  * is a session.
  */
 import { signal } from '@preact/signals';
-import { ApiError, api, baseUrl, messageOf, withQuery } from '../api/client.ts';
+import { errorText } from '../../../../../proto/base/error-text.ts';
+import { ApiError, api, baseUrl, withQuery } from '../api/client.ts';
 import { type CurrentUser, currentUser } from '../state/user.ts';
 import { finishOauthLogin } from './oauth.ts';
 
@@ -51,7 +52,7 @@ function explained(error: unknown): string {
   if (error instanceof ApiError && error.code === 'login_required') {
     return 'The login was accepted, but the session was not found. Allow cookies for this site, or open one node directly.';
   }
-  const reason = messageOf(error);
+  const reason = errorText(error);
   if (reason === 'Not management user') return 'This user needs a tag such as "management" to use the web UI.';
   if (reason === 'Not_Authorized') return 'Login failed. The credentials are wrong, or not allowed from this address.';
   return reason;

@@ -5,9 +5,10 @@
 
 import type { ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
+import { errorText } from '../../../../../../proto/base/error-text.ts';
 import { HIDDEN, isSecretKey } from '../../../../../../proto/base/secret-keys.ts';
 import type { Preview } from '../../../../../admin/previews/preview.ts';
-import { ApiError, api, messageOf } from '../../api/client.ts';
+import { ApiError, api } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { ActionButton, type ButtonProps } from '../../components/buttons.tsx';
 import { confirmAction } from '../../components/dialog.tsx';
@@ -91,7 +92,7 @@ function LivePreview({ read }: Pick<PreviewedFormProps, 'read'>) {
   try {
     return <PolledPreview wanted={previewPath(read())} />;
   } catch (error) {
-    return <p>{messageOf(error)}</p>; // expected: the form is not complete yet
+    return <p>{errorText(error)}</p>; // expected: the form is not complete yet
   }
 }
 
@@ -114,7 +115,7 @@ async function review(change: Change, verb: string): Promise<Review> {
   } catch (error) {
     if (error instanceof ApiError && [400, 401, 405].includes(error.status)) throw error;
     // Expected: the request reached a node of an older release, or the values are too long for a URL.
-    const text = `The effect is unknown, because the preview failed: ${messageOf(error)}`;
+    const text = `The effect is unknown, because the preview failed: ${errorText(error)}`;
     return { isSafe: false, text, button: `${verb} without a preview` };
   }
 }

@@ -3,7 +3,8 @@
  * data on the page can be old.
  */
 
-import { api, messageOf, path, refresh, request } from '../../api/client.ts';
+import { errorText } from '../../../../../../proto/base/error-text.ts';
+import { api, path, refresh, request } from '../../api/client.ts';
 import { ActionButton } from '../../components/buttons.tsx';
 import { confirmAction } from '../../components/dialog.tsx';
 import { Name } from '../../components/text.tsx';
@@ -116,7 +117,7 @@ function deleterOf(queues: readonly QueueName[], suffix: string): () => Promise<
     for (const queue of remaining) {
       await request('DELETE', pathOf(queue) + suffix).then(
         () => remaining.delete(queue),
-        (error) => reasons.push(`${queue.name}: ${messageOf(error)}`),
+        (error) => reasons.push(`${queue.name}: ${errorText(error)}`),
       );
     }
     refresh();
