@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { noRights } from '../../node/access/access.ts';
-import { HttpClient } from '../../node/access/backends/http-client.ts';
 import { LoginLimit } from '../../node/access/login-limit.ts';
 import { defaultTlsClientOptions } from '../../node/config/settings/tls-client.ts';
+import { HttpClient } from '../../node/network/http-client.ts';
 
 test('a login whose check throws is refused, and later logins do not wait for it', async () => {
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs, wallMs: () => 0 };

@@ -41,7 +41,7 @@ async function readPath(path: string): Promise<readonly DefinitionsFile[]> {
 
 async function download(url: string, { definitionsTls }: NodeConfig): Promise<readonly DefinitionsFile[]> {
   if (!isHttpUrl(url)) throw new Error('expected a URL that begins with https:// or http://');
-  const { HttpClient } = await import('../../access/backends/http-client.ts');
+  const { HttpClient } = await import('../../network/http-client.ts');
   const { status, text } = await new HttpClient(definitionsTls, DOWNLOAD_LIMITS).send({
     method: 'GET',
     url: new URL(url),

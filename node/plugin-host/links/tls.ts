@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect } from 'node:tls';
-import { checkSupported, secureOptions } from '../../access/backends/secure-options.ts';
 import { defaultTlsClientOptions, type TlsClientOptions, withTlsOption } from '../../config/settings/tls-client.ts';
+import { checkSupported, secureOptions } from '../../network/tls/secure-options.ts';
 
 const HANDSHAKE_MS_MAX = 10_000;
 const QUERY_KEYS = ['cacertfile', 'certfile', 'keyfile', 'password', 'verify', 'server_name_indication'];

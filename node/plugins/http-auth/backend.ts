@@ -5,12 +5,12 @@
  * Source: RabbitMQ 3.13's requests, recorded with a real node.
  */
 
+import { errorText } from '../../../proto/base/error-text.ts';
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
-import { type Backend, type BackendContext, type Login } from '../../access/backends/backend.ts';
-import { HttpClient } from '../../access/backends/http-client.ts';
+import type { Backend, BackendContext, Login } from '../../access/backends/backend.ts';
+import { HttpClient } from '../../network/http-client.ts';
 import { type HttpAuthSettings, httpAuthSettings } from './settings.ts';
-import { errorText } from '../../../proto/base/error-text.ts';
 
 /** A parameter without a value is not sent. */
 type Parameters = Readonly<Record<string, string | null | undefined>>;

@@ -5,18 +5,18 @@
  */
 
 import { hash } from 'node:crypto';
+import { errorText } from '../../../proto/base/error-text.ts';
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
-import { type Backend, type BackendContext, type Login } from '../../access/backends/backend.ts';
-import { checkSupported, secureOptions } from '../../access/backends/secure-options.ts';
+import type { Backend, BackendContext, Login } from '../../access/backends/backend.ts';
 import { type ErlangTerm, parseErlangTerm } from '../../config/classic/erlang-terms.ts';
 import { Secret } from '../../config/secret.ts';
+import { checkSupported, secureOptions } from '../../network/tls/secure-options.ts';
 import { BindRefused } from './connection.ts';
 import { LdapPool } from './pool.ts';
 import { compileQuery, compileTagQueries, type Query, type QueryContext, Unreadable } from './queries.ts';
 import { type LdapCredentials, type LdapSettings, ldapSettings } from './settings.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
-import { errorText } from '../../../proto/base/error-text.ts';
 
 interface LdapUser {
   readonly dn: string;

@@ -1,8 +1,8 @@
 /** Reads and changes the old broker through its management API, and counts its queues with amqplib. Each fault is one sentence. */
 import { type ChannelModel, connect } from 'amqplib';
 import { errorText } from '../../../proto/base/error-text.ts';
-import { HttpClient, type HttpRequest } from '../../access/backends/http-client.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
+import { HttpClient, type HttpRequest } from '../../network/http-client.ts';
 import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { type Definitions, type Item, itemsOf } from './items.ts';

@@ -6,13 +6,13 @@
  */
 
 import type { KeyObject } from 'node:crypto';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { isObject } from '../../../proto/base/json.ts';
-import { type BackendContext } from '../../access/backends/backend.ts';
-import { HttpClient } from '../../access/backends/http-client.ts';
+import type { BackendContext } from '../../access/backends/backend.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
+import { HttpClient } from '../../network/http-client.ts';
 import type { Oauth2Settings } from './settings.ts';
 import { attempt, parseJwk } from './static-keys.ts';
-import { errorText } from '../../../proto/base/error-text.ts';
 
 /** Maximum age of the downloaded keys. A key that the provider has withdrawn is still accepted for this long. */
 export const KEYS_AGE_MS_MAX = 600_000;

@@ -1,8 +1,8 @@
 /** Posts spans to a collector by OTLP over HTTP or HTTPS. */
 
-import { HttpClient } from '../../access/backends/http-client.ts';
 import { warrenVersion } from '../../base/version.ts';
 import type { Secret } from '../../config/secret.ts';
+import { HttpClient } from '../../network/http-client.ts';
 import { encodeSpans } from './otlp.ts';
 import type { TelemetrySettings } from './settings.ts';
 import type { ExporterParts } from './span-exporter.ts';

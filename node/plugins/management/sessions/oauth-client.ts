@@ -7,14 +7,14 @@
 
 import { hash, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../../proto/base/clock.ts';
+import { errorText } from '../../../../proto/base/error-text.ts';
 import { isObject, type JsonObject, type JsonValue, textOrNull } from '../../../../proto/base/json.ts';
-import { HttpClient } from '../../../access/backends/http-client.ts';
 import { parseJson } from '../../../http/json-input.ts';
 import { ApiError, badRequest } from '../../../http/route.ts';
+import { HttpClient } from '../../../network/http-client.ts';
 import type { Log } from '../../../plugin-api/log.ts';
 import { type LoginSettings, type OauthResource, oauthResources } from './oauth-resources.ts';
 import type { SessionSecrets } from './session-key.ts';
-import { errorText } from '../../../../proto/base/error-text.ts';
 
 /** The data that is needed to refresh a token and to log out at the provider. */
 export interface Grant {

@@ -1,12 +1,12 @@
 /**
- * Requests to the servers of backends, over HTTP or verified TLS. Connections are kept open between requests. Answers are
+ * Requests to other servers, over HTTP or verified TLS. Connections are kept open between requests. Answers are
  * short texts; a longer one is an error. Redirects are followed within the origin, because requests contain secrets.
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
-import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
-import { checkSupported, secureOptions } from './secure-options.ts';
-import { errorText } from '../../../proto/base/error-text.ts';
+import { errorText } from '../../proto/base/error-text.ts';
+import type { TlsClientOptions } from '../config/settings/tls-client.ts';
+import { checkSupported, secureOptions } from './tls/secure-options.ts';
 
 export interface HttpLimits {
   readonly connectionTimeoutMs: number;
