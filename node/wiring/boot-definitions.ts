@@ -16,7 +16,7 @@ import type { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { newPasswordHash } from '../access/password-hash.ts';
 import { VhostDefaults } from '../admin/defaults/vhost-defaults.ts';
-import { MetadataDefinitionOperations } from '../admin/definitions/definition-operations.ts';
+import { DefinitionOperations } from '../admin/definitions/definition-operations.ts';
 import { type DefinitionsFile, usersIn } from '../admin/definitions/reader.ts';
 import { type DefinitionsSource, sourceOf } from '../admin/definitions/sources.ts';
 import type { Warnings } from '../alarms/warnings.ts';
@@ -82,7 +82,7 @@ export class BootDefinitions {
       const { values } = this.options.config;
       const hashPassword = (password: string) => newPasswordHash(password, values.passwordHashing);
       const defaults = new VhostDefaults(values);
-      const operations = new MetadataDefinitionOperations(
+      const operations = new DefinitionOperations(
         metadata,
         exchangeTypes,
         this.nodeId,

@@ -7,7 +7,7 @@ import { LoginOperations } from '../admin/access/login-operations.ts';
 import { type AccessRules, UserOperations } from '../admin/access/user-operations.ts';
 import { ConnectionOperations } from '../admin/connection-operations.ts';
 import { VhostDefaults } from '../admin/defaults/vhost-defaults.ts';
-import { MetadataDefinitionOperations } from '../admin/definitions/definition-operations.ts';
+import { DefinitionOperations } from '../admin/definitions/definition-operations.ts';
 import { onDemandExplain } from '../admin/explain/on-demand.ts';
 import { FeatureOperations } from '../admin/feature-operations.ts';
 import { startInspection } from '../admin/inspection/on-demand.ts';
@@ -146,7 +146,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       async () => new (await import('../admin/maintenance/diagnostics.ts')).Diagnostics(parts, objects),
     ).get,
     drain: new DrainOperations(parts),
-    definitions: new MetadataDefinitionOperations(
+    definitions: new DefinitionOperations(
       metadata,
       exchangeTypes,
       nodeId,

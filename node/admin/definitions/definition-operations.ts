@@ -53,24 +53,9 @@ export interface ImportPreview {
   readonly policies?: Preview;
 }
 
-export interface DefinitionOperations {
-  /** Returns RabbitMQ's definitions.json in pieces. The caller should let the event loop run between two pieces. */
-  export(options?: ExportOptions): Iterable<string>;
-  /**
-   * Imports everything or nothing. Bindings with a missing source or destination, and parameters with hidden
-   * credentials, are skipped.
-   *
-   * @returns one line for each skipped item, or null if the whole import was skipped as unchanged
-   * @throws AdminRefusal bad-definitions with one line for each mistake, unavailable
-   */
-  import(input: DefinitionsInput, options?: ImportOptions): Promise<readonly string[] | null>;
-  /** Returns what `import` would change, or throws what it would throw. */
-  preview(input: DefinitionsInput, options?: ImportOptions): Promise<ImportPreview>;
-}
-
 type HashedPlan = ImportPlan & { readonly hash: string | null };
 
-export class MetadataDefinitionOperations implements DefinitionOperations {
+export class DefinitionOperations {
   private readonly metadata: MetadataClient;
   private readonly exchangeTypes: ExchangeTypes;
   private readonly nodeId: string;
@@ -95,7 +80,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     defaults: VhostDefaults,
     limits: NodeLimits = NO_NODE_LIMITS,
     survey: (() => ClusterSurvey) | null = null,
-    problemOf: MetadataDefinitionOperations['problemOf'] = () => null,
+    problemOf: DefinitionOperations['problemOf'] = () => null,
   ) {
     this.problemOf = problemOf;
     this.survey = survey;
@@ -108,10 +93,18 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     this.placement = placement;
   }
 
+  /** Returns RabbitMQ's definitions.json in pieces. The caller should let the event loop run between two pieces. */
   export(options?: ExportOptions): Iterable<string> {
     return writeDefinitions(this.metadata.view, options);
   }
 
+  /**
+   * Imports everything or nothing. Bindings with a missing source or destination, and parameters with hidden
+   * credentials, are skipped.
+   *
+   * @returns one line for each skipped item, or null if the whole import was skipped as unchanged
+   * @throws AdminRefusal bad-definitions with one line for each mistake, unavailable
+   */
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
     const plan = await runInSlices(this.plan(input, options));
     if (plan === null) return null;
@@ -119,6 +112,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     return plan.skipped;
   }
 
+  /** Returns what `import` would change, or throws what it would throw. */
   async preview(input: DefinitionsInput, options: ImportOptions = {}): Promise<ImportPreview> {
     const { items, skipped } = (await runInSlices(this.plan(input, options))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;
