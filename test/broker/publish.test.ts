@@ -66,9 +66,9 @@ test('a publish is done when the last queue has answered, and is rejected if any
     a!.outcomes = [pending];
     b!.outcomes = [pending];
     assert.equal(scene.publish('amq.fanout', 'k'), PublishResult.pending);
-    b!.answer(first);
+    b!.answerPublish(first);
     assert.deepEqual(scene.sink.done, []);
-    a!.answer(second);
+    a!.answerPublish(second);
     assert.deepEqual(scene.sink.done, [[1, isAccepted]]);
   }
 });
@@ -79,7 +79,7 @@ test('an immediate rejection by one queue waits for the answers of the other que
   a!.outcomes = [pending];
   b!.outcomes = [rejected];
   assert.equal(scene.publish('amq.fanout', 'k'), PublishResult.pending);
-  a!.answer(accepted);
+  a!.answerPublish(accepted);
   assert.deepEqual(scene.sink.done, [[1, false]]);
 });
 
@@ -88,8 +88,8 @@ test('answers may come in any order', async () => {
   const [a] = await scene.queues('a');
   a!.outcomes = [pending];
   for (let i = 0; i < 100; i++) scene.publish('amq.fanout', 'k');
-  for (const index of [99, 0, 50, 50]) a!.answerAt(index, accepted);
-  for (let left = 96; left > 0; left--) a!.answerAt((left * 7) % left, accepted);
+  for (const index of [99, 0, 50, 50]) a!.answerPublish(accepted, index);
+  for (let left = 96; left > 0; left--) a!.answerPublish(accepted, (left * 7) % left);
   assert.deepEqual(
     scene.sink.done.map(([token]) => token).sort((x, y) => x - y),
     Array.from({ length: 100 }, (_, i) => i + 1),
@@ -228,12 +228,12 @@ test('after "moved", unanswered messages go to the new leader first, in order', 
   const [a] = await scene.queues('a');
   a!.outcomes = [pending];
   for (const body of ['1', '2', '3']) scene.publish('amq.fanout', 'k', { body });
-  a!.answerAt(1, moved);
+  a!.answerPublish(moved, 1);
   scene.publish('amq.fanout', 'k', { body: '4' });
   scene.world.endTurns();
   assert.equal(a!.asked.length, 3, 'the old leader has two answers to give');
-  a!.answerAt(1, moved);
-  a!.answerAt(0, moved);
+  a!.answerPublish(moved, 1);
+  a!.answerPublish(moved, 0);
   scene.world.endTurns();
   assert.deepEqual(
     a!.asked.slice(3).map(({ token, message: m }) => [token, m.body().toString()]),
@@ -244,7 +244,7 @@ test('after "moved", unanswered messages go to the new leader first, in order', 
       [4, '4'],
     ],
   );
-  for (let i = 0; i < 4; i++) a!.answer(accepted);
+  for (let i = 0; i < 4; i++) a!.answerPublish(accepted);
   assert.deepEqual(scene.sink.done, [
     [1, true],
     [2, true],
@@ -261,7 +261,7 @@ test('after "moved", a publish is retried only when all earlier ones are answere
   scene.publish('amq.fanout', 'k');
   scene.world.endTurns();
   assert.equal(a!.asked.length, 2);
-  a!.answer(moved);
+  a!.answerPublish(moved);
   scene.world.endTurns();
   assert.deepEqual(
     a!.asked.slice(2).map(({ token }) => token),
@@ -338,7 +338,7 @@ test('a publisher resumes when the leader of its full queue moves', async () => 
   a!.outcomes = [pending];
   scene.publish('amq.fanout', 'k');
   a!.taken[0]!.sink.onFlow(a!, false);
-  a!.answer(moved);
+  a!.answerPublish(moved);
   assert.deepEqual(scene.sink.flow, [false, true]);
 });
 

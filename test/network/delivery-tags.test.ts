@@ -7,11 +7,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Holding } from '../../node/amqp091/delivery/holding.ts';
 import { DeliveryTags, PAGE_SLOTS, UnsettledEntry } from '../../node/network/consuming/delivery-tags.ts';
-import { FakeQueue } from '../amqp091/support/fakes.ts';
+import { FakeQueue } from '../broker/support/fake-queue.ts';
+import { queueDefinition } from '../broker/support/world.ts';
 
 const holding: Holding = {
   holder: 1,
-  queue: new FakeQueue(1, 'q'),
+  queue: new FakeQueue(queueDefinition('q'), null),
   unsettledCount: 0,
   isLimited: true,
   onAllSettled: () => {},

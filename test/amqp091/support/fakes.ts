@@ -1,22 +1,10 @@
 /** A fake broker, socket and clock, with which a test drives a connection frame by frame and controls the time. */
-import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Access, AuthResult, Rights } from '../../../node/access/access.ts';
 import type { TimerHandle, Timers } from '../../../node/base/timers.ts';
 import { ClientEvents } from '../../../node/broker/client-events.ts';
 import type { BrokerForFrontEnds, ClientConnection } from '../../../node/broker/front-end.ts';
 import { PeerAlarms } from '../../../node/broker/peer-alarms.ts';
-import {
-  type ConsumerSink,
-  type HolderId,
-  PublishOutcome,
-  type Queue,
-  QueueCounters,
-  type QueueReply,
-  type QueueReplySink,
-  type RemoveConditions,
-  type SettleOutcome,
-  type SubscribeRequest,
-} from '../../../node/broker/queue/queue.ts';
+import type { HolderId, Queue } from '../../../node/broker/queue/queue.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
 import {
   type DeclareQueue,
@@ -32,6 +20,8 @@ import type { ClientSocket, SocketListener } from '../../../node/network/client-
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { FakeQueue } from '../../broker/support/fake-queue.ts';
+import { queueDefinition } from '../../broker/support/world.ts';
 import { FakeAlarms } from './fake-alarms.ts';
 
 export class FakeTimers implements Timers {
@@ -137,134 +127,6 @@ export class FakeSocket implements ClientSocket {
   }
 }
 
-interface Waiting {
-  readonly call: string;
-  readonly sink: QueueReplySink;
-  readonly token: number;
-}
-
-/** Records every call and answers it with `replies[call]`, immediately or when the test calls `answer`. */
-export class FakeQueue implements Queue {
-  readonly id: number;
-  readonly definition: QueueDefinition;
-  readonly counters = new QueueCounters();
-  readonly calls: string[] = [];
-  readonly settled: { readonly holder: HolderId; readonly position: number; readonly outcome: SettleOutcome }[] = [];
-  readonly waiting: Waiting[] = [];
-  /** If false, requests stay unanswered until the test calls `answer`. */
-  answersAtOnce = true;
-  consumer: ConsumerSink | null = null;
-  request: SubscribeRequest | null = null;
-  isFlowOpen = true;
-  /** Holder of the last get or subscribe. */
-  askedBy: HolderId = -1;
-  readonly released: HolderId[] = [];
-  replies: Record<string, QueueReply> = {
-    subscribe: { type: 'subscribed' },
-    cancel: { type: 'cancelled' },
-    get: { type: 'empty' },
-    counts: { type: 'counts', counts: { ready: 3, unsettled: 0, consumers: 1 } },
-    purge: { type: 'purged', count: 2 },
-    remove: { type: 'removed', count: 4 },
-    barrier: { type: 'stored' },
-  };
-
-  constructor(id: number, name: string) {
-    this.id = id;
-    this.definition = {
-      id,
-      vhost: '/',
-      name,
-      type: 'classic',
-      isDurable: true,
-      isExclusive: false,
-      isAutoDelete: false,
-      arguments: [],
-      user: 'guest',
-      owner: null,
-      leader: 'n',
-      epoch: 1,
-      replication: null,
-    };
-  }
-
-  private ask(call: string, sink: QueueReplySink, token: number): void {
-    this.calls.push(call);
-    this.waiting.push({ call, sink, token });
-    if (this.answersAtOnce) this.answer();
-  }
-
-  /** Answers the oldest pending request with `reply`, by default with its entry in `replies`. */
-  answer(reply: QueueReply | null = null): void {
-    const { call, sink, token } = this.waiting.shift()!;
-    sink.onQueueReply(this, token, reply ?? this.replies[call]!);
-  }
-
-  deliver(position: number, message: Message, isRedelivered = false): void {
-    this.consumer!.onDelivery(this.request!.holder, 1, position, message, isRedelivered, 0);
-  }
-
-  publish(): typeof PublishOutcome.accepted {
-    return PublishOutcome.accepted;
-  }
-
-  subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
-    this.consumer = consumer;
-    this.request = request;
-    this.askedBy = request.holder;
-    this.ask('subscribe', sink, token);
-  }
-
-  cancel(_holder: HolderId, sink: QueueReplySink, token: number): void {
-    this.ask('cancel', sink, token);
-  }
-
-  setCredit(): void {}
-
-  setFlow(_holder: HolderId, isOpen: boolean): void {
-    this.isFlowOpen = isOpen;
-    this.calls.push(isOpen ? 'open flow' : 'close flow');
-  }
-
-  get(holder: HolderId, _isAutoAck: boolean, sink: QueueReplySink, token: number): void {
-    this.askedBy = holder;
-    this.ask('get', sink, token);
-  }
-
-  settle(holder: HolderId, _epoch: number, position: number, outcome: SettleOutcome): void {
-    this.settled.push({ holder, position, outcome });
-  }
-
-  release(holder: HolderId): void {
-    this.released.push(holder);
-    this.calls.push('release');
-  }
-
-  counts(sink: QueueReplySink, token: number): void {
-    this.ask('counts', sink, token);
-  }
-
-  purge(sink: QueueReplySink, token: number): void {
-    this.ask('purge', sink, token);
-  }
-
-  remove(_conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
-    this.ask('remove', sink, token);
-  }
-
-  barrier(sink: QueueReplySink, token: number): void {
-    this.ask('barrier', sink, token);
-  }
-
-  status(): never {
-    throw new Error('not asked for in these tests');
-  }
-
-  consumers(): readonly never[] {
-    return [];
-  }
-}
-
 /** Finds a route for every exchange except 'missing'. Outcomes come from `results` and default to `accepted`. */
 export class FakePublisher implements Publisher {
   routeAgain(exchange: string, routingKey: string): Route | Refusal {
@@ -340,7 +202,8 @@ export class FakeSession implements Session {
   queue(name: string): FakeQueue {
     const known = this.queues.get(name);
     if (known !== undefined) return known;
-    const queue = new FakeQueue(this.queues.size + 1, name);
+    const queue = new FakeQueue(queueDefinition(name, { id: this.queues.size + 1, epoch: 1 }), null);
+    queue.replies.counts = { type: 'counts', counts: { ready: 3, unsettled: 0, consumers: 1 } };
     this.queues.set(name, queue);
     return queue;
   }

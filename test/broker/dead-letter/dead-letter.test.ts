@@ -200,9 +200,9 @@ test('the source queue is notified only when every target has the dead letter', 
     await yard.bind('amq.fanout', queue.definition.name, '');
   }
   yard.die(source, dying());
-  a.answer(accepted);
+  a.answerPublish(accepted);
   assert.deepEqual(yard.answered, []);
-  b.answer(accepted);
+  b.answerPublish(accepted);
   assert.deepEqual(yard.answered, [1]);
 });
 
@@ -227,7 +227,7 @@ test('dead letters wait for a target without a leader, and unanswered ones are r
   target.outcomes = [pending, unavailable, accepted];
   yard.die(source, dying({ body: '1' }));
   yard.die(source, dying({ body: '2' }));
-  target.answer(unavailable); // its leader has died
+  target.answerPublish(unavailable); // its leader has died
   assert.deepEqual(yard.answered, []);
   yard.world.endTurns();
   assert.deepEqual(yard.answered, [1, 2]);
@@ -259,10 +259,10 @@ test('with the strategy at-least-once, a dead letter is resent only to the targe
   yard.die(source, dying({ body: 'kept' }));
   assert.deepEqual([bodiesOf(a), yard.answered], [['kept'], []]);
   yard.pass(RETRY_MS);
-  b.answer(rejected); // its node failed before it stored the message
+  b.answerPublish(rejected); // its node failed before it stored the message
   yard.pass(RETRY_MS);
   assert.deepEqual(yard.answered, []);
-  b.answer(accepted);
+  b.answerPublish(accepted);
   assert.deepEqual([bodiesOf(a), yard.answered, source.counters.deadLettersLost], [['kept'], [1], 0]);
   assert.equal(b.taken.at(-1)!.message.isRepeated, true);
 

@@ -1,20 +1,30 @@
-/** A queue that records publishes. The test chooses their outcomes, and when pending ones are answered. */
+/** A queue that records its calls. The test chooses the answers to publishes and requests, and when they arrive. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
 import type { EffectivePolicy, LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
-  type ConsumerStatus,
+  type ConsumerSink,
+  type HolderId,
   PublishOutcome,
   type PublishSink,
   QueueCounters,
+  type QueueReply,
   type QueueReplySink,
-  type QueueStatus,
+  type RemoveConditions,
+  type SettleOutcome,
+  type SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 
 export interface Taken {
   readonly message: Message;
   readonly sink: PublishSink;
+  readonly token: number;
+}
+
+interface Waiting {
+  readonly call: string;
+  readonly sink: QueueReplySink;
   readonly token: number;
 }
 
@@ -35,7 +45,29 @@ export class FakeQueue implements LiveQueue {
   /** The publishes whose outcome was `accepted` or `pending`. */
   readonly taken: Taken[] = [];
   readonly pending: Taken[] = [];
+  /** The calls of the topology. */
   readonly events: string[] = [];
+  /** The requests of clients, and their changes of flow. */
+  readonly calls: string[] = [];
+  readonly settled: { readonly holder: HolderId; readonly position: number; readonly outcome: SettleOutcome }[] = [];
+  readonly waiting: Waiting[] = [];
+  /** If false, requests stay unanswered until the test calls `answer`. */
+  answersAtOnce = true;
+  consumer: ConsumerSink | null = null;
+  request: SubscribeRequest | null = null;
+  isFlowOpen = true;
+  /** Holder of the last get or subscribe. */
+  askedBy: HolderId = -1;
+  readonly released: HolderId[] = [];
+  replies: Record<string, QueueReply> = {
+    subscribe: { type: 'subscribed' },
+    cancel: { type: 'cancelled' },
+    get: { type: 'empty' },
+    counts: { type: 'counts', counts: { ready: 0, unsettled: 0, consumers: 0 } },
+    purge: { type: 'purged', count: 0 },
+    remove: { type: 'removed', count: 0 },
+    barrier: { type: 'stored' },
+  };
 
   constructor(definition: QueueDefinition, policy: EffectivePolicy) {
     this.definition = definition;
@@ -59,12 +91,8 @@ export class FakeQueue implements LiveQueue {
     return outcome;
   }
 
-  /** Answers the oldest pending publish. */
-  answer(outcome: PublishOutcome): void {
-    this.answerAt(0, outcome);
-  }
-
-  answerAt(index: number, outcome: PublishOutcome): void {
+  /** Answers a pending publish, by default the oldest. */
+  answerPublish(outcome: PublishOutcome, index = 0): void {
     const [publish] = this.pending.splice(index, 1);
     if (publish === undefined) throw new Error(`queue '${this.definition.name}' has no pending publish ${index}`);
     publish.sink.onPublished(this, publish.token, outcome);
@@ -89,32 +117,75 @@ export class FakeQueue implements LiveQueue {
     this.events.push('touch');
   }
 
-  remove(_conditions: unknown, sink: QueueReplySink, token: number): void {
-    sink.onQueueReply(this, token, { type: 'removed', count: 0 });
+  private ask(call: string, sink: QueueReplySink, token: number): void {
+    this.calls.push(call);
+    this.waiting.push({ call, sink, token });
+    if (this.answersAtOnce) this.answer();
+  }
+
+  /** Answers the oldest pending request with `reply`, by default with its entry in `replies`. */
+  answer(reply: QueueReply | null = null): void {
+    const { call, sink, token } = this.waiting.shift()!;
+    sink.onQueueReply(this, token, reply ?? this.replies[call]!);
+  }
+
+  deliver(position: number, message: Message, isRedelivered = false): void {
+    this.consumer!.onDelivery(this.request!.holder, 1, position, message, isRedelivered, 0);
+  }
+
+  subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
+    this.consumer = consumer;
+    this.request = request;
+    this.askedBy = request.holder;
+    this.ask('subscribe', sink, token);
+  }
+
+  cancel(_holder: HolderId, sink: QueueReplySink, token: number): void {
+    this.ask('cancel', sink, token);
+  }
+
+  setCredit(): void {}
+
+  setFlow(_holder: HolderId, isOpen: boolean): void {
+    this.isFlowOpen = isOpen;
+    this.calls.push(isOpen ? 'open flow' : 'close flow');
+  }
+
+  get(holder: HolderId, _isAutoAck: boolean, sink: QueueReplySink, token: number): void {
+    this.askedBy = holder;
+    this.ask('get', sink, token);
+  }
+
+  settle(holder: HolderId, _epoch: number, position: number, outcome: SettleOutcome): void {
+    this.settled.push({ holder, position, outcome });
+  }
+
+  release(holder: HolderId): void {
+    this.released.push(holder);
+    this.calls.push('release');
   }
 
   counts(sink: QueueReplySink, token: number): void {
-    sink.onQueueReply(this, token, { type: 'counts', counts: { ready: 0, unsettled: 0, consumers: 0 } });
+    this.ask('counts', sink, token);
+  }
+
+  purge(sink: QueueReplySink, token: number): void {
+    this.ask('purge', sink, token);
+  }
+
+  remove(_conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
+    this.ask('remove', sink, token);
   }
 
   barrier(sink: QueueReplySink, token: number): void {
-    sink.onQueueReply(this, token, { type: 'stored' });
+    this.ask('barrier', sink, token);
   }
 
-  subscribe(): void {}
-  cancel(): void {}
-  setFlow(): void {}
-  setCredit(): void {}
-  get(): void {}
-  settle(): void {}
-  release(): void {}
-  purge(): void {}
-
-  status(): QueueStatus {
-    throw new Error('a fake queue has no status');
+  status(): never {
+    throw new Error('not asked for in these tests');
   }
 
-  consumers(): readonly ConsumerStatus[] {
+  consumers(): readonly never[] {
     return [];
   }
 }
