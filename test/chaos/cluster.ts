@@ -9,17 +9,16 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { type Endpoint, type ProtocolPorts, settingsOf } from './protocols/endpoint.ts';
 import type { NodePlace, Wires } from './wires.ts';
 
 const SURROUNDINGS = fileURLToPath(new URL('./surroundings.js', import.meta.url));
-const STOP_MS = 30_000;
 /** The limit of file descriptors for a node. Without clients, a node uses about two thirds of them. */
 export const DESCRIPTORS_OF_NODE = 300;
 export const MEMORY_LIMIT_BYTES = 600e6;
 export const DISK_LIMIT_BYTES = 290e6;
-const LOOK_MS = 50;
 const COMMAND_SECONDS = 30;
 
 export interface NodePorts {
@@ -38,15 +37,14 @@ export class ChaosNode {
   /** Whether the process is stopped by SIGSTOP. */
   isPaused = false;
   /** Additions to each later start. A setting is `key=value`. */
-  extras: { readonly settings: readonly string[]; readonly environment: NodeJS.ProcessEnv } = {
+  extras: { readonly settings: readonly string[]; readonly environment: Readonly<Record<string, string>> } = {
     settings: [],
     environment: {},
   };
-  private readonly words: readonly string[];
   private readonly settings: Readonly<Record<string, string | number>>;
   private readonly peers: Readonly<Record<string, string>>;
   private protocolSettings: Readonly<Record<string, string | number>> = {};
-  private child: ChildProcess | null = null;
+  private warren: WarrenProcess | null = null;
   private isClosed = false;
 
   /** @param founders number of nodes that found the cluster. The others join it */
@@ -73,20 +71,11 @@ export class ChaosNode {
       'cluster.sick_node_probation': 500, // at most 16 s, after five relapses
       'warren.scrub.rate': '200MiB', // a fault waits for the scrub
     };
-    this.words = [
-      ...this.place.launcher,
-      ...['sh', '-c', `ulimit -n ${DESCRIPTORS_OF_NODE}; exec "$@"`, 'sh'],
-      process.execPath,
-      ...['--import', SURROUNDINGS],
-      join(repositoryRoot, 'bin/warren'),
-      ...['--node-name', this.name, '--data-dir', this.dataFolder],
-      ...['--cookie-file', join(folder, 'cookie'), '--ready-file', this.readyFile],
-    ];
   }
 
   /** The process of the latest start. */
   get pid(): number {
-    return this.child!.pid!;
+    return this.warren!.pid;
   }
 
   get diskFolder(): string {
@@ -110,19 +99,13 @@ export class ChaosNode {
   }
 
   get isRunning(): boolean {
-    return this.child !== null && this.child.exitCode === null && this.child.signalCode === null;
+    return this.warren?.isRunning === true;
   }
 
   /** @throws Error with the signal or the exit code if the node has ended */
   checkRunning(): void {
     if (this.isRunning) return;
-    const ending = this.child?.signalCode ?? `code ${this.child?.exitCode}`;
-    throw new Error(`${this.name} ended with ${ending}: ${this.lastWords()}`);
-  }
-
-  /** Whether it serves clients, according to the last check. */
-  get isReady(): boolean {
-    return this.isRunning && existsSync(this.readyFile);
+    throw new Error(`${this.name} ended with ${this.warren?.ending}: ${this.lastWords()}`);
   }
 
   /** Adds the listeners of the other protocols to each later `start`. */
@@ -143,22 +126,22 @@ export class ChaosNode {
 
   private run(settings: Readonly<Record<string, string | number>>): void {
     if (this.isRunning || this.isClosed) return;
-    rmSync(this.readyFile, { force: true });
     mkdirSync(this.diskFolder, { recursive: true });
-    const log = openSync(this.logFile, 'a');
-    const [program, ...words] = this.words;
-    for (const [key, value] of Object.entries(settings)) words.push('--set', `${key}=${value}`);
-    for (const setting of this.extras.settings) words.push('--set', setting);
-    this.child = spawn(program!, words, {
-      stdio: ['ignore', log, log],
-      env: {
-        ...process.env,
+    const options = {
+      dataDir: this.dataFolder,
+      // Each launcher replaces itself by the next one, so signals reach the node.
+      launcher: [...this.place.launcher, 'sh', '-c', `ulimit -n ${DESCRIPTORS_OF_NODE}; exec "$@"`, 'sh'],
+      nodeFlags: ['--import', SURROUNDINGS],
+      words: ['--node-name', this.name, '--cookie-file', this.cookieFile],
+      settings: { ...settings, ...Object.fromEntries(this.extras.settings.map((text) => text.split(/=(.*)/))) },
+      environment: {
         ...this.extras.environment,
         WARREN_CHAOS_HOSTS: JSON.stringify(this.place.hosts),
         WARREN_CHAOS_CLOCK: this.clockFile,
       },
-    });
-    closeSync(log);
+      outputFile: this.logFile,
+    };
+    this.warren = WarrenProcess.launch(options, join(this.folder, 'ready.json'));
     this.isPaused = false;
   }
 
@@ -167,13 +150,9 @@ export class ChaosNode {
    * @throws Error if it ended or took longer
    */
   async ready(withinMs: number): Promise<void> {
-    const untilMs = performance.now() + withinMs;
-    while (!this.isReady) {
-      if (!this.isRunning) throw new Error(`${this.name} ended instead of serving: ${this.lastWords()}`);
-      if (performance.now() > untilMs)
-        throw new Error(`${this.name} does not serve after ${withinMs} ms: ${this.lastWords()}`);
-      await delay(LOOK_MS);
-    }
+    if (await this.warren?.serves(withinMs)) return;
+    const what = this.isRunning ? `does not serve after ${withinMs} ms` : 'ended instead of serving';
+    throw new Error(`${this.name} ${what}: ${this.lastWords()}`);
   }
 
   /**
@@ -191,10 +170,7 @@ export class ChaosNode {
   }
 
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
-    const { child } = this;
-    if (child === null || !this.isRunning) return;
-    const gone = once(child, 'exit', { signal: AbortSignal.timeout(STOP_MS) });
-    this.signal(signal);
+    const gone = this.warren?.end(signal);
     if (this.isPaused) this.pause(false);
     await gone;
   }
@@ -207,7 +183,7 @@ export class ChaosNode {
 
   pause(isPaused: boolean): void {
     if (!this.isRunning) return;
-    this.signal(isPaused ? 'SIGSTOP' : 'SIGCONT');
+    this.warren!.signal(isPaused ? 'SIGSTOP' : 'SIGCONT');
     this.isPaused = isPaused;
   }
 
@@ -216,7 +192,7 @@ export class ChaosNode {
    * @throws if its exit code is not 0
    */
   async control(...words: readonly string[]): Promise<string> {
-    const place = ['--cookie-file', join(this.folder, '..', 'cookie'), '--timeout', String(COMMAND_SECONDS)];
+    const place = ['--cookie-file', this.cookieFile, '--timeout', String(COMMAND_SECONDS)];
     const address = ['--address', `127.0.0.1:${this.ports.admin}`, '-q'];
     const script = join(repositoryRoot, 'bin/warrenctl');
     const [program, ...line] = [...this.place.launcher, process.execPath, script, ...place, ...address, ...words];
@@ -243,13 +219,8 @@ export class ChaosNode {
     return this.log.split('\n').slice(-8).join('\n');
   }
 
-  /** Signals the node. This also works with a launcher, because `ip netns exec` replaces itself by the node. */
-  private signal(signal: NodeJS.Signals): void {
-    this.child?.kill(signal);
-  }
-
-  private get readyFile(): string {
-    return join(this.folder, 'ready.json');
+  private get cookieFile(): string {
+    return join(this.folder, '..', 'cookie');
   }
 }
 

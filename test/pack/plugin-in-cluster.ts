@@ -47,10 +47,7 @@ export async function usePrefixExchange(context: TestContext, program: string, d
   process.kill(first.pid, 'SIGKILL');
   await publish(second, 'calls', '+443');
   await publish(third, 'calls', '+492');
-  const current = (): LocalNode => JSON.parse(readFileSync(join(cluster.folder, 'ready.json'), 'utf8')).nodes[0];
-  cluster.startEnded();
-  await eventually(true, () => current().pid !== first.pid);
-  await publish(current(), 'calls', '+444');
+  await publish(await cluster.restarted(first), 'calls', '+444');
 
   const consumer = (await clientOf(context, second)).channel;
   const bodiesOf = async (queue: string, count: number) => (await take(consumer, queue, count)).map(([body]) => body);

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { control } from '../clustered/support/local-cluster.ts';
 import { freePort } from '../support/broker/ports.ts';
-import { type Ready, WarrenProcess } from '../support/broker/warren-process.ts';
+import type { Ready } from '../support/broker/ready-file.ts';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { builtSettings } from '../support/stomp/presence.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 

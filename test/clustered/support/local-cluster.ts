@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
+import type { Ready } from '../../support/broker/ready-file.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { SlowDisks } from '../../support/sickness/slow-disks.ts';
@@ -20,23 +21,7 @@ export const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_m
   (key) => `--set=cluster.${key}=10000`,
 );
 
-export interface LocalNode {
-  readonly nodeName: string;
-  readonly pid: number;
-  readonly cookieFile: string;
-  readonly ports: {
-    readonly amqp: number;
-    readonly httpPublish: number;
-    readonly mqtt: number;
-    readonly webMqtt: number;
-    readonly stomp: number;
-    readonly webStomp: number;
-    readonly stream: number;
-    readonly admin: number;
-    readonly management: number;
-    readonly prometheus: number;
-  };
-}
+export type LocalNode = Ready;
 
 const READY_MS = 60_000;
 
@@ -56,6 +41,11 @@ export class LocalCluster {
       await this.stop();
       rmSync(this.folder, { recursive: true, force: true });
     });
+  }
+
+  /** The nodes as of their latest start. */
+  get nodes(): readonly LocalNode[] {
+    return JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8')).nodes;
   }
 
   /** Call it before `start`. Returns null if this machine cannot slow down disks. */
@@ -90,7 +80,7 @@ export class LocalCluster {
       once(child.stdout, 'data', { signal: AbortSignal.timeout(READY_MS) }),
       once(child, 'exit').then(() => assert.fail(`the cluster ended: ${this.said}`)),
     ]);
-    const { nodes } = JSON.parse(readFileSync(readyFile, 'utf8')) as { nodes: readonly LocalNode[] };
+    const { nodes } = this;
     const areAllUp = !flags.includes('--demo'); // the demo stops a node
     if (isNew && areAllUp && this.options.length === 0) await Promise.all(nodes.map(untilFeaturesEnabled));
     return nodes;
@@ -103,8 +93,7 @@ export class LocalCluster {
 
   /** Restarts a node that was killed, and returns it with its new process and ports. */
   async restarted({ nodeName, pid }: LocalNode): Promise<LocalNode> {
-    const read = (): readonly LocalNode[] => JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8')).nodes;
-    const find = () => read().find((node) => node.nodeName === nodeName && node.pid !== pid);
+    const find = () => this.nodes.find((node) => node.nodeName === nodeName && node.pid !== pid);
     this.startEnded();
     await eventually(true, () => find() !== undefined);
     return find()!;

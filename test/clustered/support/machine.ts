@@ -7,6 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ConfirmChannel, connect } from 'amqplib';
+import { type Ready, readyOf } from '../../support/broker/ready-file.ts';
+import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
@@ -22,9 +24,9 @@ interface Ended {
 /** A process with a data directory of its own. */
 export class Machine {
   readonly name: string;
-  said = '';
   private readonly folder: string;
-  private child: ChildProcess | null = null;
+  private readonly logFile = join(temporaryFolder('log'), 'log');
+  private warren: WarrenProcess | null = null;
 
   constructor(context: TestContext, name: string) {
     this.name = name;
@@ -35,35 +37,29 @@ export class Machine {
     });
   }
 
+  /** The output since the last start. */
+  get said(): string {
+    return readFileSync(this.logFile, 'utf8');
+  }
+
   /** Starts the process and waits until its admin service answers. */
   async start(...settings: readonly string[]): Promise<void> {
-    this.said = '';
-    const words = ['--data-dir', this.folder, '--port', '127.0.0.1:0', '--ready-file', join(this.folder, 'ready.json')];
-    const sets = settings.flatMap((setting) => ['--set', setting]);
-    const child = spawn(process.execPath, [join(repositoryRoot, 'bin/warren'), ...words, ...sets], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, RABBITMQ_ERLANG_COOKIE: COOKIE },
-    });
-    this.child = child;
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (part) => {
-        this.said += part;
-      });
-    }
+    rmSync(this.logFile, { force: true });
+    const words = ['--port', '127.0.0.1:0', ...settings.flatMap((setting) => ['--set', setting])];
+    const environment = { RABBITMQ_ERLANG_COOKIE: COOKIE };
+    const options = { dataDir: this.folder, words, environment, outputFile: this.logFile };
+    this.warren = WarrenProcess.launch(options, this.readyFile);
     await eventually(0, async () => (await this.control('ping')).code);
   }
 
   async kill(): Promise<void> {
-    const { child } = this;
-    this.child = null;
-    if (child === null || child.exitCode !== null || child.signalCode !== null) return;
-    child.kill('SIGKILL');
-    await once(child, 'exit');
+    if (!this.warren?.isRunning) return;
+    await this.warren.kill();
     rmSync(join(this.folder, 'admin-address'), { force: true });
   }
 
   signal(name: 'SIGSTOP' | 'SIGCONT'): void {
-    this.child?.kill(name);
+    this.warren?.signal(name);
   }
 
   /** Kills the process and empties its data directory. */
@@ -120,12 +116,16 @@ export class Machine {
     return `${this.name}:${port}`;
   }
 
-  private get ports(): { readonly amqp: number; readonly prometheus: number } {
-    return JSON.parse(readFileSync(join(this.folder, 'ready.json'), 'utf8')).ports;
+  private get readyFile(): string {
+    return join(this.folder, 'ready.json');
+  }
+
+  private get ports(): Ready['ports'] {
+    return readyOf(this.readyFile)!.ports;
   }
 
   get isServing(): boolean {
-    return existsSync(join(this.folder, 'ready.json'));
+    return existsSync(this.readyFile);
   }
 
   async withChannel(use: (channel: ConfirmChannel) => Promise<void>): Promise<void> {

@@ -5,15 +5,16 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { packageRoot } from './package-root.ts';
+import { type Ready, readyOf } from './ready-file.ts';
 
 const START_WITHIN_MS = 60_000;
-const STOP_WITHIN_MS = 20_000;
+const STOP_WITHIN_MS = 30_000;
 const LOOK_MS = 5;
 const OUTPUT_CHARACTERS_MAX = 20_000;
 /** With the default ports, the listeners and the log of a node would depend on other tests that run at the same time. */
@@ -22,7 +23,7 @@ const ANY_PORTS = { 'listeners.tcp.default': '0', 'management.tcp.port': '0', 'p
 export interface WarrenProcessOptions {
   readonly dataDir: string;
   /** Keys and values as in rabbitmq.conf. */
-  readonly settings?: Readonly<Record<string, string>>;
+  readonly settings?: Readonly<Record<string, string | number>>;
   /** If set, the node writes `1` to this file before each commit and `0` after it. */
   readonly commitMarkerFile?: string;
   /** Runs the code that was built together with the test, instead of `bin/warren`. */
@@ -37,7 +38,7 @@ export interface WarrenProcessOptions {
   readonly nodeFlags?: readonly string[];
   /** Variables in addition to those of this process. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** A file or device that receives standard output and standard error instead of `output`. */
+  /** A file or device to which standard output and standard error are appended, instead of `output`. */
   readonly outputFile?: string;
   /** A command prefix that launches Node.js, for example with a resource limit. */
   readonly launcher?: readonly string[];
@@ -45,27 +46,13 @@ export interface WarrenProcessOptions {
 
 export class WarrenProcess {
   private readonly child: ChildProcess;
-  private found: Ready = {
-    pid: 0,
-    nodeName: '',
-    cookieFile: '',
-    ports: {
-      amqp: 0,
-      httpPublish: 0,
-      mqtt: 0,
-      webMqtt: 0,
-      stomp: 0,
-      webStomp: 0,
-      stream: 0,
-      admin: 0,
-      management: 0,
-      prometheus: 0,
-    },
-  };
+  private readonly readyFile: string;
+  private found: Ready | null = null;
   private said = '';
 
-  private constructor(child: ChildProcess) {
+  private constructor(child: ChildProcess, readyFile: string) {
     this.child = child;
+    this.readyFile = readyFile;
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (chunk) => {
         this.said = (this.said + String(chunk)).slice(-OUTPUT_CHARACTERS_MAX);
@@ -74,17 +61,18 @@ export class WarrenProcess {
   }
 
   get address(): BrokerAddress {
-    return { host: '127.0.0.1', port: this.found.ports.amqp };
+    return { host: '127.0.0.1', port: this.ready.ports.amqp };
   }
 
   /** The contents of the node's ready file. */
   get ready(): Ready {
+    if (this.found === null) throw new Error('warren does not serve');
     return this.found;
   }
 
   /** The id of the node's process, which may differ from that of its launcher. */
   get pid(): number {
-    return this.found.pid;
+    return this.found?.pid ?? this.child.pid!;
   }
 
   /** The most recent standard output and standard error of the process. */
@@ -96,9 +84,27 @@ export class WarrenProcess {
     return this.child.exitCode === null && this.child.signalCode === null;
   }
 
-  /** Starts the process. Resolves when the ready file shows that the node serves clients. */
+  /** The signal or the exit code of a process that has ended. */
+  get ending(): string {
+    return this.child.signalCode ?? `code ${this.child.exitCode}`;
+  }
+
+  /** Starts the process on free ports. Resolves when the node serves clients. */
   static async start(options: WarrenProcessOptions): Promise<WarrenProcess> {
     const readyFile = join(options.dataDir, '..', `ready-${process.pid}-${Math.random().toString(36).slice(2)}.json`);
+    const warren = WarrenProcess.launch({ ...options, settings: { ...ANY_PORTS, ...options.settings } }, readyFile);
+    if (await warren.serves(START_WITHIN_MS)) {
+      rmSync(readyFile);
+      return warren;
+    }
+    if (!warren.isRunning) throw new Error(`warren ended with ${warren.ending}: ${warren.output}`);
+    warren.signal('SIGKILL');
+    throw new Error(`warren does not serve after ${START_WITHIN_MS} ms: ${warren.output}`);
+  }
+
+  /** Starts the process with only the given settings, and does not wait for it. */
+  static launch(options: WarrenProcessOptions, readyFile: string): WarrenProcess {
+    rmSync(readyFile, { force: true });
     const [program = process.execPath, ...words] = [
       ...(options.launcher ?? []),
       process.execPath,
@@ -107,30 +113,32 @@ export class WarrenProcess {
       ...(options.isEphemeral === true ? ['--ephemeral'] : ['--data-dir', options.dataDir]),
       ...['--ready-file', readyFile],
       ...(options.words ?? []),
-      ...Object.entries({ ...ANY_PORTS, ...options.settings }).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
+      ...Object.entries(options.settings ?? {}).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
     ];
-    const file = options.outputFile === undefined ? null : openSync(options.outputFile, 'w');
+    const file = options.outputFile === undefined ? null : openSync(options.outputFile, 'a');
     const child = spawn(program, words, {
       stdio: ['ignore', file ?? 'pipe', file ?? 'pipe'],
       env: { ...process.env, ...options.environment },
     });
     if (file !== null) closeSync(file);
-    const warren = new WarrenProcess(child);
-    const giveUpAt = performance.now() + START_WITHIN_MS;
-    for (;;) {
-      const ready = readyOf(readyFile);
-      if (ready !== null) {
-        rmSync(readyFile);
-        warren.found = ready;
-        return warren;
-      }
-      if (child.exitCode !== null) throw new Error(`warren ended with code ${child.exitCode}: ${warren.output}`);
-      if (performance.now() > giveUpAt) {
-        child.kill('SIGKILL');
-        throw new Error(`warren does not serve after ${START_WITHIN_MS} ms: ${warren.output}`);
-      }
+    return new WarrenProcess(child, readyFile);
+  }
+
+  /** Waits for the ready file of `launch`. Returns false if the process ends or the time runs out before. */
+  async serves(withinMs: number): Promise<boolean> {
+    const giveUpAt = performance.now() + withinMs;
+    while (this.isRunning) {
+      this.found = readyOf(this.readyFile);
+      if (this.found !== null) return true;
+      if (performance.now() > giveUpAt) break;
       await delay(LOOK_MS);
     }
+    return false;
+  }
+
+  /** Signals the launcher if there is one, unless it has replaced itself by the node. */
+  signal(signal: NodeJS.Signals): void {
+    this.child.kill(signal);
   }
 
   /** Closes its output pipes, as if their reader had ended. */
@@ -149,35 +157,18 @@ export class WarrenProcess {
     return this.end('SIGTERM');
   }
 
-  private async end(signal: NodeJS.Signals): Promise<number | null> {
+  /** Sends the signal at once, and resolves with the exit code. */
+  async end(signal: NodeJS.Signals): Promise<number | null> {
     if (!this.isRunning) return this.child.exitCode;
     const gone = once(this.child, 'exit', { signal: AbortSignal.timeout(STOP_WITHIN_MS) });
-    this.child.kill(signal);
+    this.signal(signal);
     await gone;
     return this.child.exitCode;
   }
 }
 
-export interface Ready {
-  readonly pid: number;
-  readonly nodeName: string;
-  readonly cookieFile: string;
-  readonly ports: {
-    readonly amqp: number;
-    readonly httpPublish: number;
-    readonly mqtt: number;
-    readonly webMqtt: number;
-    readonly stomp: number;
-    readonly webStomp: number;
-    readonly stream: number;
-    readonly admin: number;
-    readonly management: number;
-    readonly prometheus: number;
-  };
-}
-
 /** Returns the program to run: `bin/warren`, or a program in the test build that calls the same `main`. */
-export function programOf(options: Partial<WarrenProcessOptions>): readonly string[] {
+function programOf(options: WarrenProcessOptions): readonly string[] {
   const { commitMarkerFile = '', isOwnBuild = false, program } = options;
   if (program !== undefined) return [program];
   if (commitMarkerFile !== '') return [builtFile('./marked-warren.js'), commitMarkerFile];
@@ -186,16 +177,4 @@ export function programOf(options: Partial<WarrenProcessOptions>): readonly stri
 
 function builtFile(name: string): string {
   return fileURLToPath(new URL(name, import.meta.url));
-}
-
-/** Returns null if the file is missing or not completely written yet. */
-function readyOf(readyFile: string): Ready | null {
-  if (!existsSync(readyFile)) return null;
-  try {
-    const ready = JSON.parse(readFileSync(readyFile, 'utf8')) as Partial<Ready>;
-    const { pid, nodeName = '', cookieFile = '', ports } = ready;
-    return pid === undefined || typeof ports?.amqp !== 'number' ? null : { pid, nodeName, cookieFile, ports };
-  } catch {
-    return null; // expected: half written
-  }
 }

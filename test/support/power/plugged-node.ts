@@ -20,7 +20,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { programOf, WarrenProcess } from '../broker/warren-process.ts';
+import { WarrenProcess, type WarrenProcessOptions } from '../broker/warren-process.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { readJournal } from './journal.ts';
 import { type Cut, cutPower, fileBytes, type Tear } from './power-cut.ts';
@@ -69,27 +69,21 @@ export class PluggedNode {
 
   async start(): Promise<void> {
     this.beginJournal();
-    this.running = await WarrenProcess.start({
-      dataDir: this.dataDir,
-      isOwnBuild: this.isPatched,
-      settings: this.options.settings ?? {},
-      nodeFlags: this.nodeFlags,
-      environment: this.environment,
-    });
+    this.running = await WarrenProcess.start({ ...this.processOptions, settings: this.options.settings ?? {} });
+  }
+
+  private get processOptions(): WarrenProcessOptions {
+    const { dataDir, nodeFlags, environment } = this;
+    return { dataDir, nodeFlags, environment, isOwnBuild: this.isPatched };
   }
 
   /** Cuts the power during a start, if the start takes longer than `afterMs`. */
   async pullAtStart(afterMs: number, tear: Tear): Promise<Pulled> {
     this.beginJournal();
-    const words = ['--data-dir', this.dataDir, '--set', 'listeners.tcp.default=0'];
-    const child = spawn(process.execPath, [...this.nodeFlags, ...programOf({ isOwnBuild: this.isPatched }), ...words], {
-      stdio: 'ignore',
-      env: { ...process.env, ...this.environment },
-    });
-    const ended = once(child, 'exit');
+    const options = { ...this.processOptions, settings: { 'listeners.tcp.default': '0' } };
+    const starting = WarrenProcess.launch(options, join(this.folder, 'ready.json'));
     await delay(afterMs);
-    child.kill('SIGKILL');
-    await ended;
+    await starting.kill();
     return this.cut(tear);
   }
 
