@@ -10,8 +10,8 @@ import type { BasicConsume, Method } from '../../proto/amqp091/methods.generated
 import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
-import { nameOf, openClient, type Seen, TestClient } from './support/client.ts';
 import type { FakeQueue } from '../broker/support/fake-queue.ts';
+import { nameOf, openClient, type Seen, TestClient } from './support/client.ts';
 
 const { accept, requeue, reject } = SettleOutcome;
 

@@ -12,8 +12,8 @@ import type { Method } from '../../proto/amqp091/methods.generated.ts';
 import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
-import { openClient, type TestClient } from './support/client.ts';
 import type { FakeQueue } from '../broker/support/fake-queue.ts';
+import { openClient, type TestClient } from './support/client.ts';
 
 const get: Method = { name: 'basic.get', queue: 'q', noAck: true };
 const ackAll: Method = { name: 'basic.ack', deliveryTag: 0, multiple: true };

@@ -1,14 +1,11 @@
 /** The name of a node: its default, and how it is kept in the data directory. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { resolveNodeName, shortHostName } from '../../node/base/node-name.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
-test('the default name is rabbit@ and the short host name, and it is kept with a warning if the host is renamed', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-name-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+test('the default name is rabbit@ and the short host name, and it is kept with a warning if the host is renamed', () => {
+  const folder = temporaryFolder('name');
   assert.deepEqual(resolveNodeName(null, folder, 'web1.example.com'), { name: 'rabbit@web1', warning: null });
   assert.deepEqual(resolveNodeName(null, folder, 'web1'), { name: 'rabbit@web1', warning: null });
   const moved = resolveNodeName(null, folder, 'web2');

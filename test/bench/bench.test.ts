@@ -3,21 +3,18 @@
  */
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 /** Runs a benchmark and checks that it leaves no temporary files. Returns its output and its `--json` file. */
 async function measure(
-  context: TestContext,
   script: string,
   ...options: readonly string[]
 ): Promise<{ readonly out: string; readonly json: string }> {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-bench-test-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder('bench-test');
   const args = [join(repositoryRoot, script), '--load', 'perf', '--brokers', 'warren', '--json', join(folder, 'json')];
   const out = await new Promise<string>((resolve, reject) => {
     execFile(process.execPath, [...args, ...options], { env: { ...process.env, TMPDIR: folder } }, (error, stdout) =>
@@ -29,9 +26,9 @@ async function measure(
   return { out, json: readFileSync(join(folder, 'json'), 'utf8') };
 }
 
-test('the speed table measures rates, a restart after kill -9 and a cold start, and leaves nothing behind', async (context) => {
+test('the speed table measures rates, a restart after kill -9 and a cold start, and leaves nothing behind', async () => {
   const options = ['--rounds', '1', '--seconds', '0.3', '--scale', '0.001', '--only', 'C,H,L'];
-  const { out, json } = await measure(context, 'bench/table.mjs', ...options);
+  const { out, json } = await measure('bench/table.mjs', ...options);
   for (const row of ['**C** ', '**H** ', '**L** ']) assert.ok(out.includes(row), `no row ${row} in ${out}`);
   assert.doesNotMatch(out, /FAILED/);
   for (const figure of ['consumed_per_s', 'kill_restart_ms', 'start_ms']) {
@@ -51,17 +48,8 @@ test('the speed table reports a failed run, and ends with exit code 1', () => {
   assert.deepEqual([stdout.includes('FAILED'), status], [true, 1], stderr);
 });
 
-test('the scaling benchmark measures one step', async (context) => {
-  const { out, json } = await measure(
-    context,
-    'bench/scale.mjs',
-    '--seconds',
-    '0.3',
-    '--only',
-    'queues',
-    '--up-to',
-    '1',
-  );
+test('the scaling benchmark measures one step', async () => {
+  const { out, json } = await measure('bench/scale.mjs', '--seconds', '0.3', '--only', 'queues', '--up-to', '1');
   assert.match(out, /\| 1 \| [\d.,]+ \|/);
   assert.match(json, /"ping_p99_us": [1-9]/);
 });

@@ -77,7 +77,7 @@ export async function run(options: RunOptions): Promise<Outcome> {
   const ports = await freePorts(count);
   const wires = await wiresFor(options, ports);
   const nodes = nodesOf(options.nodes, wires, ports, folder);
-  const slowDisks = SlowDisks.create(folder);
+  const slowDisks = SlowDisks.create();
   for (const node of nodes) node.extras = { settings: options.settings, environment: slowDisks?.environment ?? {} };
   const killAll = (): void => {
     for (const node of nodes) void node.end('SIGKILL');

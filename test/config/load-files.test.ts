@@ -3,18 +3,17 @@
  */
 
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { configurationDoc } from '../../node/config/configuration-doc.ts';
 import { pluginSettings } from '../../node/wiring/built-in-plugins.ts';
 import { loadConfigFiles } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
-test('the content of a file decides whether it has the new or the classic format, not its name', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-config-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+test('the content of a file decides whether it has the new or the classic format, not its name', () => {
+  const folder = temporaryFolder('config');
   writeFileSync(join(folder, 'one.conf'), 'heartbeat = 5\n');
   writeFileSync(join(folder, 'two.conf'), '%% classic\n[{rabbit, [{heartbeat, 6}]}].');
   for (const [name, text] of [
@@ -34,9 +33,8 @@ test('the content of a file decides whether it has the new or the classic format
   assert.equal(folderRead.entries.length, 2);
 });
 
-test('a file may have more lines than a call can have arguments', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-config-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+test('a file may have more lines than a call can have arguments', () => {
+  const folder = temporaryFolder('config');
   const path = join(folder, 'long.conf');
   writeFileSync(path, 'heartbeat = 5\nno key\n'.repeat(200_000));
   const { entries, problems } = loadConfigFiles(path, {});

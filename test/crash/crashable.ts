@@ -2,12 +2,12 @@
  * A broker that tests kill with `kill -9` and start again on the same data: a Warren process, or RabbitMQ
  * with `WARREN_ORACLE=1`, which checks the test itself.
  */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RabbitNode } from '../support/broker/rabbit.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 export interface CrashableOptions {
   readonly settings?: Readonly<Record<string, string>>;
@@ -33,7 +33,7 @@ export function crashable(options: CrashableOptions = {}): Crashable {
 
 class CrashableWarren implements Crashable {
   private readonly options: CrashableOptions;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'warren-crash-'));
+  private readonly folder = temporaryFolder('crash');
   private running: WarrenProcess | null = null;
 
   constructor(options: CrashableOptions) {

@@ -7,15 +7,15 @@
  * would. Then it starts the node three times: without `--accept-damage`, with the flag, and without it again.
  */
 import assert from 'node:assert/strict';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { sampleOf } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { intoTables } from '../support/storage/table-files.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const MESSAGES = 500;
 const RESTORE = /nothing starts without it: put a backup of the whole directory in its place/;
@@ -23,9 +23,7 @@ const RESTORE = /nothing starts without it: put a backup of the whole directory 
 const LATEST_COMMITS = process.platform === 'linux' ? 'journal' : '.log';
 
 const whyNot = process.env['WARREN_ORACLE'] === '1' ? 'the files of the original are not ours to damage' : false;
-const folder = mkdtempSync(join(tmpdir(), 'warren-hurt-'));
-const original = join(folder, 'original');
-after(() => rmSync(folder, { recursive: true }));
+const original = join(temporaryFolder('hurt'), 'original');
 
 before(async () => {
   if (whyNot !== false) return;
@@ -157,7 +155,7 @@ for (const { name, damage, refused, accepted, orders, hasBills } of sampleOf(CAS
   test(`${name}: ${accepted === null ? 'the start is refused' : 'reported, accepted once, and not reported again'}`, {
     skip: whyNot,
   }, async () => {
-    const data = mkdtempSync(join(folder, 'data-'));
+    const data = temporaryFolder('data');
     cpSync(original, data, { recursive: true });
     await damage(data);
     if (refused !== null) await assert.rejects(start(data, false), refused);

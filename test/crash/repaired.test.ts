@@ -7,16 +7,16 @@
  * started with `--accept-damage`, then without it, and then with it again.
  */
 import assert from 'node:assert/strict';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { WriteBatch } from '../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../storage/database/level-database.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { sampleOf } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const QUEUES = 200;
 const MESSAGES = 900;
@@ -24,11 +24,9 @@ const MESSAGES = 900;
 const DATABASES = ['messages', 'raft'];
 
 const whyNot = process.env['WARREN_ORACLE'] === '1' ? 'the files of the original are not ours to damage' : false;
-const folder = mkdtempSync(join(tmpdir(), 'warren-repaired-'));
-const original = join(folder, 'original');
+const original = join(temporaryFolder('repaired'), 'original');
 /** For each database: the files that can be lost without losing data. */
 const unusedTables = new Map<string, string>();
-after(() => rmSync(folder, { recursive: true }));
 
 before(async () => {
   if (whyNot !== false) return;
@@ -83,7 +81,7 @@ for (const database of DATABASES) {
     test(`${database}/ without ${what}: no data is lost with --accept-damage or at any later start`, {
       skip: whyNot,
     }, async () => {
-      const data = mkdtempSync(join(folder, 'data-'));
+      const data = temporaryFolder('data');
       cpSync(original, data, { recursive: true });
       rmSync(join(data, database, nameIn(join(data, database), database)));
       await assert.rejects(start(data, false), /--accept-damage starts without what is lost/);

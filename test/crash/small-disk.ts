@@ -1,29 +1,27 @@
 /** A small file system in memory, which a test can fill. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, rmSync, statfsSync, statSync, writeFileSync, writeSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { randomUUID } from 'node:crypto';
+import { closeSync, openSync, statfsSync, statSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RESERVE_BYTES } from '../../storage/directory/reserve.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const RESERVE_WITHIN_MS = 60_000;
 const LOOK_EVERY_MS = 20;
 
 export function mountDisk(scope: { after(cleanUp: () => void): void }, diskMib: number, ballastMib: number): string {
-  const disk = mkdtempSync(join(tmpdir(), 'warren-disk-'));
+  const disk = temporaryFolder('disk');
   execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${diskMib}m`, 'tmpfs', disk]);
-  scope.after(() => {
-    execFileSync('umount', ['-l', disk]);
-    rmSync(disk, { recursive: true, force: true });
-  });
+  scope.after(() => void execFileSync('umount', ['-l', disk]));
   writeFileSync(join(disk, 'ballast'), Buffer.alloc(ballastMib * 1024 * 1024));
   return disk;
 }
 
 /** Takes all free space with a new file, as another program would. */
 export function fillDisk(disk: string): void {
-  const file = openSync(join(mkdtempSync(join(disk, 'ballast-')), 'zeros'), 'w');
+  const file = openSync(join(disk, `ballast-${randomUUID()}`), 'w');
   const zeros = Buffer.alloc(1024 * 1024);
   assert.throws(() => {
     for (;;) writeSync(file, zeros);
@@ -39,15 +37,13 @@ export function freeMib(disk: string): number {
 /** Returns false if this machine can mount a tmpfs, otherwise the reason. */
 export function reasonNotToMount(): string | false {
   if (process.env['WARREN_ORACLE'] === '1') return 'the data directory of the original is not ours to choose';
-  const disk = mkdtempSync(join(tmpdir(), 'warren-disk-'));
+  const disk = temporaryFolder('disk');
   try {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', disk], { stdio: 'ignore' });
     execFileSync('umount', [disk], { stdio: 'ignore' });
     return false;
   } catch {
     return 'mounting a tmpfs is not permitted here';
-  } finally {
-    rmSync(disk, { recursive: true, force: true });
   }
 }
 

@@ -6,19 +6,19 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { warrenVersion } from '../../node/base/version.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
 import { brokenLinks } from '../support/broken-links.ts';
 import { resolveConfig } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { isBuilt } from '../support/stomp/presence.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { Machine } from './support/machine.ts';
 
-const scratch = mkdtempSync(join(tmpdir(), 'warren-debian-test-'));
+const scratch = temporaryFolder('debian-test');
 const hasDpkg = spawnSync('dpkg-deb', ['--version']).status === 0;
 const skip = hasDpkg ? false : 'needs dpkg-deb';
 let unitText = '';
@@ -37,8 +37,6 @@ before(() => {
   dpkgDeb('--extract', file, join(scratch, 'files'));
   unitText = readFileSync(join(scratch, 'files/usr/lib/systemd/system/warren.service'), 'utf8');
 });
-
-after(() => rmSync(scratch, { recursive: true, force: true }));
 
 test('the package contains its description, dependencies, programs, unit, configuration and documentation', {
   skip,

@@ -4,8 +4,7 @@
  * read-only system with one volume. Messages must pass, and the node must stop normally.
  */
 import assert from 'node:assert/strict';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, chownSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
@@ -52,9 +51,8 @@ const START = `docker-entrypoint.sh rabbitmq-server -detached --port 127.0.0.1:0
 
 test('an image built from the checkout works for an unprivileged user on a read-only system', {
   skip,
-}, (context) => {
-  const scratch = mkdtempSync(join(tmpdir(), 'warren-volume-'));
-  context.after(() => rmSync(scratch, { recursive: true, force: true }));
+}, () => {
+  const scratch = temporaryFolder('volume');
   const volume = join(scratch, 'volume');
   const configuration = join(scratch, 'configuration');
   mkdirSync(volume);

@@ -6,17 +6,16 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { type Resource, readPod, readResources } from './support/manifests.ts';
 
 /** Returns the errors of the compiler, one line each. */
-function mistakesIn(context: TestContext, resources: readonly Resource[]): readonly string[] {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-manifests-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+function mistakesIn(resources: readonly Resource[]): readonly string[] {
+  const folder = temporaryFolder('manifests');
   symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
   const lines = resources.map((resource, index) => {
     const [group] = resource.apiVersion === 'v1' ? ['core'] : resource.apiVersion.split(/[./]/);
@@ -30,20 +29,20 @@ function mistakesIn(context: TestContext, resources: readonly Resource[]): reado
   return stdout.split('\n').filter((line) => line.startsWith('resources.ts'));
 }
 
-test('every resource has only fields that Kubernetes knows, with values of the right types', (context) => {
+test('every resource has only fields that Kubernetes knows, with values of the right types', () => {
   const resources = readResources();
   assert.ok(resources.length >= 8, `${resources.length} resources`);
-  assert.deepEqual(mistakesIn(context, resources), []);
+  assert.deepEqual(mistakesIn(resources), []);
 });
 
-test('an unknown field, a wrong type and a missing field are detected', (context) => {
+test('an unknown field, a wrong type and a missing field are detected', () => {
   const { set } = readPod();
   const changed = (change: (copy: ReturnType<typeof readPod>['set']) => void): Resource => {
     const copy = structuredClone(set);
     change(copy);
     return copy;
   };
-  const mistakes = mistakesIn(context, [
+  const mistakes = mistakesIn([
     changed(({ spec }) => Object.assign(spec!.template.spec!.containers[0]!, { comand: ['warren'] })),
     changed(({ spec }) => Object.assign(spec!, { replicas: '3' })),
     changed(({ spec }) => Reflect.deleteProperty(spec!, 'serviceName')),

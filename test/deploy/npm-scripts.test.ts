@@ -5,15 +5,12 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { repositoryRoot } from '../support/repository-root.ts';
-
-const folder = mkdtempSync(join(tmpdir(), 'warren-scripts-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm|GIT)_/.test(name)));
 const original = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
@@ -31,7 +28,7 @@ const server = `
   console.log('serving');`;
 
 function freshClone(): string {
-  const clone = mkdtempSync(join(folder, 'clone-'));
+  const clone = temporaryFolder('clone');
   const { name, version, type, files, scripts } = JSON.parse(original('package.json'));
   for (const [path, text] of Object.entries({
     'package.json': JSON.stringify({ name, version, type, files, scripts }),
@@ -76,7 +73,7 @@ test('an installation from a git URL builds once', () => {
     '-m',
     'all',
   );
-  const project = mkdtempSync(join(folder, 'project-'));
+  const project = temporaryFolder('project');
   writeFileSync(join(project, 'package.json'), '{}');
   run(project, 'npm', 'install', '--no-audit', `git+${pathToFileURL(clone)}`);
   assert.equal(readFileSync(join(project, 'node_modules/warren-mq/dist/lib/builds'), 'utf8'), 'built;');

@@ -3,18 +3,17 @@
  * contain newer records: the directory's version follows the feature level.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { startNode } from '../../node/index.ts';
 import { DATA_VERSION } from '../../storage/directory/data-dir.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
-test('the version of a data directory is the feature level of its cluster', async (context) => {
+test('the version of a data directory is the feature level of its cluster', async () => {
   assert.equal(DATA_VERSION, FEATURE_LEVEL);
-  const dataDir = mkdtempSync(join(tmpdir(), 'warren-version-'));
-  context.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryFolder('version');
   const versionFile = join(dataDir, 'version');
   await (await startNode({ dataDir })).stop();
   assert.equal(readFileSync(versionFile, 'utf8'), `${FEATURE_LEVEL}\n`);

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const entry = join(repositoryRoot, 'dist/lib/index.js');
 const stepTimeoutMs = 60_000;
@@ -74,9 +74,8 @@ test('two brokers of one process pass messages, loading neither gRPC nor LevelDB
   });
 });
 
-test('confirmed messages survive the restart of a broker with a data directory', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-embedding-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+test('confirmed messages survive the restart of a broker with a data directory', () => {
+  const folder = temporaryFolder('embedding');
   const found = run(`
     const dataDir = ${JSON.stringify(join(folder, 'data'))};
     const first = await startNode({ dataDir });
@@ -95,9 +94,8 @@ test('confirmed messages survive the restart of a broker with a data directory',
   assert.deepEqual(found, { text: 'kept', parts: { grpc: false, level: true, log: false } });
 });
 
-test('a broker with an admin service has a port for warrenctl and ends with its program', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-embedding-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+test('a broker with an admin service has a port for warrenctl and ends with its program', () => {
+  const folder = temporaryFolder('embedding');
   const found = run(`
     const dataDir = ${JSON.stringify(join(folder, 'data'))};
     const broker = await startNode({ dataDir, admin: true });

@@ -6,28 +6,18 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { usePrefixExchange } from './plugin-in-cluster.ts';
 
 const packagesMax = 122;
 const stepTimeoutMs = 180_000;
 
-const folder = mkdtempSync(join(tmpdir(), 'warren-pack-'));
+const folder = temporaryFolder('pack');
 const place = join(folder, 'place');
 const installed = join(place, 'node_modules/warren-mq');
 const example = join(place, 'prefix-exchange');
@@ -74,8 +64,6 @@ before(() => {
   run(place, 'npm', ['install', ...quiet, '--engine-strict', tarball]);
   cpSync(join(installed, 'examples/plugins/prefix-exchange'), example, { recursive: true });
 });
-
-after(() => rmSync(folder, { recursive: true, force: true }));
 
 test(`the installation has at most ${packagesMax} packages and compiles nothing`, () => {
   const lock: unknown = JSON.parse(readFileSync(join(place, 'node_modules/.package-lock.json'), 'utf8'));

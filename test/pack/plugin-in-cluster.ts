@@ -1,7 +1,5 @@
 /** Uses the example plugin with amqplib on three real nodes: one lacks it at first, and one is killed. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { clientOf, control, LocalCluster, type LocalNode, take } from '../clustered/support/local-cluster.ts';
 import { eventually } from '../support/wait-for.ts';

@@ -2,13 +2,13 @@
  * The part of the Kubernetes API that a pod uses: a StatefulSet, its claims and its endpoints, over HTTPS, for clients with
  * the right token. The test chooses the answer, and can also make the server stay silent.
  */
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { PeerTls } from '../../cluster/drivers/peer/tls.ts';
 import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
+import { temporaryFolder } from './temporary-folder.ts';
 
 const TOKEN = 'token of the pod';
 
@@ -107,12 +107,11 @@ export async function startKubernetesApi(
     response.writeHead(status, { 'content-type': 'application/json' }).end(answer.body);
   });
   await new Promise<void>((resolve) => server.listen(0, address, resolve));
-  const accountDir = mkdtempSync(join(tmpdir(), 'warren-service-account-'));
+  const accountDir = temporaryFolder('service-account');
   chmodSync(accountDir, 0o755); // readable for the user of the pod
   context.after(() => {
     server.closeAllConnections();
     server.close();
-    rmSync(accountDir, { recursive: true, force: true });
   });
   const account = { token: `${TOKEN}\n`, 'ca.crt': ca.toString(), namespace: 'prod' };
   for (const [name, text] of Object.entries(account)) writeFileSync(join(accountDir, name), text);

@@ -13,7 +13,8 @@ process.prependOnceListener('exit', () => {
 
 /**
  * Creates a folder that is removed when the process ends. Removing it at the end of a test would be too early: clean-up
- * functions run in the order of their registration, so the broker that uses the folder may still be running.
+ * functions run in the order of their registration, so the broker that uses the folder may still be running. A
+ * helper that starts many nodes also removes each folder after its node has stopped, because a node reserves 64 MiB.
  */
 export function temporaryFolder(name: string): string {
   const folder = mkdtempSync(join(tmpdir(), `warren-${name}-`));

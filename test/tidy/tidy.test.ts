@@ -174,6 +174,13 @@ test('the node builds no regular expression from the input of a client', () => {
   check(checked, (file) => /\bRegExp\(/.exec(file.code)?.[0] ?? null);
 });
 
+test('tests get their folders from temporaryFolder, which also removes them after a failure', () => {
+  // The last two keep their logs for the developer.
+  const exceptions = /^test\/(support\/temporary-folder\.ts|chaos\/run\.ts|deploy\/life\/)/;
+  const checked = files.filter(({ path }) => path.startsWith('test/') && !exceptions.test(path));
+  check(checked, (file) => /\bmkdtemp(Sync)?\(/.exec(file.code)?.[0] ?? null);
+});
+
 test('the lock file pins every package to a version and a checksum', () => {
   const lock = JSON.parse(readFileSync(join(repositoryRoot, 'package-lock.json'), 'utf8'));
   const packages = Object.entries<{ version?: string; integrity?: string }>(lock.packages).filter(

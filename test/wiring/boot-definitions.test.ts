@@ -3,17 +3,17 @@
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import type { Operable } from '../../node/wiring/node-options.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 
 const PERMISSIONS = [{ user: 'lena', vhost: '/', configure: '.*', write: '.*', read: '.*' }];
@@ -26,12 +26,8 @@ interface Booted extends Operable {
 }
 
 class Place {
-  readonly folder: string;
+  readonly folder = temporaryFolder('boot');
   readonly logged: string[] = [];
-
-  constructor(folder: string) {
-    this.folder = folder;
-  }
 
   /** @param definitions null if no definitions are configured */
   async boot(
@@ -55,20 +51,14 @@ class Place {
   }
 }
 
-async function placeOf(t: TestContext): Promise<Place> {
-  const folder = await mkdtemp(join(tmpdir(), 'warren-boot-'));
-  t.after(() => rm(folder, { recursive: true }));
-  return new Place(folder);
-}
-
 async function users({ admin }: Booted): Promise<readonly unknown[]> {
   const names: unknown[] = [];
   for await (const [name] of admin.tables.list('users', '', ['user'], 'all').rows) names.push(name);
   return names;
 }
 
-test('a new node whose definitions have users has no default user', async (t) => {
-  const place = await placeOf(t);
+test('a new node whose definitions have users has no default user', async () => {
+  const place = new Place();
   const booted = await place.boot({ ...OWN_ADMIN, permissions: PERMISSIONS });
   assert.deepEqual(await users(booted), ['lena']);
   assert.equal(await booted.mayLogIn('lena', 'winter'), true);
@@ -83,11 +73,11 @@ test('a new node whose definitions have users has no default user', async (t) =>
 const ADMIN = { default_user: 'admin', default_pass: 'summer' };
 const REQUIRED_ADMIN = { ...ADMIN, 'warren.require_default_user': true };
 
-test('definitions suppress guest but not a required user, which stays deleted beside another administrator', async (t) => {
-  const unnamed = await (await placeOf(t)).boot(OWN_ADMIN, { 'warren.require_default_user': true });
+test('definitions suppress guest but not a required user, which stays deleted beside another administrator', async () => {
+  const unnamed = await new Place().boot(OWN_ADMIN, { 'warren.require_default_user': true });
   assert.deepEqual(await users(unnamed), ['lena']);
   await unnamed.node.stop();
-  const place = await placeOf(t);
+  const place = new Place();
   const booted = await place.boot(OWN_ADMIN, REQUIRED_ADMIN);
   assert.deepEqual([await booted.mayLogIn('admin', 'summer'), booted.admin.node.status().warnings], [true, []]);
   await booted.admin.users.delete('admin');
@@ -97,8 +87,8 @@ test('definitions suppress guest but not a required user, which stays deleted be
   await again.node.stop();
 });
 
-test('a required user is created at a later start if only guest is an administrator', async (t) => {
-  const place = await placeOf(t);
+test('a required user is created at a later start if only guest is an administrator', async () => {
+  const place = new Place();
   const guest = { name: 'guest', password: 'guest', tags: ['administrator'] };
   const definitions = { users: [guest, { name: 'app', password: 'winter', tags: [] }] };
   for (const [settings, isCreated] of [
@@ -111,18 +101,18 @@ test('a required user is created at a later start if only guest is an administra
   }
 });
 
-test('a renamed default user with the password guest causes a warning until it is changed', async (t) => {
-  const { admin, node } = await (await placeOf(t)).boot(null, { default_user: 'admin' });
+test('a renamed default user with the password guest causes a warning until it is changed', async () => {
+  const { admin, node } = await new Place().boot(null, { default_user: 'admin' });
   assert.match(admin.node.status().warnings.join(), /^user 'admin' has the password guest and can log in from other/);
   await admin.users.changePassword('admin', 'another');
   assert.deepEqual(admin.node.status().warnings, []);
   await node.stop();
 });
 
-test('the founder of a cluster imports with all features, and its shovels are not paused', async (t) => {
+test('the founder of a cluster imports with all features, and its shovels are not paused', async () => {
   const value = { 'src-uri': 'amqp://', 'src-queue': 'a', 'dest-uri': 'amqp://', 'dest-queue': 'b' };
   const parameters = [{ vhost: '/', component: 'shovel', name: 's', value }];
-  const { node, admin } = await (await placeOf(t)).boot(
+  const { node, admin } = await new Place().boot(
     { parameters, exchanges: [{ vhost: '/', name: 'any', type: 'x-random' }] },
     {
       'cluster.port': String(await freePort()),
@@ -137,15 +127,15 @@ test('the founder of a cluster imports with all features, and its shovels are no
   }
 });
 
-test('a new node whose definitions have no users has the default user', async (t) => {
-  const booted = await (await placeOf(t)).boot({ vhosts: [{ name: 'v' }] });
+test('a new node whose definitions have no users has the default user', async () => {
+  const booted = await new Place().boot({ vhosts: [{ name: 'v' }] });
   assert.deepEqual(await users(booted), ['guest']);
   assert.equal(await booted.mayLogIn('guest', 'guest'), true);
   await booted.node.stop();
 });
 
-test('a default user beside imported users causes a warning until it is deleted or its password is changed', async (t) => {
-  const place = await placeOf(t);
+test('a default user beside imported users causes a warning until it is deleted or its password is changed', async () => {
+  const place = new Place();
   await (await place.boot(null)).node.stop();
   const booted = await place.boot(OWN_ADMIN);
   assert.deepEqual(await users(booted), ['guest', 'lena']);
@@ -162,8 +152,8 @@ test('a default user beside imported users causes a warning until it is deleted 
   await node.stop();
 });
 
-test('a new node refuses to start with unusable definitions, and starts after they are corrected', async (t) => {
-  const place = await placeOf(t);
+test('a new node refuses to start with unusable definitions, and starts after they are corrected', async () => {
+  const place = new Place();
   const exchanges = [{ name: 'later', vhost: '/', type: 'x-unknown' }];
   await assert.rejects(
     place.boot({ ...OWN_ADMIN, exchanges }),
@@ -179,8 +169,8 @@ test('a new node refuses to start with unusable definitions, and starts after th
   await booted.node.stop();
 });
 
-test('a user that an earlier release imported without its password can log in after the next start', async (t) => {
-  const place = await placeOf(t);
+test('a user that an earlier release imported without its password can log in after the next start', async () => {
+  const place = new Place();
   const before = await place.boot(null);
   await before.admin.definitions.import(JSON.stringify({ users: [{ name: 'lena', tags: 'administrator' }] }));
   assert.equal(await before.mayLogIn('lena', 'winter'), false);
@@ -195,14 +185,14 @@ async function usersAfter(booting: Promise<Booted>): Promise<readonly unknown[]>
   return users(booted).finally(() => booted.node.stop());
 }
 
-test('a syntax error at the first start leaves no default user behind', async (t) => {
-  const place = await placeOf(t);
+test('a syntax error at the first start leaves no default user behind', async () => {
+  const place = new Place();
   await assert.rejects(place.boot('{"users": ['), /line 1, column 11/);
   assert.deepEqual(await usersAfter(place.boot(OWN_ADMIN)), ['lena']);
 });
 
-test('a node with data logs the errors and starts without the import', async (t) => {
-  const place = await placeOf(t);
+test('a node with data logs the errors and starts without the import', async () => {
+  const place = new Place();
   await (await place.boot(OWN_ADMIN)).node.stop();
   const cases = [
     [{ users: [{ name: 'new' }], queues: [{ name: 'q', vhost: 'v' }] }, {}, /vhost 'v' does not exist/],
@@ -218,8 +208,8 @@ test('a node with data logs the errors and starts without the import', async (t)
   }
 });
 
-test('settings skip unsupported types and unchanged definitions', async (t) => {
-  const place = await placeOf(t);
+test('settings skip unsupported types and unchanged definitions', async () => {
+  const place = new Place();
   const settings = {
     'definitions.skip_unsupported': true,
     'definitions.skip_if_unchanged': true,
@@ -236,8 +226,8 @@ test('settings skip unsupported types and unchanged definitions', async (t) => {
   assert.deepEqual(await usersAfter(place.boot(OWN_ADMIN, settings)), ['lena']);
 });
 
-test('the files of a folder are imported together, and errors name their file', async (t) => {
-  const place = await placeOf(t);
+test('the files of a folder are imported together, and errors name their file', async () => {
+  const place = new Place();
   const folder = join(place.folder, 'definitions.d');
   await mkdir(join(folder, 'data'), { recursive: true });
   await writeFile(join(folder, '.swap'), 'not JSON');
@@ -250,7 +240,7 @@ test('the files of a folder are imported together, and errors name their file', 
 });
 
 test('definitions are downloaded from a verified server, and errors hide the secrets of the URL', async (t) => {
-  const place = await placeOf(t);
+  const place = new Place();
   const authority = TestAuthority.create();
   const { cert, key } = authority.issue('server', { subject: '/CN=server', alternativeNames: 'IP:127.0.0.1' });
   const server = createServer({ cert, key }, ({ headers }, response) => {
@@ -272,13 +262,13 @@ test('definitions are downloaded from a verified server, and errors hide the sec
   assert.deepEqual(await usersAfter(place.boot(null, { ...from('ann'), ...trust })), ['lena']);
 });
 
-test('the first start imports bindings of the log exchange', async (t) => {
+test('the first start imports bindings of the log exchange', async () => {
   const file = {
     vhost: '/',
     queues: [{ name: 'log' }],
     bindings: [{ source: 'amq.rabbitmq.log', destination: 'log' }],
   };
-  const { admin, node } = await (await placeOf(t)).boot(file, { 'log.exchange': true });
+  const { admin, node } = await new Place().boot(file, { 'log.exchange': true });
   const exported = [...admin.definitions.export()].join('');
   await node.stop();
   assert.match(exported, /"source":"amq.rabbitmq.log"/);

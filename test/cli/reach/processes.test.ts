@@ -1,12 +1,11 @@
 /** warrenctl with real processes: waiting for a start, stale files, the first join, and changes of cookie and TLS. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { after, afterEach, test } from 'node:test';
+import { afterEach, test } from 'node:test';
 import { connect } from 'amqplib';
 import { bytesOf } from '../../../node/admin/admin-codec.ts';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
@@ -15,15 +14,15 @@ import { world } from '../../../node/host/warrenctl.ts';
 import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
 import { freePort } from '../../support/broker/ports.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
 
 type Settings = Readonly<Record<string, string>>;
 
-const folder = mkdtempSync(join(tmpdir(), 'warren-reach-'));
+const folder = temporaryFolder('reach');
 process.env['TMPDIR'] = folder; // hides the nodes of other tests
 const started: WarrenProcess[] = [];
 afterEach(() => Promise.all(started.splice(0).map((node) => node.kill())));
-after(() => rmSync(folder, { recursive: true, force: true }));
 
 async function start(name: string, settings: Settings, environment: Settings = {}): Promise<WarrenProcess> {
   const usual = { 'warren.node_name': `${name}@localhost`, 'cluster.interface': '127.0.0.1', 'distribution.port': '0' };

@@ -2,11 +2,11 @@
  * TLS between nodes: both nodes need a certificate, and the cookie is still necessary.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readPeerTls } from '../../../cluster/drivers/peer/tls.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { startNodes, TestNode, type TestNodeOptions, untilLinked } from './support/peer-nodes.ts';
 import { certificates } from './support/tls-certificates.ts';
 
@@ -51,9 +51,8 @@ test('a correct certificate does not replace the cookie', withinMs, async (conte
   assert.match(a.logs[0]!, /different cookies/);
 });
 
-test('missing files and files without PEM are reported', async (context) => {
-  const folder = await mkdtemp(join(tmpdir(), 'warren-tls-'));
-  context.after(() => rm(folder, { recursive: true }));
+test('missing files and files without PEM are reported', async () => {
+  const folder = temporaryFolder('tls');
   const good = join(folder, 'good.pem');
   await writeFile(good, certificates.node.cert);
   const bad = join(folder, 'bad.pem');

@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
@@ -14,6 +13,7 @@ import type { Ready } from '../../support/broker/ready-file.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { SlowDisks } from '../../support/sickness/slow-disks.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
 
 /** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
@@ -36,7 +36,7 @@ export class LocalCluster {
   /** @param program replaces `bin/warren` */
   constructor(context: { after(cleanUp: () => Promise<void>): void }, program: string | null = null) {
     this.options = program === null ? [] : ['--program', program];
-    this.folder = mkdtempSync(join(tmpdir(), 'warren-cluster-'));
+    this.folder = temporaryFolder('cluster');
     context.after(async () => {
       await this.stop();
       rmSync(this.folder, { recursive: true, force: true });
@@ -50,7 +50,7 @@ export class LocalCluster {
 
   /** Call it before `start`. Returns null if this machine cannot slow down disks. */
   useSlowDisks(): SlowDisks | null {
-    const disks = SlowDisks.create(this.folder);
+    const disks = SlowDisks.create();
     this.environment = { ...process.env, ...disks?.environment };
     return disks;
   }

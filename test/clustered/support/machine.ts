@@ -1,16 +1,13 @@
 /** A real node that a test starts, kills and controls with warrenctl, as an operator would. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ConfirmChannel, connect } from 'amqplib';
 import { type Ready, readyOf } from '../../support/broker/ready-file.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
-import { repositoryRoot } from '../../support/repository-root.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
 
 const COOKIE = 'the cookie of this test';
@@ -30,7 +27,7 @@ export class Machine {
 
   constructor(context: TestContext, name: string) {
     this.name = name;
-    this.folder = mkdtempSync(join(tmpdir(), `warren-${name.split('@')[0]}-`));
+    this.folder = temporaryFolder(name.split('@')[0]!);
     context.after(async () => {
       await this.kill();
       rmSync(this.folder, { recursive: true, force: true });

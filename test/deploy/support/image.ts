@@ -5,9 +5,10 @@
  *
  * Source: Dockerfile reference.
  */
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
-import { homedir, tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { Machine, type Owner } from './machine.ts';
 
 export interface Image {
@@ -43,7 +44,7 @@ const BUILD_COMMANDS = ['npm ci', 'node deploy/tooling/build.mjs'];
  * @param isPrebuilt takes `node_modules` and `dist` from `root`, so that the build needs no network
  */
 export function buildImage(context: Owner, root: string, file: string, isPrebuilt = false): Image {
-  const scratch = mkdtempSync(join(tmpdir(), 'warren-image-'));
+  const scratch = temporaryFolder('image');
   context.after(() => rmSync(scratch, { recursive: true, force: true }));
   const sent = join(scratch, 'context');
   sendContext(root, sent);

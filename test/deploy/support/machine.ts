@@ -6,9 +6,9 @@
  * and root. Changed files stay in `folder` between two runs. Processes end with their run.
  */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, lstatSync, mkdirSync, mkdtempSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 const overlaid = ['usr', 'etc', 'var'] as const;
 const links = ['bin', 'sbin', 'lib', 'lib64'];
@@ -49,7 +49,7 @@ export class Machine {
   /** @param image the new machine starts with the files of this machine, which stays unchanged */
   constructor(context: Owner, image: Machine | null = null) {
     this.image = image;
-    this.folder = mkdtempSync(join(tmpdir(), 'warren-machine-'));
+    this.folder = temporaryFolder('machine');
     chmodSync(this.folder, 0o755);
     for (const name of overlaid) {
       for (const part of ['new', 'work']) mkdirSync(join(this.folder, name, part), { recursive: true });

@@ -4,15 +4,13 @@
  */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type Log, type StartedNode, startNode } from '../../../node/index.ts';
 import type { Operable } from '../../../node/wiring/node-options.ts';
 import { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
 import { connect } from '../../support/raw-client/connect.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { ofPlugins } from './of-plugins.ts';
 
 const SESSIONS_PER_VISIT = 100;
@@ -23,25 +21,22 @@ const ANYTHING = { configure: '.*', write: '.*', read: '.*' };
 export class FuzzedNode {
   private readonly node: StartedNode;
   private readonly operable: Operable;
-  private readonly dataDir: string;
   private readonly problems: string[];
   private sessions = 0;
   /** Memory in use after each deletion of the vhost, in bytes. */
   readonly usedBytes: number[] = [];
 
-  private constructor(node: StartedNode, operable: Operable, dataDir: string, problems: string[]) {
+  private constructor(node: StartedNode, operable: Operable, problems: string[]) {
     this.node = node;
     this.operable = operable;
-    this.dataDir = dataDir;
     this.problems = problems;
   }
 
   static async start(): Promise<FuzzedNode> {
-    const dataDir = mkdtempSync(join(tmpdir(), 'warren-fuzz-'));
     const problems: string[] = [];
     let operable: Operable | null = null;
     const node = await startNode({
-      dataDir,
+      dataDir: temporaryFolder('fuzz'),
       mqtt: true,
       ...Object.fromEntries(ofPlugins.map(({ protocol }) => [protocol.toLowerCase(), true])),
       log: logInto(problems),
@@ -50,7 +45,7 @@ export class FuzzedNode {
       onFatal: (error) => problems.push(`fatal: ${error.message}`),
     });
     assert.ok(operable !== null, 'the started node has no admin operations');
-    const fuzzed = new FuzzedNode(node, operable, dataDir, problems);
+    const fuzzed = new FuzzedNode(node, operable, problems);
     await fuzzed.addVhost();
     return fuzzed;
   }
@@ -82,7 +77,6 @@ export class FuzzedNode {
 
   async stop(): Promise<void> {
     await this.node.stop();
-    rmSync(this.dataDir, { recursive: true, force: true });
     assert.deepEqual(this.problems, [], 'the node has logged errors');
   }
 

@@ -2,12 +2,12 @@
  * Starts a Warren process for one test and measures its memory. The process and its data are removed when the
  * test ends.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { WarrenProcess, type WarrenProcessOptions } from '../../support/broker/warren-process.ts';
 import { type ConnectOptions, connect } from '../../support/raw-client/connect.ts';
 import type { RawConnection } from '../../support/raw-client/connection.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { ProcessMemory } from './process-memory.ts';
 
 export type LimitedOptions = Omit<WarrenProcessOptions, 'dataDir' | 'isOwnBuild'>;
@@ -38,7 +38,7 @@ export class LimitedWarren {
 
   /** The allocator returns freed memory, unless `environment` is given. */
   static async start(scope: Scope, options: LimitedOptions = {}): Promise<LimitedWarren> {
-    const folder = mkdtempSync(join(tmpdir(), 'warren-limits-'));
+    const folder = temporaryFolder('limits');
     let limited: LimitedWarren | null = null;
     scope.after(async () => {
       await limited?.end(scope);

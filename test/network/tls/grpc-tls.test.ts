@@ -1,7 +1,7 @@
 /** The certificates of links between nodes and of the admin service: renewal, unusable files, expiry. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:http2';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -21,7 +21,6 @@ import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { waitFor } from '../../support/wait-for.ts';
 
 const withinMs = { timeout: 60_000 };
-const root = temporaryFolder('grpc-tls');
 const first = ofNewAuthority('first', 10);
 const second = ofNewAuthority('second', 30);
 const damaged = Buffer.from('-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n');
@@ -33,7 +32,7 @@ function ofNewAuthority(name: string, days: number): PeerTls {
 }
 
 function filesWith(pems: PeerTls): PeerTlsFiles {
-  const folder = mkdtempSync(join(root, 'files-'));
+  const folder = temporaryFolder('files');
   const files = {
     caFile: join(folder, 'ca.pem'),
     certFile: join(folder, 'cert.pem'),
@@ -133,7 +132,7 @@ async function startWith(context: TestContext, { caFile, certFile, keyFile }: Pe
   const operables: Operable[] = [];
   const started = await startNode({
     admin: true,
-    dataDir: mkdtempSync(join(root, 'data-')),
+    dataDir: temporaryFolder('data'),
     testing: { onOperable: (operable) => operables.push(operable) },
     config: {
       'distribution.port': 0,

@@ -3,24 +3,21 @@
  * has only one such thread.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
-import { getPriority, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdir } from 'node:fs/promises';
+import { getPriority } from 'node:os';
 import { test } from 'node:test';
 import { findBackgroundThread, lowerBackgroundThread } from '../../../storage/database/background-thread.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 const isLinux = process.platform === 'linux';
 
 test('LevelDB’s thread gets a lower priority than the event loop, and other threads keep theirs', {
   skip: !isLinux,
 }, async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'warren-thread-'));
+  const folder = temporaryFolder('thread');
   const database = await LevelDatabase.open(folder, { writeBufferBytes: 64 * 1024, createIfMissing: true });
-  t.after(async () => {
-    await new Promise((resolve) => database.close(resolve));
-    await rm(folder, { recursive: true });
-  });
+  t.after(() => new Promise((resolve) => database.close(resolve)));
 
   const own = getPriority();
   const thread = await findBackgroundThread(database);

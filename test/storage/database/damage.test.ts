@@ -7,16 +7,16 @@
  * the loss of the very last commit may remain unnoticed.
  */
 import assert from 'node:assert/strict';
-import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { DamageError } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
 import { cutTornManifest } from '../../../storage/level-files/torn-manifest.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { caseCount } from '../../support/case-count.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import {
   DATABASE_OPTIONS,
   Events,
@@ -36,15 +36,13 @@ const PLACES_PER_END = caseCount({ short: 1, long: 4 });
 const PLACES_PER_FILE = caseCount({ short: 2, long: 14 });
 const BODY = Buffer.alloc(3000, 'x');
 
-let base = '';
-let original = '';
+const base = temporaryFolder('damage');
+const original = join(base, 'original');
 /** Live positions of the two queues when the process was killed. */
 const expected: number[][] = [[], []];
 
 before(async () => {
-  base = await mkdtemp(join(tmpdir(), 'warren-damage-'));
   const path = join(base, 'live');
-  original = join(base, 'original');
   const kv = await LevelDatabase.open(path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: true });
   const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), options());
   const listeners = [new Listener(), new Listener()];
@@ -85,10 +83,6 @@ async function listing(path: string): Promise<string> {
   );
   return JSON.stringify([names, sizes]);
 }
-
-after(async () => {
-  await rm(base, { recursive: true });
-});
 
 function options() {
   return { ...DATABASE_OPTIONS, writeBufferBytes: WRITE_BUFFER_BYTES };

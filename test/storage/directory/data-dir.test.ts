@@ -2,26 +2,22 @@
  * The data directory: one process at a time may use it, and its parts must belong together.
  */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, test } from 'node:test';
+import { beforeEach, test } from 'node:test';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { DamageError, WriteBatch } from '../../../storage/database/key-value.ts';
 import { DatabaseLocked } from '../../../storage/database/level-database.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { PARTS } from '../../../storage/directory/data-layout.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 let base = '';
 const OPTIONS = DATA_DIR_DEFAULTS;
 
-beforeEach(async () => {
-  base = await mkdtemp(join(tmpdir(), 'warren-data-'));
-});
-
-afterEach(async () => {
-  await rm(base, { recursive: true });
+beforeEach(() => {
+  base = temporaryFolder('data');
 });
 
 async function close(directory: DataDir): Promise<void> {

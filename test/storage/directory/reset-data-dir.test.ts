@@ -3,13 +3,13 @@
  * files stay.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { DatabaseLocked } from '../../../storage/database/level-database.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { readMembership, resetDataDir } from '../../../storage/directory/reset-data-dir.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 const options = DATA_DIR_DEFAULTS;
 
@@ -23,9 +23,8 @@ async function close(directory: DataDir): Promise<void> {
 }
 
 /** Returns a directory that was used once, with a cookie and a node name. */
-async function used(context: TestContext): Promise<{ readonly path: string; readonly diskId: string }> {
-  const path = await mkdtemp(join(tmpdir(), 'warren-reset-'));
-  context.after(() => rm(path, { recursive: true, force: true }));
+async function used(): Promise<{ readonly path: string; readonly diskId: string }> {
+  const path = temporaryFolder('reset');
   const directory = await openDataDir(path, options);
   await close(directory);
   await writeFile(join(path, '.erlang.cookie'), 'cookie');
@@ -39,8 +38,8 @@ async function reopened(path: string): Promise<DataDir> {
   return directory;
 }
 
-test('after a reset, the node is new, and keeps its cookie and its instruction to join a cluster', async (context) => {
-  const { path, diskId } = await used(context);
+test('after a reset, the node is new, and keeps its cookie and its instruction to join a cluster', async () => {
+  const { path, diskId } = await used();
   await resetDataDir(path, 'join them');
   assert.deepEqual((await readdir(path)).sort(), ['.erlang.cookie', 'lock', 'membership']);
   assert.equal(await readMembership(path), 'join them');
@@ -50,8 +49,8 @@ test('after a reset, the node is new, and keeps its cookie and its instruction t
   assert.equal(await readMembership(path), '');
 });
 
-test('a reset takes effect with its first step, and the next start finishes an interrupted reset', async (context) => {
-  const { path } = await used(context);
+test('a reset takes effect with its first step, and the next start finishes an interrupted reset', async () => {
+  const { path } = await used();
   await writeFile(join(path, 'reset'), 'join them\n');
   await rm(join(path, 'raft'), { recursive: true });
   assert.equal(await readMembership(path), 'join them');
@@ -61,8 +60,8 @@ test('a reset takes effect with its first step, and the next start finishes an i
   assert.ok(!(await reopened(path)).isNew, 'once');
 });
 
-test('a directory in use is not reset', async (context) => {
-  const { path } = await used(context);
+test('a directory in use is not reset', async () => {
+  const { path } = await used();
   const directory = await openDataDir(path, options);
   await assert.rejects(resetDataDir(path, ''), DatabaseLocked);
   await close(directory);

@@ -2,20 +2,14 @@
  * The file with the message time. A start reads the last note that was written completely.
  */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { TIME_FILE, TimeFile } from '../../../storage/directory/time-notes.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
-async function directory(context: TestContext): Promise<string> {
-  const path = await mkdtemp(join(tmpdir(), 'warren-time-'));
-  context.after(() => rm(path, { recursive: true, force: true }));
-  return path;
-}
-
-test('a start reads the last note of the previous run', async (t) => {
-  const path = await directory(t);
+test('a start reads the last note of the previous run', async () => {
+  const path = temporaryFolder('time');
   const file = await TimeFile.open(path);
   assert.equal(file.last, null);
   for (let timeMs = 1; timeMs <= 5; timeMs++) file.save({ timeMs, wallMs: 1_700_000_000_000 });
@@ -23,16 +17,16 @@ test('a start reads the last note of the previous run', async (t) => {
   assert.deepEqual((await TimeFile.open(path)).last, { timeMs: 5, wallMs: 1_700_000_000_000 });
 });
 
-test('an unreadable note is ignored', async (t) => {
-  const path = await directory(t);
+test('an unreadable note is ignored', async () => {
+  const path = temporaryFolder('time');
   for (const text of ['', '17', '17 x', '1 2 3', '-5 17', '1e3 17', '\0\0\0']) {
     await writeFile(join(path, TIME_FILE), text);
     assert.equal((await TimeFile.open(path)).last, null, JSON.stringify(text));
   }
 });
 
-test('a note that cannot be written does not stop the node, and the next one is written', async (t) => {
-  const path = await directory(t);
+test('a note that cannot be written does not stop the node, and the next one is written', async () => {
+  const path = temporaryFolder('time');
   const file = await TimeFile.open(path);
   await rm(path, { recursive: true });
   file.save({ timeMs: 1, wallMs: 2 });

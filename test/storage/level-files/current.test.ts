@@ -3,18 +3,17 @@
  * tables with deleted data, which LevelDB's own repair would bring back.
  */
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { WriteBatch } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
 import { restoreCurrent } from '../../../storage/level-files/current.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { finished } from '../support.ts';
 
-const base = mkdtempSync(join(tmpdir(), 'warren-current-'));
-after(() => rmSync(base, { recursive: true }));
+const base = temporaryFolder('current');
 
 const [A, B, Z] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('z')] as const;
 
@@ -52,7 +51,7 @@ for (const { what, lose } of [
   },
 ]) {
   test(`if CURRENT ${what}, nothing is lost and deleted data stays deleted`, async () => {
-    const path = mkdtempSync(join(base, 'data-'));
+    const path = temporaryFolder('data');
     await filled(path);
     lose(path);
     assert.equal(await restoreCurrent(path), true);
@@ -66,7 +65,7 @@ for (const { what, lose } of [
 }
 
 test('nothing is restored if CURRENT is correct, or if there is no usable MANIFEST', async () => {
-  const path = mkdtempSync(join(base, 'data-'));
+  const path = temporaryFolder('data');
   await filled(path);
   assert.equal(await restoreCurrent(path), false);
   for (const name of readdirSync(path)) if (/^(CURRENT|MANIFEST-\d+)$/.test(name)) rmSync(join(path, name));

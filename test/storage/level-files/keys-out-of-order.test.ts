@@ -8,10 +8,9 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { appendFile, cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { appendFile, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
 import { DamageError, WriteBatch } from '../../../storage/database/key-value.ts';
@@ -21,6 +20,7 @@ import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/d
 import { FOOTER_BYTES } from '../../../storage/level-files/table-blocks.ts';
 import { mendTable } from '../../../storage/level-files/table-mend.ts';
 import { caseCount } from '../../support/case-count.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { finished, rewriteTables } from '../support.ts';
 
 const OPTIONS = DATA_DIR_DEFAULTS;
@@ -31,22 +31,16 @@ const VALUE_BYTES = 200;
 const PER_BLOCK = 20;
 const rewriter = fileURLToPath(new URL('../reclaim/rewrite-child.js', import.meta.url));
 
-let base = '';
-let original = '';
+const base = temporaryFolder('order');
+const original = join(base, 'original');
 
 before(async () => {
-  base = await mkdtemp(join(tmpdir(), 'warren-order-'));
-  original = join(base, 'original');
   const directory = await openDataDir(original, OPTIONS);
   const batch = new WriteBatch();
   for (let i = 0; i < ROWS; i++) batch.put(keyOf(i), Buffer.alloc(VALUE_BYTES, i));
   await finished((done) => directory.messages.write(batch, true, done));
   await finished((done) => directory.messages.compact(Buffer.from('a'), Buffer.from('z'), done));
   await close(directory);
-});
-
-after(async () => {
-  await rm(base, { recursive: true });
 });
 
 const keyOf = (i: number): Buffer => Buffer.from(`m${String(i).padStart(13, '0')}`);

@@ -6,10 +6,9 @@
  * a real log, in which all commits except one were synced.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import {
   COMMIT_KEY_BYTES,
   COMMIT_VALUE_BYTES,
@@ -22,17 +21,10 @@ import type { WriteBatch } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { maskedCrc } from '../../../storage/level-files/crc32c.ts';
 import { checkLostCommits } from '../../../storage/level-files/lost-commits.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { DATABASE_OPTIONS, Events, finished, Space, turnQueue, until } from '../support.ts';
 
-let base = '';
-
-before(async () => {
-  base = await mkdtemp(join(tmpdir(), 'warren-ahead-'));
-});
-
-after(async () => {
-  await rm(base, { recursive: true });
-});
+const base = temporaryFolder('ahead');
 
 /** Returns a batch with only its commit number, as one fragment of a log. */
 function logged(number: number, isAfterSync: boolean, syncedThrough: number, valueBytes: number): Buffer {

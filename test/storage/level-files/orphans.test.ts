@@ -3,16 +3,14 @@
  */
 import assert from 'node:assert/strict';
 import { copyFileSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { WriteBatch } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { openingSpace, removeOrphans } from '../../../storage/level-files/orphans.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
-const base = await mkdtemp(join(tmpdir(), 'warren-orphans-'));
-after(() => rm(base, { recursive: true, force: true }));
+const base = temporaryFolder('orphans');
 
 const OPTIONS = { writeBufferBytes: 64 * 1024, createIfMissing: true };
 

@@ -6,15 +6,15 @@
  * as the node does it.
  */
 import assert from 'node:assert/strict';
-import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { DamageError, WriteBatch } from '../../../storage/database/key-value.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
 import { writeNow } from '../../../storage/database/write-now.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { scanLog } from '../../../storage/level-files/log-scan.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 const OPTIONS = DATA_DIR_DEFAULTS;
 const KEY = Buffer.from('\x7fkept');
@@ -23,12 +23,10 @@ const VALUE = Buffer.from('value');
 const CUTS = [1, 4, 6, 7, 8, 20, -1];
 const BLOCK_BYTES = 32 * 1024;
 
-let base = '';
-let original = '';
+const base = temporaryFolder('manifest');
+const original = join(base, 'original');
 
 before(async () => {
-  base = await mkdtemp(join(tmpdir(), 'warren-manifest-'));
-  original = join(base, 'original');
   const directory = await openDataDir(original, OPTIONS);
   const batch = new WriteBatch();
   batch.put(KEY, VALUE);
@@ -36,10 +34,6 @@ before(async () => {
   await close(directory);
   // After reopening, the log has become a table, and the old log is deleted.
   await close(await openDataDir(original, OPTIONS));
-});
-
-after(async () => {
-  await rm(base, { recursive: true });
 });
 
 async function close(directory: DataDir): Promise<void> {

@@ -3,9 +3,6 @@
  * do not keep their disk space.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { KeyRange, ReadDone } from '../../../storage/database/key-value.ts';
@@ -13,6 +10,7 @@ import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { WrappedDatabase } from '../../support/wrapped-database.ts';
 import {
   DATABASE_OPTIONS,
@@ -43,7 +41,7 @@ class CountingDatabase extends WrappedDatabase {
 }
 
 test('with 200,000 messages, memory is bounded, the store opens immediately, and counts are exact', async () => {
-  const path = await mkdtemp(join(tmpdir(), 'warren-backlog-'));
+  const path = temporaryFolder('backlog');
   const events = new Events();
   let database = new CountingDatabase(await LevelDatabase.open(path, LEVEL));
   const open = () => LevelMessageStore.open(database, turnQueue(), events, new Space(), DATABASE_OPTIONS);
@@ -80,7 +78,6 @@ test('with 200,000 messages, memory is bounded, the store opens immediately, and
   assert.ok(heapGrowth < 150 * 1024 * 1024, `${heapGrowth} bytes of heap`);
   assert.deepEqual(events.fatal, []);
   await again.close();
-  await rm(path, { recursive: true });
 });
 
 test('records with only a few old messages are rewritten without the others', async () => {

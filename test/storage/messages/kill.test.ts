@@ -7,15 +7,13 @@
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { caseCount } from '../../support/case-count.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { DATABASE_OPTIONS, Events, Listener, positions, readWhole, Space, turnQueue } from '../support.ts';
 
 const ROUNDS = caseCount({ short: 3, long: 10 });
@@ -43,7 +41,7 @@ function runAndKill(path: string, next: number, epoch: number, commits: number):
 }
 
 test(`after ${ROUNDS} times kill -9, no stored message is lost and no settled message returns`, async () => {
-  const path = await mkdtemp(join(tmpdir(), 'warren-kill-'));
+  const path = temporaryFolder('kill');
   const mustStay = new Set<number>();
   let next = 0;
   for (let round = 0; round < ROUNDS; round++) {
@@ -78,5 +76,4 @@ test(`after ${ROUNDS} times kill -9, no stored message is lost and no settled me
     assert.deepEqual(events.fatal, []);
     await store.close();
   }
-  await rm(path, { recursive: true });
 });

@@ -1,13 +1,11 @@
 /**
  * Runs the contract tests of message-store-contract.ts on each message store.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { DATABASE_OPTIONS, Events, Space, turnQueue } from '../support.ts';
 import { messageStoreContract } from './message-store-contract.ts';
 
@@ -32,7 +30,7 @@ messageStoreContract('simulated disk', async () => {
 });
 
 messageStoreContract('LevelDB', async () => {
-  const path = await mkdtemp(join(tmpdir(), 'warren-store-'));
+  const path = temporaryFolder('store');
   const kv = await LevelDatabase.open(path, { writeBufferBytes: 1024 * 1024, createIfMissing: true });
   const events = new Events();
   const store = await LevelMessageStore.open(kv, turnQueue(), events, new Space(), DATABASE_OPTIONS);
@@ -40,7 +38,6 @@ messageStoreContract('LevelDB', async () => {
     store,
     close: async () => {
       await store.close();
-      await rm(path, { recursive: true });
       if (events.fatal[0] !== undefined) throw events.fatal[0];
     },
   };

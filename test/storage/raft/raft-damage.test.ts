@@ -3,8 +3,7 @@
  * stop, even the loss of the last commit is noticed.
  */
 import assert from 'node:assert/strict';
-import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { DamageError } from '../../../storage/database/key-value.ts';
@@ -12,6 +11,7 @@ import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
 import { LevelRaftStore } from '../../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded } from '../../../storage/raft/raft-store-api.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { DATABASE_OPTIONS, Events, Space, turnQueue } from '../support.ts';
 
 const LEVEL = { writeBufferBytes: 64 * 1024, createIfMissing: true };
@@ -55,7 +55,7 @@ async function load(path: string): Promise<RaftLoaded | string> {
 }
 
 test('a flipped byte in any file of the metadata log is reported, or changes nothing', async () => {
-  const base = await mkdtemp(join(tmpdir(), 'warren-raft-damage-'));
+  const base = temporaryFolder('raft-damage');
   const original = join(base, 'original');
   await fill(original);
   await cp(original, join(base, 'whole'), { recursive: true });
@@ -80,5 +80,4 @@ test('a flipped byte in any file of the metadata log is reported, or changes not
     }
   }
   assert.ok(named > 50, `${named} flips were named`);
-  await rm(base, { recursive: true });
 });

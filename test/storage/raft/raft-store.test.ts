@@ -3,9 +3,6 @@
  * entries and rows.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { DamageError, type KeyValueDatabase } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
@@ -13,6 +10,7 @@ import { LevelRaftStore } from '../../../storage/raft/level-raft-store.ts';
 import { MemoryRaftStore } from '../../../storage/raft/memory-raft-store.ts';
 import type { RaftEntry, RaftSave, RaftStore } from '../../../storage/raft/raft-store-api.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { DATABASE_OPTIONS, Events, Space, turnQueue } from '../support.ts';
 
 const schedule = (run: () => void): void => {
@@ -141,7 +139,7 @@ test('every changed value, and every lost entry or row, is reported', async () =
 });
 
 test('a hundred thousand rows load in few reads', async (context) => {
-  const path = await mkdtemp(join(tmpdir(), 'warren-raft-'));
+  const path = temporaryFolder('raft');
   const options = { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: true };
   const store = await openStore(await LevelDatabase.open(path, options));
   const rows = Array.from({ length: 100_000 }, (_, i) => {
@@ -154,7 +152,6 @@ test('a hundred thousand rows load in few reads', async (context) => {
   const again = await openStore(kv);
   assert.equal(again.load().rows.get('queues')!.size, 100_000);
   await again.close();
-  await rm(path, { recursive: true });
   assert.ok(reads.callCount() > 0 && reads.callCount() < 100, `${reads.callCount()} reads`);
 });
 

@@ -6,14 +6,14 @@
  * runs every second.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 import {
   DATABASE_OPTIONS,
   Events,
@@ -43,7 +43,7 @@ class Bench {
   }
 
   static async make(): Promise<Bench> {
-    const bench = new Bench(await mkdtemp(join(tmpdir(), 'warren-reclaim-')));
+    const bench = new Bench(temporaryFolder('reclaim'));
     await bench.open();
     return bench;
   }
@@ -84,7 +84,6 @@ class Bench {
   async end(): Promise<void> {
     await this.store.close();
     assert.deepEqual(this.events.fatal, []);
-    await rm(this.path, { recursive: true });
   }
 }
 

@@ -7,11 +7,11 @@
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { BrokerAddress } from '../raw-client/connection.ts';
+import { temporaryFolder } from '../temporary-folder.ts';
 import { CommandAdmin } from './command-admin.ts';
 import { freePort, waitUntilServing } from './ports.ts';
 
@@ -72,7 +72,7 @@ export class RabbitNode {
     settings: Readonly<Record<string, string>>,
     plugins: readonly string[],
   ): Promise<RabbitNode> {
-    const folder = mkdtempSync(join(tmpdir(), 'warren-oracle-'));
+    const folder = temporaryFolder('oracle');
     const port = await freePort();
     const lines = { 'listeners.tcp.1': `127.0.0.1:${port}`, 'log.console.level': 'error', ...settings };
     const files = {

@@ -2,13 +2,12 @@
  * Starts a Warren inside the test process with `startNode`, the function that embedding programs use. By
  * default, it keeps no data and uses any free port.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import type { NodeTesting, Operable } from '../../../node/wiring/node-options.ts';
 import { lateQueues } from '../queues/late-queue.ts';
 import { movedQueues } from '../queues/moved-queue.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';
+import { temporaryFolder } from '../temporary-folder.ts';
 import type { BrokerAdmin } from './admin.ts';
 import { WarrenAdmin } from './warren-admin.ts';
 
@@ -45,7 +44,7 @@ export interface WarrenOptions {
 }
 
 export async function startWarren(options: WarrenOptions): Promise<RunningWarren> {
-  const dataDir = options.isDurable ? mkdtempSync(join(tmpdir(), 'warren-test-')) : null;
+  const dataDir = options.isDurable ? temporaryFolder('test') : null;
   let launched = await launch(options, dataDir, 0);
   const { port } = launched;
   return {

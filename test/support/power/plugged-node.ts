@@ -5,23 +5,12 @@
  * Tests can also wait until LevelDB starts a new write-ahead log. That moment is critical, because two logs are briefly
  * in use.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import {
-  existsSync,
-  type FSWatcher,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  watch,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, type FSWatcher, mkdirSync, readFileSync, rmSync, watch, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { WarrenProcess, type WarrenProcessOptions } from '../broker/warren-process.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';
+import { temporaryFolder } from '../temporary-folder.ts';
 import { readJournal } from './journal.ts';
 import { type Cut, cutPower, fileBytes, type Tear } from './power-cut.ts';
 import { type SyncLayer, syncLayer } from './sync-layer.ts';
@@ -41,7 +30,7 @@ export class PluggedNode {
   /** The database that only pretends to sync, beginning with the next start. If null, all syncs are real. */
   unsynced: 'messages' | 'journal' | 'raft' | null = null;
   private readonly options: PluggedNodeOptions;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'warren-plug-'));
+  private readonly folder = temporaryFolder('plug');
   private readonly dataDir = join(this.folder, 'data');
   /** Contains the journal and links to removed files. */
   private readonly journalDir = join(this.folder, 'journal');

@@ -3,9 +3,10 @@
  * delays each sync, so it works for any program. Reads and unsynced writes keep their speed, as with a page cache.
  * It needs Linux and a C compiler.
  */
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { preloadedLibrary } from '../preloaded-library.ts';
+import { temporaryFolder } from '../temporary-folder.ts';
 
 const FOR_EVER_MS = 2 ** 31 - 1;
 
@@ -20,12 +21,9 @@ export class SlowDisks {
     this.environment = { LD_PRELOAD: library, SLOW_DISKS_FOLDER: folder, UV_USE_IO_URING: '0' };
   }
 
-  /**
-   * Returns null if this machine cannot build the library.
-   * @param parent an existing folder, which the caller removes
-   */
-  static create(parent: string): SlowDisks | null {
-    const folder = mkdtempSync(join(parent, 'slow-disks-'));
+  /** Returns null if this machine cannot build the library. */
+  static create(): SlowDisks | null {
+    const folder = temporaryFolder('slow-disks');
     const library = preloadedLibrary('test/support/sickness/slow-disks.c', folder);
     return library === null ? null : new SlowDisks(library, folder);
   }

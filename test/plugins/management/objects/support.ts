@@ -1,9 +1,9 @@
 /** Clients and users for the tests of queues, exchanges, bindings and connections. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
+import { temporaryFolder } from '../../../support/temporary-folder.ts';
 import { type ApiNode, startApiNode } from '../support/api.ts';
 
 type Context = Parameters<typeof startApiNode>[0];
@@ -38,14 +38,9 @@ export async function startWithUsers(context: Context, definitions: object = {})
     ],
     ...definitions,
   });
-  const folder = mkdtempSync(join(tmpdir(), 'warren-objects-'));
-  try {
-    const file = join(folder, 'definitions.json');
-    writeFileSync(file, text);
-    return await startApiNode(context, { config: { load_definitions: file, collect_statistics_interval: 1000 } });
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const file = join(temporaryFolder('objects'), 'definitions.json');
+  writeFileSync(file, text);
+  return startApiNode(context, { config: { load_definitions: file, collect_statistics_interval: 1000 } });
 }
 
 export interface AmqpClient {

@@ -3,13 +3,12 @@
  * subscribes to everything. Nothing may be lost, and QoS 2 delivers nothing twice.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { ConfirmChannel } from 'amqplib';
 import { clientOf, control, LocalCluster } from '../../../clustered/support/local-cluster.ts';
 import { WarrenProcess } from '../../../support/broker/warren-process.ts';
+import { temporaryFolder } from '../../../support/temporary-folder.ts';
 import { eventually, waitFor } from '../../../support/wait-for.ts';
 import { numbersBelow } from './model.ts';
 import { note, ResumingClient } from './resuming-client.ts';
@@ -94,14 +93,11 @@ test('MQTT and AMQP clients on three nodes lose nothing when a node is killed, a
 });
 
 test('a single node that is killed several times loses nothing, and QoS 2 repeats nothing', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-exactly-once-'));
+  const folder = temporaryFolder('exactly-once');
   const settings = { 'mqtt.listeners.tcp.default': '127.0.0.1:0', 'mqtt.prefetch': '200' };
   const start = () => WarrenProcess.start({ dataDir: join(folder, 'data'), settings });
   let warren = await start();
-  t.after(async () => {
-    await warren.kill();
-    rmSync(folder, { recursive: true, force: true });
-  });
+  t.after(() => warren.kill());
   await bindQueue((await clientOf(t, warren.ready)).channel, 'all');
   const clients = await startClients(t, () => numbersBelow(3).map(() => warren.ready.ports.mqtt));
   for (const client of clients) client.startPublishing();
