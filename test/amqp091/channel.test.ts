@@ -8,6 +8,7 @@ import { KEPT_BYTES_MAX } from '../../node/amqp091/waiting.ts';
 import { EMPTY_TABLE } from '../../proto/amqp091/field-table.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
+import { FakeQueue } from '../broker/support/fake-queue.ts';
 import { bodyFrame, headerFrame, openClient, publishFrames, TestClient } from './support/client.ts';
 
 const declare = (queue: string, noWait = false): Method => ({
@@ -200,7 +201,7 @@ test('a request is repeated if its queue has moved, and fails with NOT_FOUND if 
   const client = await openClient();
   const old = client.session.queue('q');
   old.replies.purge = { type: 'moved' };
-  client.session.moved = Object.assign(client.session.queue('elsewhere'), { id: old.id });
+  client.session.moved = new FakeQueue(old.definition, null);
   client.session.moved.replies.purge = { type: 'purged', count: 7 };
   client.send(1, { name: 'queue.purge', queue: 'q', noWait: false });
   assert.equal((await client.one('queue.purge-ok')).messageCount, 7);

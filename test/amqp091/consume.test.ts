@@ -10,7 +10,7 @@ import type { BasicConsume, Method } from '../../proto/amqp091/methods.generated
 import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
-import type { FakeQueue } from '../broker/support/fake-queue.ts';
+import { FakeQueue } from '../broker/support/fake-queue.ts';
 import { nameOf, openClient, type Seen, TestClient } from './support/client.ts';
 
 const { accept, requeue, reject } = SettleOutcome;
@@ -252,10 +252,10 @@ test('when the leader fails over a consumer subscribes again by itself, unless i
   for (const cancels of [false, true]) {
     const table: FieldTable = cancels ? [['x-cancel-on-ha-failover', { t: 't', v: true }]] : [];
     const { client, queue } = await consuming({ arguments: table });
-    client.session.moved = Object.assign(client.session.queue('new leader'), { id: queue.id });
+    client.session.moved = new FakeQueue(queue.definition, null);
     queue.consumer!.onCancelled(queue.request!.holder, 'failover');
     assert.deepEqual(await client.names(), cancels ? ['1 basic.cancel'] : []);
-    assert.deepEqual(client.session.queue('new leader').calls, cancels ? [] : ['subscribe']);
+    assert.deepEqual(client.session.moved.calls, cancels ? [] : ['subscribe']);
   }
 });
 
