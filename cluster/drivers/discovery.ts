@@ -10,7 +10,7 @@
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { type DiscoveryFrame, decodeDiscovery, encodeDiscovery } from '../../proto/peer/member-frames.ts';
+import { DiscoveryFrame } from '../../proto/peer/member-frames.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import {
   type FrameHandler,
@@ -157,7 +157,7 @@ export class Discovery implements PeerListener, FrameHandler {
   }
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
-    const { isQuestion, ...answer } = { nodeId, ...decodeDiscovery(frame) };
+    const { isQuestion, ...answer } = { nodeId, ...DiscoveryFrame.decode(frame) };
     if (isWitness(answer)) this.noteWitness(answer);
     if (this.isSearching) {
       this.answers.set(nodeId, answer);
@@ -190,7 +190,7 @@ export class Discovery implements PeerListener, FrameHandler {
       grantedTo,
       grantedCandidacy,
     };
-    this.network.send(nodeId, this.network.linkOf(nodeId), PeerChannel.control, encodeDiscovery(frame));
+    this.network.send(nodeId, this.network.linkOf(nodeId), PeerChannel.control, DiscoveryFrame.encode(frame));
   }
 
   private decide(): void {

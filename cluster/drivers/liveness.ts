@@ -24,15 +24,7 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
-import {
-  decodeAlive,
-  decodeHeartbeat,
-  decodeHeartbeatAnswer,
-  encodeAlive,
-  encodeHeartbeat,
-  encodeHeartbeatAnswer,
-  type HeartbeatFrame,
-} from '../../proto/peer/member-frames.ts';
+import { AliveFrame, HeartbeatAnswerFrame, HeartbeatFrame } from '../../proto/peer/member-frames.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import { hasFeature } from '../metadata/features.ts';
 import {
@@ -257,7 +249,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       if (link === 0) continue;
       const heard = { heardNumber: aliveNumber, heardAgoMs: Math.round(nowMs - aliveAtMs) };
       const vitals = hasFeature(view, 'sick_nodes') ? { ...own, ...heard } : null;
-      const frame = encodeAlive({ incarnation, appliedIndex, number, isDiskStalled, vitals });
+      const frame = AliveFrame.encode({ incarnation, appliedIndex, number, isDiskStalled, vitals });
       this.network.send(nodeId, link, PeerChannel.control, frame);
     }
   }
@@ -295,7 +287,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
         this.onAlive(nodeId, frame);
         return;
       case FrameKind.heartbeat:
-        this.onHeartbeat(nodeId, link, decodeHeartbeat(frame));
+        this.onHeartbeat(nodeId, link, HeartbeatFrame.decode(frame));
         return;
       default:
         this.onAnswer(nodeId, frame);
@@ -303,7 +295,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   private onAlive(nodeId: string, frame: Uint8Array): void {
-    const alive = decodeAlive(frame);
+    const alive = AliveFrame.decode(frame);
     const { incarnation, appliedIndex, number, vitals } = alive;
     const peer = this.peerOf(nodeId);
     setIncarnation(peer, incarnation);
@@ -360,7 +352,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       const peer = this.peerOf(nodeId);
       peer.isRepeatDue = isRepeatDue;
       const heardNumber = peer.aliveNumber;
-      const frame = encodeHeartbeat({ term, number, heardNumber, confirmedNumber, committedIndex, applied });
+      const frame = HeartbeatFrame.encode({ term, number, heardNumber, confirmedNumber, committedIndex, applied });
       this.network.send(nodeId, link, PeerChannel.control, frame);
     }
   }
@@ -397,7 +389,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   private onAnswer(nodeId: string, frame: Uint8Array): void {
-    const { term, number, heard } = decodeHeartbeatAnswer(frame);
+    const { term, number, heard } = HeartbeatAnswerFrame.decode(frame);
     if (term !== this.beatTerm || !this.driver.isController) return;
     const nowMs = this.clock.monotonicMs();
     const peer = this.peerOf(nodeId);
@@ -440,7 +432,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       if (other === nodeId || peer.isPortClosed || peer.heardAtMs < this.startedAtMs) continue;
       heard.push({ nodeId: other, agoMs: Math.max(0, Math.round(nowMs - peer.heardAtMs)) });
     }
-    this.network.send(nodeId, link, PeerChannel.control, encodeHeartbeatAnswer({ term, number, heard }));
+    this.network.send(nodeId, link, PeerChannel.control, HeartbeatAnswerFrame.encode({ term, number, heard }));
   }
 
   private remember(beat: Beat): void {

@@ -18,13 +18,10 @@
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import {
-  decodeMemberAnswer,
-  decodeMemberRequest,
-  encodeMemberAnswer,
-  encodeMemberRequest,
+  MemberAnswerFrame,
   type MemberOperation,
   type MemberOutcome,
-  type MemberRequestFrame,
+  MemberRequestFrame,
 } from '../../proto/peer/member-frames.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import {
@@ -171,17 +168,17 @@ export class MembershipDriver implements PeerListener, FrameHandler {
 
   onFrame(nodeId: string, link: number, frame: Uint8Array): void {
     if (frame[0] === FrameKind.memberRequest) {
-      const request = decodeMemberRequest(frame);
+      const request = MemberRequestFrame.decode(frame);
       if (request.operation !== 'remove' && request.nodeId !== nodeId) {
         throw new RangeError(`${request.operation} of ${request.nodeId} asked by ${nodeId}`);
       }
       this.take(request, (outcome, text) => {
-        const answer = encodeMemberAnswer({ number: request.number, outcome, text });
+        const answer = MemberAnswerFrame.encode({ number: request.number, outcome, text });
         this.network.send(nodeId, link, PeerChannel.control, answer);
       });
       return;
     }
-    const { number, outcome, text } = decodeMemberAnswer(frame);
+    const { number, outcome, text } = MemberAnswerFrame.decode(frame);
     if (outcome === 'removed') this.events.onRemoved(text);
     else this.onAnswer(number, outcome, text);
   }
@@ -206,7 +203,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
     }
     const whom = this.whomToAsk(asking);
     if (whom === null) return;
-    this.network.send(whom, this.network.linkOf(whom), PeerChannel.control, encodeMemberRequest(request));
+    this.network.send(whom, this.network.linkOf(whom), PeerChannel.control, MemberRequestFrame.encode(request));
   }
 
   /** Returns the node to send a request to: the leader if it is known, otherwise each linked node in turn. */
@@ -256,7 +253,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
       const belonged = clusterId !== null && clusterId === cluster?.clusterId;
       if (!this.reconciler.isStranger(nodeId, belonged)) continue;
       const text = `the disk ${nodeId} of ${name} is no member of cluster ${cluster?.name ?? ''} any more: it was removed`;
-      const frame = encodeMemberAnswer({ number: 0, outcome: 'removed', text });
+      const frame = MemberAnswerFrame.encode({ number: 0, outcome: 'removed', text });
       this.network.send(nodeId, this.network.linkOf(nodeId), PeerChannel.control, frame);
     }
   }

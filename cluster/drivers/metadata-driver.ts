@@ -14,7 +14,7 @@
  * again.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { decodeProposalRefused, encodeProposalFrame } from '../../proto/peer/member-frames.ts';
+import { ProposalFrame, ProposalRefusedFrame } from '../../proto/peer/member-frames.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
 import { type DiskStart, lostWritesText, otherHistoryText } from '../metadata/disk-starts.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
@@ -353,7 +353,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     if (frame[0] === FrameKind.proposal) {
       this.intake?.onFrame(nodeId, frame, this.group, COMMAND_CHARS_MAX);
     } else {
-      const { number, outcome, reason } = decodeProposalRefused(frame);
+      const { number, outcome, reason } = ProposalRefusedFrame.decode(frame);
       this.proposals.onRefused(number, outcome, reason);
     }
   }
@@ -419,7 +419,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
         const { network } = this;
         const link = network?.linkOf(leader) ?? 0;
         if (network === null || link === 0) return false;
-        const frame = encodeProposalFrame({ term, number, incarnation, text });
+        const frame = ProposalFrame.encode({ term, number, incarnation, text });
         return network.send(leader, link, PeerChannel.control, frame);
       },
       whyNoMajority: () => this.whyNoMajority,

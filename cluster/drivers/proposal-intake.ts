@@ -6,7 +6,7 @@
  * repetition is ignored, because the log delivers the answer. If it was refused, it is refused again. These records are
  * valid for one term and one incarnation of the node, because only this leader appends entries in its term.
  */
-import { decodeProposalFrame, encodeProposalRefused, type ProposalOutcome } from '../../proto/peer/member-frames.ts';
+import { ProposalFrame, type ProposalOutcome, ProposalRefusedFrame } from '../../proto/peer/member-frames.ts';
 import { decodeProposal } from '../metadata/command-codec.ts';
 import { PeerChannel, type PeerNetwork } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
@@ -43,7 +43,7 @@ export class ProposalIntake {
    * @throws RangeError if the frame or its proposal is malformed
    */
   onFrame(nodeId: string, frame: Uint8Array, group: IntakeGroup | null, charsMax: number): void {
-    const { term, number, incarnation, text } = decodeProposalFrame(frame);
+    const { term, number, incarnation, text } = ProposalFrame.decode(frame);
     const status = group?.status;
     if (group === null || status === undefined || !status.isLeader || status.term !== term) {
       this.refuse(nodeId, number, 'not-leading', 'this node does not lead in that term');
@@ -83,7 +83,7 @@ export class ProposalIntake {
   }
 
   private refuse(nodeId: string, number: number, outcome: ProposalOutcome, reason: string): void {
-    const frame = encodeProposalRefused({ number, outcome, reason });
+    const frame = ProposalRefusedFrame.encode({ number, outcome, reason });
     // If there is no link, the refusal is dropped. The sender repeats the proposal on its next link.
     this.network.send(nodeId, this.network.linkOf(nodeId), PeerChannel.control, frame);
   }

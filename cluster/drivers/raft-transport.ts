@@ -17,12 +17,11 @@ import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import {
   decodeRaftMessage,
   decodeSnapshotPart,
-  decodeSnapshotTaken,
   encodeRaftMessage,
   encodeSnapshotPart,
-  encodeSnapshotTaken,
   SNAPSHOT_BYTES_MAX,
   SNAPSHOT_PART_BYTES,
+  SnapshotTakenFrame,
 } from '../../proto/peer/raft-frames.ts';
 import {
   type FrameHandler,
@@ -132,7 +131,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
         this.takePart(nodeId, link, frame);
         return;
       case FrameKind.raftSnapshotTaken: {
-        const { transfer, wasTaken } = decodeSnapshotTaken(frame);
+        const { transfer, wasTaken } = SnapshotTakenFrame.decode(frame);
         if (this.outgoing.get(nodeId)?.transfer === transfer) this.endTransfer(nodeId, wasTaken);
       }
     }
@@ -213,7 +212,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
   }
 
   private answer(nodeId: string, link: number, transfer: number, wasTaken: boolean): void {
-    this.network.send(nodeId, link, PeerChannel.control, encodeSnapshotTaken(transfer, wasTaken));
+    this.network.send(nodeId, link, PeerChannel.control, SnapshotTakenFrame.encode({ transfer, wasTaken }));
   }
 }
 

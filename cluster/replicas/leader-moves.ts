@@ -6,7 +6,7 @@
  * goes to that node and names the new leader. The current leader's node then proposes the change.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { decodeLeaderMoves, encodeLeaderMoves, type LeaderMove } from '../../proto/peer/replica-reports.ts';
+import { type LeaderMove, LeaderMovesFrame } from '../../proto/peer/replica-reports.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import { type FrameHandler, PeerChannel } from '../peer-network.ts';
 import { type Going, HandOver } from './hand-over.ts';
@@ -76,12 +76,12 @@ export class LeaderMoves implements FrameHandler {
     }
     for (const [nodeId, list] of byNode) {
       if (nodeId === node.nodeId) this.take(list);
-      else network.send(nodeId, network.linkOf(nodeId), PeerChannel.bulk, encodeLeaderMoves(list));
+      else network.send(nodeId, network.linkOf(nodeId), PeerChannel.bulk, LeaderMovesFrame.encode({ moves: list }));
     }
   }
 
   onFrame(_nodeId: string, _link: number, frame: Uint8Array): void {
-    this.take(decodeLeaderMoves(frame));
+    this.take(LeaderMovesFrame.decode(frame).moves);
   }
 
   private take(moves: readonly LeaderMove[]): void {

@@ -15,7 +15,7 @@
  * Source: docs/internals/replication.md, rules 37 to 42.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { decodeReplicaReports, encodeReplicaReports, type ReplicaReportRow } from '../../proto/peer/replica-reports.ts';
+import { type ReplicaReportRow, ReplicaReportsFrame } from '../../proto/peer/replica-reports.ts';
 import { type PromoteReplica, together } from '../metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { isReplicated, type ReplicatedDefinition } from '../metadata/election.ts';
@@ -109,11 +109,11 @@ export class Promotions implements FrameHandler {
 
   private send(rows: readonly ReplicaReportRow[]): void {
     if (this.options.metadata.isController) this.take(this.options.node.nodeId, rows);
-    else this.broadcast(encodeReplicaReports(rows));
+    else this.broadcast(ReplicaReportsFrame.encode({ rows }));
   }
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
-    this.take(nodeId, decodeReplicaReports(frame));
+    this.take(nodeId, ReplicaReportsFrame.decode(frame).rows);
   }
 
   private take(nodeId: string, rows: readonly ReplicaReportRow[]): void {

@@ -7,7 +7,7 @@
  * messages carry it out. Every node remembers cancelled queues, to show them to operators, until it restarts.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { decodeSyncOrder, encodeSyncOrder, type SyncOrder } from '../../proto/peer/replica-reports.ts';
+import { type SyncOrder, SyncOrderFrame } from '../../proto/peer/replica-reports.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import { isReplicated } from '../metadata/election.ts';
 import type { MetadataView } from '../metadata-client.ts';
@@ -68,11 +68,11 @@ export class SyncOrders implements FrameHandler {
 
   give(order: SyncOrder): void {
     this.take(order);
-    this.broadcast(encodeSyncOrder(order));
+    this.broadcast(SyncOrderFrame.encode(order));
   }
 
   onFrame(_nodeId: string, _link: number, frame: Uint8Array): void {
-    this.take(decodeSyncOrder(frame));
+    this.take(SyncOrderFrame.decode(frame));
   }
 
   private take({ queueId, isWanted }: SyncOrder): void {

@@ -16,7 +16,7 @@
  * Source: docs/decisions/0029-one-time-for-message-ttl.md.
  */
 import type { Clock } from '../../proto/base/clock.ts';
-import { decodeClock, encodeClock } from '../../proto/peer/clock-frame.ts';
+import { ClockFrame } from '../../proto/peer/clock-frame.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { hasFeature } from '../metadata/features.ts';
 import type { MetadataView } from '../metadata-client.ts';
@@ -126,7 +126,7 @@ export class ClusterTime implements PeerListener, FrameHandler {
   }
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
-    const { wallMs, timeMs, reachedMs, isAgreed, isInUse } = decodeClock(frame);
+    const { wallMs, timeMs, reachedMs, isAgreed, isInUse } = ClockFrame.decode(frame);
     const nowMs = this.clock.monotonicMs();
     const known = this.peers.get(nodeId);
     const peer = known ?? { wall: new ClockReading(), time: new ClockReading(), reachedMs, isAgreed, isInUse };
@@ -197,7 +197,7 @@ export class ClusterTime implements PeerListener, FrameHandler {
     if (link === 0 || this.metadata.view.get('nodes', nodeId) === null) return;
     const { time, clock, isInUse } = this;
     const { reachedMs, isAgreed } = time;
-    const frame = encodeClock({ wallMs: clock.wallMs(), timeMs: time.nowMs(), reachedMs, isAgreed, isInUse });
+    const frame = ClockFrame.encode({ wallMs: clock.wallMs(), timeMs: time.nowMs(), reachedMs, isAgreed, isInUse });
     this.network.send(nodeId, link, PeerChannel.control, frame);
   }
 }

@@ -6,6 +6,7 @@
  * uses the reader turns it into an error of its protocol.
  */
 import { isUtf8 } from 'node:buffer';
+import { readU32BE } from './integers.ts';
 
 /** Thrown when the range ends in the middle of a value. */
 export class EndOfBytes extends Error {
@@ -84,7 +85,7 @@ export class ByteReader {
   /** Reads a number, which is exact below 2^53. A larger value is rounded, but never to one below 2^53. */
   u64(): number {
     const at = this.take(8);
-    return this.bytes.readUInt32BE(at) * TWO_TO_32 + this.bytes.readUInt32BE(at + 4);
+    return readU32BE(this.bytes, at) * TWO_TO_32 + readU32BE(this.bytes, at + 4);
   }
 
   f32(): number {

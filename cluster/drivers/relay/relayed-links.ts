@@ -25,10 +25,9 @@
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import {
   decodeRelayed,
-  decodeRelayPeers,
   encodeRelayed,
-  encodeRelayPeers,
   type RelayedFrame,
+  RelayPeersFrame,
   type RelayStep,
   readTakenBytes,
   takenBytes,
@@ -228,7 +227,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   }
 
   private onPeers(nodeId: string, frame: Uint8Array): void {
-    const list = decodeRelayPeers(frame);
+    const list = RelayPeersFrame.decode(frame);
     const isFirst = this.view.onPeers(nodeId, list);
     this.checkWaysThrough(nodeId, list.gone);
     if (isFirst) this.showPeersToAll('');
@@ -254,7 +253,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   }
 
   private showPeers(nodeId: string, gone: string): void {
-    const frame = encodeRelayPeers({ gone, peers: this.view.listFor(nodeId) });
+    const frame = RelayPeersFrame.encode({ gone, peers: this.view.listFor(nodeId) });
     this.direct.send(nodeId, this.direct.linkOf(nodeId), PeerChannel.control, frame);
   }
 

@@ -13,7 +13,7 @@ import {
   type PeerNetwork,
 } from '../../../cluster/peer-network.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import { decodeReport, encodeReport, type ReportFrame } from '../../../proto/peer/report-frames.ts';
+import { ReportAnswerFrame, type ReportFrame, ReportRequestFrame } from '../../../proto/peer/report-frames.ts';
 
 /** Maximum wait for an answer. A healthy node needs milliseconds, and a stalled one is soon considered dead. */
 export const REPORT_TIMEOUT_MS = 5000;
@@ -70,7 +70,7 @@ export class PeerQuestions implements PeerListener {
       const timer = setTimeout(() => this.settle(number, null), REPORT_TIMEOUT_MS);
       timer.unref();
       this.questions.set(number, { nodeId, timer, resolve });
-      const frame = encodeReport('request', { number, text: JSON.stringify(question) });
+      const frame = ReportRequestFrame.encode({ number, text: JSON.stringify(question), attachment: null });
       if (!this.network.send(nodeId, link, PeerChannel.bulk, frame)) this.settle(number, null);
     });
   }
@@ -82,7 +82,7 @@ export class PeerQuestions implements PeerListener {
   }
 
   private onRequest(nodeId: string, link: number, frame: Uint8Array): void {
-    const { number, text } = decodeReport(frame);
+    const { number, text } = ReportRequestFrame.decode(frame);
     const question = parse(text);
     const { about } = question;
     const answer = this.answerersBySubject.get(about)?.(question) ?? null;
@@ -94,15 +94,16 @@ export class PeerQuestions implements PeerListener {
 
   /** Sends an answer. The answer is null if the question comes from a later release or arrives before `serveAbout`. */
   private answer(nodeId: string, link: number, number: number, answer: ReportAnswer): void {
-    const content = answer === null || typeof answer === 'string' ? { text: answer ?? 'null' } : answer;
-    this.network.send(nodeId, link, PeerChannel.bulk, encodeReport('answer', { number, ...content }));
+    const content =
+      answer === null || typeof answer === 'string' ? { text: answer ?? 'null', attachment: null } : answer;
+    this.network.send(nodeId, link, PeerChannel.bulk, ReportAnswerFrame.encode({ number, ...content }));
   }
 
   private onAnswer(nodeId: string, frame: Uint8Array): void {
-    const { number, text, attachment } = decodeReport(frame);
+    const { number, text, attachment } = ReportAnswerFrame.decode(frame);
     if (this.questions.get(number)?.nodeId !== nodeId) return; // the question has timed out
     const answer = text === 'null' ? null : parse(text);
-    this.settle(number, attachment === undefined ? answer : { ...answer, attachment });
+    this.settle(number, attachment === null ? answer : { ...answer, attachment });
   }
 
   private settle(number: number, answer: Report | null): void {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { FrameHandler, PeerNetwork } from '../../../cluster/peer-network.ts';
 import { PeerQuestions } from '../../../node/admin/peers/peer-questions.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import { decodeReport, encodeReport } from '../../../proto/peer/report-frames.ts';
+import { ReportAnswerFrame, ReportRequestFrame } from '../../../proto/peer/report-frames.ts';
 
 test('a rejected promise is answered with null and does not end the process', async () => {
   const handlers = new Map<number, FrameHandler>();
@@ -18,6 +18,6 @@ test('a rejected promise is answered with null and does not end the process', as
   });
   handlers
     .get(FrameKind.reportRequest)!
-    .onFrame('b', 1, encodeReport('request', { number: 7, text: '{"about":"files"}' }));
-  assert.deepEqual(decodeReport(await sent), { number: 7, text: 'null' });
+    .onFrame('b', 1, ReportRequestFrame.encode({ number: 7, text: '{"about":"files"}', attachment: null }));
+  assert.deepEqual(ReportAnswerFrame.decode(await sent), { number: 7, text: 'null', attachment: null });
 });

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import type { ReplicationOptions } from '../../../cluster/replicas/options.ts';
 import { Promotions } from '../../../cluster/replicas/promotions.ts';
-import { encodeReplicaReports } from '../../../proto/peer/replica-reports.ts';
+import { ReplicaReportsFrame } from '../../../proto/peer/replica-reports.ts';
 import { node } from '../builders.ts';
 import { HeldMetadata } from './support.ts';
 
@@ -37,7 +37,7 @@ test('F13, rules 37 and 39: no replica is promoted while a member of the set may
   assert.equal(vacant.leader, '');
   promotions.onQueue(null, vacant);
   const report = { queueId: id, epoch: vacant.epoch, incarnation: 1, isSyncOpen: false, lastEpoch: 1, last: 3 };
-  promotions.onFrame('B', 1, encodeReplicaReports([report]));
+  promotions.onFrame('B', 1, ReplicaReportsFrame.encode({ rows: [report] }));
   promotions.tick(1000, new Map());
   assert.deepEqual(metadata.settle(), [], 'held for dead, and perhaps it confirms still');
   silent.add('A');
@@ -61,7 +61,7 @@ test('rules 41 and 42: when all members have reported, the one with the longest 
   promotions.onQueue(null, metadata.queue('q'));
   const report = (nodeId: string, last: number): void => {
     const row = { queueId: id, epoch, incarnation: 2, isSyncOpen: false, lastEpoch: 1, last };
-    promotions.onFrame(nodeId, 1, encodeReplicaReports([row]));
+    promotions.onFrame(nodeId, 1, ReplicaReportsFrame.encode({ rows: [row] }));
     promotions.tick(50, new Map());
     metadata.settle();
   };

@@ -5,7 +5,7 @@ import { LinkCodec, type LinkMessage, type PeerCard } from '../../../cluster/dri
 import { MESSAGE_HEADER_BYTES, writeSum } from '../../../cluster/drivers/peer/outbox.ts';
 import { PEER_FRAME_BYTES_MAX, PeerChannel } from '../../../cluster/peer-network.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import { decodeRelayed, decodeRelayPeers, encodeRelayed, encodeRelayPeers } from '../../../proto/peer/relay-frames.ts';
+import { decodeRelayed, encodeRelayed, RelayPeersFrame } from '../../../proto/peer/relay-frames.ts';
 import { readSocketBytes, socketBytes } from '../../cluster/drivers/support/socket-bytes.ts';
 import { Random } from '../core/random.ts';
 import { isTaken, REFUSED, refusedOr, seedOf, type Target } from '../core/target.ts';
@@ -84,9 +84,9 @@ const relayed = { channel: 1, link: 9, from: 'a', to: 'b' } as const;
 
 function checkRelay(input: Buffer): number {
   if (input[0] === FrameKind.relayPeers) {
-    const list = refusedOr(() => decodeRelayPeers(input), isRefusal);
+    const list = refusedOr(() => RelayPeersFrame.decode(input), isRefusal);
     if (list === null) return REFUSED;
-    assert.deepEqual(decodeRelayPeers(encodeRelayPeers(list)), list, 'a round trip changed the value');
+    assert.deepEqual(RelayPeersFrame.decode(RelayPeersFrame.encode(list)), list, 'a round trip changed the value');
     return input.length;
   }
   const message = refusedOr(() => decodeRelayed(input), isRefusal);
@@ -101,7 +101,7 @@ export const relayFrames: Target = {
   casesInTests: 10_000,
   generate: null,
   corpus: [
-    encodeRelayPeers({ gone: 'c', peers: [{ ...identity, protocolVersion: 2 }] }),
+    RelayPeersFrame.encode({ gone: 'c', peers: [{ ...identity, protocolVersion: 2 }] }),
     encodeRelayed({ step: 'open', ...relayed }, Buffer.alloc(0)),
     encodeRelayed({ step: 'frame', ...relayed }, Buffer.from('\x10\x01frame')),
   ],

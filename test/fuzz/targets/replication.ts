@@ -3,14 +3,8 @@ import assert from 'node:assert/strict';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import { Operation, OperationKind, readOperations, writeOperation } from '../../../proto/entry/operation.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import {
-  decodeLeaderMoves,
-  decodeReplicaReports,
-  decodeSyncOrder,
-  encodeLeaderMoves,
-  encodeReplicaReports,
-  encodeSyncOrder,
-} from '../../../proto/peer/replica-reports.ts';
+import type { Frame } from '../../../proto/peer/layout.ts';
+import { LeaderMovesFrame, ReplicaReportsFrame, SyncOrderFrame } from '../../../proto/peer/replica-reports.ts';
 import {
   decodeFrame,
   encodeFrame,
@@ -95,15 +89,15 @@ const report = { queueId: 7, epoch: 5, incarnation: 2, isSyncOpen: true, lastEpo
 
 /** Checks one of the three frames, selected by the first byte. */
 function checkReport(input: Buffer): number {
-  if (input[0] === FrameKind.replicaReports) return checkAgain(input, decodeReplicaReports, encodeReplicaReports);
-  if (input[0] === FrameKind.replicaMoves) return checkAgain(input, decodeLeaderMoves, encodeLeaderMoves);
-  return checkAgain(input, decodeSyncOrder, encodeSyncOrder);
+  if (input[0] === FrameKind.replicaReports) return checkAgain(input, ReplicaReportsFrame);
+  if (input[0] === FrameKind.replicaMoves) return checkAgain(input, LeaderMovesFrame);
+  return checkAgain(input, SyncOrderFrame);
 }
 
-function checkAgain<T>(input: Buffer, read: (frame: Buffer) => T, write: (value: T) => Buffer): number {
-  const value = refusedOr(() => read(input), isRefusal);
+function checkAgain<T>(input: Buffer, frame: Frame<T>): number {
+  const value = refusedOr(() => frame.decode(input), isRefusal);
   if (value === null) return REFUSED;
-  assert.deepEqual(read(write(value)), value, 'a round trip changed the value');
+  assert.deepEqual(frame.decode(frame.encode(value)), value, 'a round trip changed the value');
   return input.length;
 }
 
@@ -113,9 +107,9 @@ export const replicaReports: Target = {
   casesInTests: 10_000,
   growth: { factor: 2, constant: 64 },
   corpus: [
-    encodeReplicaReports([report, { ...report, last: 30 }]),
-    encodeSyncOrder({ queueId: 7, isWanted: true }),
-    encodeLeaderMoves([{ queueId: 7, to: 'disk-1' }]),
+    ReplicaReportsFrame.encode({ rows: [report, { ...report, last: 30 }] }),
+    SyncOrderFrame.encode({ queueId: 7, isWanted: true }),
+    LeaderMovesFrame.encode({ moves: [{ queueId: 7, to: 'disk-1' }] }),
   ],
   dictionary: [Buffer.from([0, 0, 0, 1])],
   bytesMax: 4096,

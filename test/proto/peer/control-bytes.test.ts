@@ -4,52 +4,22 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeClock, encodeClock } from '../../../proto/peer/clock-frame.ts';
-import * as members from '../../../proto/peer/member-frames.ts';
-import * as raft from '../../../proto/peer/raft-frames.ts';
-import { decodeRelayPeers, encodeRelayPeers } from '../../../proto/peer/relay-frames.ts';
-import * as replicas from '../../../proto/peer/replica-reports.ts';
-import { decodeReport, encodeReport } from '../../../proto/peer/report-frames.ts';
-
-interface Codec<T> {
-  encode(value: T): Buffer;
-  decode(frame: Uint8Array): T;
-}
-
-// BEGIN
-const codec = <T>(encode: (value: T) => Buffer, decode: (frame: Uint8Array) => T): Codec<T> => ({ encode, decode });
-const rows = <K extends string, T>(key: K, encode: (rows: T[]) => Buffer, decode: (frame: Uint8Array) => T[]) =>
-  codec(
-    (value: Record<K, T[]>) => encode(value[key]),
-    (frame) => ({ [key]: decode(frame) }) as Record<K, T[]>,
-  );
-const report = (kind: 'request' | 'answer') =>
-  codec(
-    ({ attachment, ...rest }: { number: number; text: string; attachment: Buffer | null }) =>
-      encodeReport(kind, attachment === null ? rest : { ...rest, attachment }),
-    (frame) => ({ attachment: null, ...decodeReport(frame) }),
-  );
-const ProposalFrame = codec(members.encodeProposalFrame, members.decodeProposalFrame);
-const ProposalRefusedFrame = codec(members.encodeProposalRefused, members.decodeProposalRefused);
-const AliveFrame = codec(members.encodeAlive, members.decodeAlive);
-const HeartbeatFrame = codec(members.encodeHeartbeat, members.decodeHeartbeat);
-const HeartbeatAnswerFrame = codec(members.encodeHeartbeatAnswer, members.decodeHeartbeatAnswer);
-const MemberRequestFrame = codec(members.encodeMemberRequest, members.decodeMemberRequest);
-const MemberAnswerFrame = codec(members.encodeMemberAnswer, members.decodeMemberAnswer);
-const DiscoveryFrame = codec(members.encodeDiscovery, members.decodeDiscovery);
-const ClockFrame = codec(encodeClock, decodeClock);
-const RelayPeersFrame = codec(encodeRelayPeers, decodeRelayPeers);
-const ReplicaReportsFrame = rows('rows', replicas.encodeReplicaReports, replicas.decodeReplicaReports);
-const LeaderMovesFrame = rows('moves', replicas.encodeLeaderMoves, replicas.decodeLeaderMoves);
-const SyncOrderFrame = codec(replicas.encodeSyncOrder, replicas.decodeSyncOrder);
-const ReportRequestFrame = report('request');
-const ReportAnswerFrame = report('answer');
-const SnapshotTakenFrame = codec(
-  ({ transfer, wasTaken }: { transfer: number; wasTaken: boolean }) => raft.encodeSnapshotTaken(transfer, wasTaken),
-  raft.decodeSnapshotTaken,
-);
-const RaftMessage = codec(raft.encodeRaftMessage, raft.decodeRaftMessage);
-// END
+import { ClockFrame } from '../../../proto/peer/clock-frame.ts';
+import type { Frame } from '../../../proto/peer/layout.ts';
+import {
+  AliveFrame,
+  DiscoveryFrame,
+  HeartbeatAnswerFrame,
+  HeartbeatFrame,
+  MemberAnswerFrame,
+  MemberRequestFrame,
+  ProposalFrame,
+  ProposalRefusedFrame,
+} from '../../../proto/peer/member-frames.ts';
+import { decodeRaftMessage, encodeRaftMessage, SnapshotTakenFrame } from '../../../proto/peer/raft-frames.ts';
+import { RelayPeersFrame } from '../../../proto/peer/relay-frames.ts';
+import { LeaderMovesFrame, ReplicaReportsFrame, SyncOrderFrame } from '../../../proto/peer/replica-reports.ts';
+import { ReportAnswerFrame, ReportRequestFrame } from '../../../proto/peer/report-frames.ts';
 
 /** Reads bytes in hexadecimal, in which `#7` is short for a u64 and `%7` for a u32. */
 function bytesOf(words: string): Buffer {
@@ -58,7 +28,7 @@ function bytesOf(words: string): Buffer {
   return Buffer.from(hex.replaceAll(' ', ''), 'hex');
 }
 
-function recorded<T>(name: string, frame: Codec<T>, value: NoInfer<T>, words: string): void {
+function recorded<T>(name: string, frame: Frame<T>, value: NoInfer<T>, words: string): void {
   test(`the bytes of this frame stay the same: ${name}`, () => {
     assert.deepEqual(frame.encode(value), bytesOf(words));
     assert.deepEqual(frame.decode(bytesOf(words)), value);
@@ -150,7 +120,7 @@ recorded('answer with bytes', ReportAnswerFrame, { ...json, attachment: Buffer.o
 const message = { type: 7, to: 'a', from: 'b', term: 1, logTerm: 2, index: 3, commit: 4, rejectHint: 5 };
 recorded(
   'raft message with every part',
-  RaftMessage,
+  { encode: encodeRaftMessage, decode: decodeRaftMessage },
   {
     ...message,
     reject: true,
@@ -167,8 +137,8 @@ test('a time before 1970 is sent as 1970', () => {
 });
 
 test('a value outside the range of its field is refused', () => {
-  const cases: readonly [Pick<Codec<unknown>, 'decode'>, string, RegExp][] = [
-    [AliveFrame, '1501 #1 #2 #3 04', /sign of life: flags? 4, at most 3$/],
+  const cases: readonly [Frame<unknown>, string, RegExp][] = [
+    [AliveFrame, '1501 #1 #2 #3 04', /sign of life: flags 4, at most 3$/],
     [AliveFrame, '1501 #1 #2 #3 02', /1 bytes wanted/],
     [AliveFrame, '1501 #1 #2 #3 02 00 00 06 #4 #5 #6', /sickness 6, at most 5$/],
     [ClockFrame, '1b01 #1 #2 #3 04', /clock: flags 4, at most 3$/],
@@ -182,5 +152,13 @@ test('a value outside the range of its field is refused', () => {
   ];
   for (const [frame, words, message] of cases) {
     assert.throws(() => frame.decode(bytesOf(words)), { name: 'RangeError', message });
+  }
+});
+
+test('a text is complete wherever the buffer, which has the size of the previous frame, ends', () => {
+  for (let length = 0; length < 12; length++) {
+    MemberAnswerFrame.encode({ number: 1, outcome: 'done', text: 'x'.repeat(length) });
+    const frame = MemberAnswerFrame.encode({ number: 1, outcome: 'done', text: 'a😀é' });
+    assert.deepEqual(frame, bytesOf('1901 #1 00 %7 61 f09f9880 c3a9'));
   }
 });

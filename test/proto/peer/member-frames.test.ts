@@ -5,10 +5,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { decodeClock, encodeClock } from '../../../proto/peer/clock-frame.ts';
+import { ClockFrame } from '../../../proto/peer/clock-frame.ts';
+import type { Frame } from '../../../proto/peer/layout.ts';
 import * as members from '../../../proto/peer/member-frames.ts';
 import * as raft from '../../../proto/peer/raft-frames.ts';
-import { decodeReport, encodeReport } from '../../../proto/peer/report-frames.ts';
+import { ReportAnswerFrame, ReportRequestFrame } from '../../../proto/peer/report-frames.ts';
 
 const whole = fc.maxSafeNat();
 const text = fc.oneof(fc.string({ unit: 'grapheme', maxLength: 40 }), fc.constant(''), fc.constant('x'.repeat(70_000)));
@@ -43,12 +44,7 @@ interface Codec<T> {
   readonly decode: (frame: Uint8Array) => T;
 }
 
-function codec<T>(
-  name: string,
-  values: fc.Arbitrary<T>,
-  encode: (value: T) => Buffer,
-  decode: (frame: Uint8Array) => T,
-): Codec<unknown> {
+function codec<T>(name: string, values: fc.Arbitrary<T>, { encode, decode }: Frame<T>): Codec<unknown> {
   return { name, values, encode: (value) => encode(value as T), decode }; // the value is one of `values`
 }
 
@@ -56,39 +52,25 @@ const CODECS: readonly Codec<unknown>[] = [
   codec(
     'clock',
     fc.record({ wallMs: whole, timeMs: whole, reachedMs: whole, isAgreed: fc.boolean(), isInUse: fc.boolean() }),
-    encodeClock,
-    decodeClock,
+    ClockFrame,
   ),
-  codec('raft message', raftMessage, raft.encodeRaftMessage, raft.decodeRaftMessage),
-  codec(
-    'snapshot taken',
-    fc.record({ transfer: whole, wasTaken: fc.boolean() }),
-    ({ transfer, wasTaken }) => raft.encodeSnapshotTaken(transfer, wasTaken),
-    raft.decodeSnapshotTaken,
-  ),
+  codec('raft message', raftMessage, { encode: raft.encodeRaftMessage, decode: raft.decodeRaftMessage }),
+  codec('snapshot taken', fc.record({ transfer: whole, wasTaken: fc.boolean() }), raft.SnapshotTakenFrame),
   codec(
     'question of an operator',
-    fc.record({ number: whole, text }),
-    (report) => encodeReport('request', report),
-    decodeReport,
+    fc.record({ number: whole, text, attachment: fc.constant(null) }),
+    ReportRequestFrame,
   ),
-  codec(
-    'answer for an operator',
-    fc.record({ number: whole, text }),
-    (report) => encodeReport('answer', report),
-    decodeReport,
-  ),
-  codec(
-    'proposal',
-    fc.record({ term: whole, number: whole, incarnation: whole, text }),
-    members.encodeProposalFrame,
-    members.decodeProposalFrame,
-  ),
+  codec('answer for an operator', fc.record({ number: whole, text, attachment: fc.constant(null) }), ReportAnswerFrame),
+  codec('proposal', fc.record({ term: whole, number: whole, incarnation: whole, text }), members.ProposalFrame),
   codec(
     'refused proposal',
-    fc.record({ number: whole, outcome: fc.constantFrom(...members.PROPOSAL_OUTCOMES), reason: text }),
-    members.encodeProposalRefused,
-    members.decodeProposalRefused,
+    fc.record({
+      number: whole,
+      outcome: fc.constantFrom(...(['not-taken', 'not-leading', 'refused'] as const)),
+      reason: text,
+    }),
+    members.ProposalRefusedFrame,
   ),
   codec(
     'alive',
@@ -107,8 +89,7 @@ const CODECS: readonly Codec<unknown>[] = [
         }),
       ),
     }),
-    members.encodeAlive,
-    members.decodeAlive,
+    members.AliveFrame,
   ),
   codec(
     'heartbeat',
@@ -120,8 +101,7 @@ const CODECS: readonly Codec<unknown>[] = [
       committedIndex: whole,
       applied: fc.array(fc.record({ nodeId: text, incarnation: whole, appliedIndex: whole }), { maxLength: 4 }),
     }),
-    members.encodeHeartbeat,
-    members.decodeHeartbeat,
+    members.HeartbeatFrame,
   ),
   codec(
     'answer to a heartbeat',
@@ -130,27 +110,28 @@ const CODECS: readonly Codec<unknown>[] = [
       number: whole,
       heard: fc.array(fc.record({ nodeId: text, agoMs: whole }), { maxLength: 5 }),
     }),
-    members.encodeHeartbeatAnswer,
-    members.decodeHeartbeatAnswer,
+    members.HeartbeatAnswerFrame,
   ),
   codec(
     'member request',
     fc.record({
       number: whole,
       isRepetition: fc.boolean(),
-      operation: fc.constantFrom(...members.MEMBER_OPERATIONS),
+      operation: fc.constantFrom(...(['join', 'remove', 'leave'] as const)),
       nodeId: text,
       name: text,
       kind,
     }),
-    members.encodeMemberRequest,
-    members.decodeMemberRequest,
+    members.MemberRequestFrame,
   ),
   codec(
     'member answer',
-    fc.record({ number: whole, outcome: fc.constantFrom(...members.MEMBER_OUTCOMES), text }),
-    members.encodeMemberAnswer,
-    members.decodeMemberAnswer,
+    fc.record({
+      number: whole,
+      outcome: fc.constantFrom(...(['done', 'elsewhere', 'refused', 'removed'] as const)),
+      text,
+    }),
+    members.MemberAnswerFrame,
   ),
   codec(
     'discovery',
@@ -164,8 +145,7 @@ const CODECS: readonly Codec<unknown>[] = [
       grantedTo: text,
       grantedCandidacy: whole,
     }),
-    members.encodeDiscovery,
-    members.decodeDiscovery,
+    members.DiscoveryFrame,
   ),
 ];
 
@@ -227,14 +207,20 @@ test('the parts of a snapshot add up to the snapshot, and parts with an excessiv
 });
 
 test('errors name a later version, an impossible list length, and trailing bytes', () => {
-  const frame = members.encodeAlive({ incarnation: 1, appliedIndex: 2, number: 3, isDiskStalled: false, vitals: null });
+  const frame = members.AliveFrame.encode({
+    incarnation: 1,
+    appliedIndex: 2,
+    number: 3,
+    isDiskStalled: false,
+    vitals: null,
+  });
   const later = Buffer.from(frame);
   later[1] = 2;
-  assert.throws(() => members.decodeAlive(later), /^RangeError: sign of life: format version 2, expected 1$/);
-  assert.throws(() => members.decodeAlive(Buffer.concat([frame, Buffer.alloc(3)])), /3 bytes follow its end/);
-  const list = members.encodeHeartbeatAnswer({ term: 1, number: 1, heard: [] });
+  assert.throws(() => members.AliveFrame.decode(later), /^RangeError: sign of life: format version 2, expected 1$/);
+  assert.throws(() => members.AliveFrame.decode(Buffer.concat([frame, Buffer.alloc(3)])), /3 bytes follow its end/);
+  const list = members.HeartbeatAnswerFrame.encode({ term: 1, number: 1, heard: [] });
   list.writeUInt32BE(0xffff_ffff, list.length - 4);
-  assert.throws(() => members.decodeHeartbeatAnswer(list), /4294967295 items of at least 12 bytes in 0 bytes/);
+  assert.throws(() => members.HeartbeatAnswerFrame.decode(list), /4294967295 items of at least 12 bytes in 0 bytes/);
 });
 
 /** Returns an object with a prototype, which the records of fast-check do not have. */
