@@ -39,8 +39,7 @@ import {
   putUser,
 } from './apply-user.ts';
 import { changeVhost, deleteVhost, putVhost } from './apply-vhost.ts';
-import { whatIsWrong } from './command-shape.ts';
-import type { Command, CommandReply } from './commands.ts';
+import { type Command, type CommandReply, whatIsWrong } from './commands.ts';
 import type { Change } from './definitions.ts';
 import { toJson } from './json-text.ts';
 import { CLUSTER_KEY } from './keys.ts';

@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeProposal } from '../../../cluster/metadata/command-codec.ts';
-import { whatIsWrong } from '../../../cluster/metadata/command-shape.ts';
-import type { Command } from '../../../cluster/metadata/commands.ts';
+import { type Command, whatIsWrong } from '../../../cluster/metadata/commands.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import * as build from '../builders.ts';
 
@@ -70,7 +69,15 @@ const SAMPLES: { readonly [T in Command['type']]: Omit<Extract<Command, { type: 
   'renew-session': { session },
   'end-sessions': { ids: ['s'] },
   'put-mqtt-session': {
-    session: { ...client, owner, disconnectedAtMs: 1, expirySeconds: 1, will, sharedQueues: [], hasLostSubscriptions: true },
+    session: {
+      ...client,
+      owner,
+      disconnectedAtMs: 1,
+      expirySeconds: 1,
+      will,
+      sharedQueues: [],
+      hasLostSubscriptions: true,
+    },
   },
   'end-mqtt-session': client,
   'assign-tasks': { ...life, released: [{ key: 'k', epoch: 1 }], claimed: ['k'] },
@@ -177,7 +184,10 @@ test('a refusal names the field, the expected type and the value', () => {
       'each.commands[0]: delete-user.name: expected text, got undefined',
     ],
     [nested(100), null],
-    [nested(101), `${'batch.commands[0]: '.repeat(100)}batch.commands: lists of commands are nested more than 100 deep`],
+    [
+      nested(101),
+      `${'batch.commands[0]: '.repeat(100)}batch.commands: lists of commands are nested more than 100 deep`,
+    ],
   ];
   for (const [value, text] of cases) assert.equal(whatIsWrong(value), text);
 });

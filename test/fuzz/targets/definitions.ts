@@ -1,8 +1,7 @@
 /** Fuzzes definitions.json: each item is either reported as a mistake or becomes a valid metadata command. */
 import assert from 'node:assert/strict';
 import { apply } from '../../../cluster/metadata/apply.ts';
-import { whatIsWrong } from '../../../cluster/metadata/command-shape.ts';
-import type { Command } from '../../../cluster/metadata/commands.ts';
+import { type Command, whatIsWrong } from '../../../cluster/metadata/commands.ts';
 import { toJson } from '../../../cluster/metadata/json-text.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { readDefinitions } from '../../../node/admin/definitions/reader.ts';

@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict';
 import { apply } from '../../../cluster/metadata/apply.ts';
 import { decodeProposal, encodeProposal } from '../../../cluster/metadata/command-codec.ts';
-import { whatIsWrong } from '../../../cluster/metadata/command-shape.ts';
-import type { Command } from '../../../cluster/metadata/commands.ts';
+import { type Command, whatIsWrong } from '../../../cluster/metadata/commands.ts';
 import type { TableName } from '../../../cluster/metadata/definitions.ts';
 import { TABLE_NAMES } from '../../../cluster/metadata/keys.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
