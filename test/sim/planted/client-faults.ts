@@ -129,7 +129,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a settle is answered when it is committed (rule 33)',
     file: SERVED,
-    from: 'this.settleAnswers(led.queue).add(number + count - 1, change !== undefined);',
+    from: 'this.settleAnswers(led.queue).add(number + count - 1, Boolean(change?.annotations));',
     to: 'this.session?.answers.onSettled(queueId, number + count - 1);',
     by: { lives: 'brokers' },
   },
