@@ -23,6 +23,8 @@ import type { StreamLeader } from '../stream/stream-leader.ts';
 
 /** Time for the nodes to report their claims. A healthy node needs a few milliseconds. */
 const GATHER_MS = 1000;
+/** With groups or `max-unacked`, a second delivery breaks a promise, so a slow node gets more time. */
+const EXACT_GATHER_MS = 10_000;
 /** Maximum number of claimed messages per queue. Further ones are delivered again. */
 const CLAIMS_MAX = 200_000;
 
@@ -79,7 +81,10 @@ export class LedQueue implements DeadlineItem {
   /** Starts the opening. Call it after the queue was registered in LedQueues. */
   begin(nowMs: number): void {
     if (this.log === null || this.log.recovered.lanes.length === 0) this.open([], new Map());
-    else this.deadlines.set(this, nowMs + GATHER_MS);
+    else {
+      const { groups, maxUnacked } = this.queue.settings;
+      this.deadlines.set(this, nowMs + (groups === null && maxUnacked === null ? GATHER_MS : EXACT_GATHER_MS));
+    }
   }
 
   get isOpen(): boolean {

@@ -7,7 +7,9 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import type { DeadlineItem } from '../../../node/broker/queue/context.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
+import { NO_WORK_SETTINGS } from '../../../node/broker/queue/work-settings.ts';
 import type { QueueSession } from '../../../node/broker/remote/queue-session.ts';
 import type { ServedHolder } from '../../../node/broker/remote/served-holder.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
@@ -29,7 +31,7 @@ class Opening {
   private lookUp: { readonly positions: PositionSet; readonly done: (items: readonly QueuedMessage[]) => void } | null =
     null;
 
-  constructor() {
+  constructor(settings: object = {}) {
     const note =
       (name: string) =>
       (...args: unknown[]): void => {
@@ -37,6 +39,7 @@ class Opening {
       };
     const queue = {
       id: 1,
+      settings: { ...NO_WORK_SETTINGS, ...settings },
       claim: (holder: number, { position }: QueuedMessage) => this.calls.push(`claim ${holder} ${position}`),
       startServing: () => {
         this.calls.push('open');
@@ -53,7 +56,7 @@ class Opening {
         this.lookUp = { positions, done };
       },
     } as unknown as ReplicatedQueueLog;
-    const deadlines = { set: () => {} };
+    const deadlines = { set: (item: DeadlineItem, atMs: number) => (item.deadlineAtMs = atMs) };
     this.led = new LedQueue(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, ['b', 'c']);
     this.led.begin(0);
     let holders = 0;
@@ -86,6 +89,11 @@ class Opening {
     done(items as QueuedMessage[]);
   }
 }
+
+test('a queue with groups or max-unacked waits longer for the claims of a slow node', () => {
+  const waitsMs = [{}, { groups: {} }, { maxUnacked: 2 }].map((settings) => new Opening(settings).led.deadlineAtMs);
+  assert.deepEqual(waitsMs, [1000, 10_000, 10_000]);
+});
 
 test('the claims of a node that leaves before the queue opens are dropped', () => {
   const opening = new Opening();

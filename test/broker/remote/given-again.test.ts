@@ -10,6 +10,7 @@ import type { Deadlines } from '../../../node/broker/queue/context.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { NO_WORK_SETTINGS } from '../../../node/broker/queue/work-settings.ts';
 import { type ServedClients, ServedHolder } from '../../../node/broker/remote/served-holder.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
@@ -18,6 +19,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
   const queue = {
     claim: (holder: number, { position }: QueuedMessage) => claimed.push([holder, position]),
     startServing() {},
+    settings: NO_WORK_SETTINGS,
   };
   const found = [0, 1].map((position) => new QueuedMessage(2, position, null, 0, true, 0, 0, 0));
   const log = {
