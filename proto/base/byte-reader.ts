@@ -75,7 +75,7 @@ export class ByteReader {
   }
 
   u32(): number {
-    return this.bytes.readUInt32BE(this.take(4));
+    return readU32BE(this.bytes, this.take(4));
   }
 
   i32(): number {
@@ -99,8 +99,10 @@ export class ByteReader {
   /** @throws NotUtf8, EndOfBytes */
   text(lengthBytes: number): string {
     const at = this.take(lengthBytes);
-    if (!isUtf8Range(this.bytes, at, this.at)) throw new NotUtf8(at, lengthBytes);
-    return this.bytes.toString('utf8', at, this.at);
+    const text = this.bytes.toString('utf8', at, this.at);
+    // Invalid bytes become U+FFFD, which a valid text rarely contains.
+    if (text.includes('\ufffd') && !isUtf8Range(this.bytes, at, this.at)) throw new NotUtf8(at, lengthBytes);
+    return text;
   }
 
   /** Returns a copy, which belongs to the caller. */

@@ -85,7 +85,7 @@ export function oneOf<const T>(what: string, values: readonly T[]): Field<T> {
 
 export const flag: Field<boolean> = {
   bytesMin: 1,
-  write: (writer, isSet) => writer.u8(isSet ? 1 : 0),
+  write: (writer, isSet) => writeByte(writer, isSet ? 1 : 0),
   read: (reader) => atMost('flag', reader.u8(), 1) === 1,
 };
 
@@ -174,8 +174,8 @@ export function frame<F extends Fields>(kind: FrameKind, what: string, fields: F
 /** Returns a writer that contains the header. */
 export function begin(kind: FrameKind, capacityBytes: number): ByteWriter {
   const writer = new ByteWriter(capacityBytes);
-  writer.u8(kind);
-  writer.u8(VERSION);
+  writeByte(writer, kind);
+  writeByte(writer, VERSION);
   return writer;
 }
 
@@ -194,6 +194,12 @@ export function decode<T>(what: string, frame: Uint8Array, read: (reader: ByteRe
     if (!(error instanceof RangeError) && !(error instanceof EndOfBytes) && !(error instanceof NotUtf8)) throw error;
     throw new RangeError(`${what}: ${error.message}`);
   }
+}
+
+/** Like `writer.u8`, for a value that is known to fit. */
+function writeByte(writer: ByteWriter, value: number): void {
+  const at = writer.reserve(1);
+  writer.bytes[at] = value;
 }
 
 export function atMost(what: string, value: number, max: number): number {

@@ -162,3 +162,7 @@ test('a text is complete wherever the buffer, which has the size of the previous
     assert.deepEqual(frame, bytesOf('1901 #1 00 %7 61 f09f9880 c3a9'));
   }
 });
+
+test('a text may contain the replacement character', () => {
+  assert.equal(MemberAnswerFrame.decode(bytesOf('1901 #1 00 %3 efbfbd')).text, '\ufffd');
+});
