@@ -17,6 +17,7 @@ import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { ProposalFrame, ProposalRefusedFrame } from '../../proto/peer/member-frames.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
 import { type DiskStart, lostWritesText, otherHistoryText } from '../metadata/disk-starts.ts';
+import { nodeNameOf } from '../metadata/node-names.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
 import { unfinishedRows, withRows } from '../metadata/staged-rows.ts';
 import type { MetadataState } from '../metadata/state.ts';
@@ -431,7 +432,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     const { network } = this;
     if (network === null) return null;
     const voters = this.group?.membership.voters ?? [];
-    const nameOf = (voter: string): string => this.state.get('nodes', voter)?.name ?? voter;
+    const nameOf = (voter: string): string => nodeNameOf(this.state, voter);
     return whyNoMajority(this.options.node.nodeId, voters, network, nameOf);
   }
 

@@ -3,6 +3,8 @@
  * has no link with this node. The second check is needed because a minority can't declare a node dead. A result is
  * reported only when it is stable, and is not reported again until it changes.
  */
+
+import { nodeNameOf } from '../metadata/node-names.ts';
 import type { MetadataView } from '../metadata-client.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
@@ -86,6 +88,6 @@ export class MissingVoters {
   }
 
   private nameOf(voter: string): string {
-    return this.metadata.view.get('nodes', voter)?.name ?? voter;
+    return nodeNameOf(this.metadata.view, voter);
   }
 }

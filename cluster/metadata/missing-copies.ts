@@ -9,6 +9,7 @@
  */
 import type { NodeDefinition, QueueReplication } from './definitions.ts';
 import { hasFeature, type Tables } from './features.ts';
+import { nodeNameOf } from './node-names.ts';
 
 /** Returns the number of disc nodes among `nodeIds`. */
 export function discCount(tables: Tables, nodeIds: readonly string[]): number {
@@ -71,5 +72,5 @@ export function withLoss(
   epoch: number,
 ): QueueReplication {
   if (!hasFeature(tables, 'complete_copies')) return replication;
-  return { ...replication, loss: { nodeName: tables.get('nodes', nodeId)?.name ?? nodeId, epoch } };
+  return { ...replication, loss: { nodeName: nodeNameOf(tables, nodeId), epoch } };
 }

@@ -24,6 +24,7 @@ import type { FrameHandler } from '../peer-network.ts';
 import { bestReport, mostComplete, type ReplicaReport, reportOf, uncomparedMembers } from '../replication/promotion.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
+import { nodeNameOf } from '../metadata/node-names.ts';
 
 const REPORT_EVERY_MS = 500;
 const REPORTS_MAX = 1000;
@@ -205,7 +206,7 @@ export class Promotions implements FrameHandler {
     if (!this.haveAllReported(queue, reports) && !areLate) return null;
     const best = bestReport(reports, queue.epoch);
     if (best === null) return null;
-    const node = metadata.view.get('nodes', best.nodeId)?.name ?? best.nodeId;
+    const node = nodeNameOf(metadata.view, best.nodeId);
     const { vhost, name } = queue;
     events.warn(`queue '${name}' in vhost '${vhost}': no replica in sync is left, ${node} leads with what it has`);
     return best;

@@ -10,6 +10,7 @@ import type { Change, QueueDefinition } from '../../cluster/metadata/definitions
 import { type FeatureName, hasFeature } from '../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
+import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
@@ -253,7 +254,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       findQueue: (queueId) => this.leaderSideOf(queueId),
       nextHolderId: () => this.nextHolderId(),
       onReply: (message) => this.session.replies.deliver(message),
-      nameOf: (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId,
+      nameOf: (nodeId) => nodeNameOf(metadata.view, nodeId),
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
       hasFeature: this.hasFeature,
     });

@@ -4,6 +4,7 @@ import type { Health } from '../../cluster/drivers/health.ts';
 import { type Founding, MetadataDriver } from '../../cluster/drivers/metadata-driver.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { featureLevelOf } from '../../cluster/metadata/features.ts';
+import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import { withTtlTimes } from '../../cluster/metadata/policy-ttl.ts';
 import type { PeerNetwork } from '../../cluster/peer-network.ts';
 import { MetadataPolicySource } from '../../cluster/policy-source.ts';
@@ -75,7 +76,7 @@ export async function joinAgreement(parts: AgreementParts, stops: Stops) {
   await agreement.begin();
   keepFeatureLevel();
   if (network !== null) {
-    const clockWarning = new ClockWarning(warnings, (id) => metadata.view.get('nodes', id)?.name ?? id);
+    const clockWarning = new ClockWarning(warnings, (id) => nodeNameOf(metadata.view, id));
     stops.add(referencedTimers.every(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));
   }
   const { health, policies, placement, replicate, handOver } = agreement;

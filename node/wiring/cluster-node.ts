@@ -17,6 +17,7 @@ import { RelayedLinks } from '../../cluster/drivers/relay/relayed-links.ts';
 import { StartRefused } from '../../cluster/drivers/start-refused.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../cluster/metadata/keys.ts';
+import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import type { RunningTime } from '../../cluster/time/running-time.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
@@ -175,7 +176,7 @@ export class ClusterNode {
       },
     });
     const { metadata, health } = member;
-    const nameOf = (nodeId: string): string => metadata.view.get('nodes', nodeId)?.name ?? nodeId;
+    const nameOf = (nodeId: string): string => nodeNameOf(metadata.view, nodeId);
     warnAboutSickness(health, warnings, new SystemTimers(), nameOf);
     links.subscribe(
       new PortWatch({

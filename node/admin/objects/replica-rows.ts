@@ -12,6 +12,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { ReplicaStatusSource } from '../peers/cluster-peers.ts';
+import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 
 export interface ReplicaRow {
   readonly nodeName: string;
@@ -52,7 +53,7 @@ export class ReplicaRows {
     if (status === null) return null;
     const { minInSync, isShort, isSyncStopped, committed } = status;
     const rows = status.replicas.map(({ nodeId, isInSync, isMarked, synced, end }) => ({
-      nodeName: this.view.get('nodes', nodeId)?.name ?? nodeId,
+      nodeName: nodeNameOf(this.view, nodeId),
       isLeader: nodeId === status.leader,
       isInSync,
       isMarked,

@@ -3,6 +3,7 @@
  * that does not answer is skipped for the rest of the list.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Cell } from '../table.ts';
 import { type PeerQuestions, REPORT_TIMEOUT_MS, type Report } from './peer-questions.ts';
@@ -31,7 +32,7 @@ export class Listing {
 
   /** Returns the name of a node, or '' for the leader of a queue that has none. */
   nameOf(nodeId: string): string {
-    return this.view.get('nodes', nodeId)?.name ?? nodeId;
+    return nodeNameOf(this.view, nodeId);
   }
 
   /** Asks the leaders in parallel and returns the rows by queue id. Queues whose leader does not answer are missing. */

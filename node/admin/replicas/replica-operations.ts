@@ -9,6 +9,7 @@ import { type DismissLoss, type ReplicationCommand, together } from '../../../cl
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { membersOf } from '../../../cluster/metadata/members.ts';
+import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 import { mayReceive } from '../../../cluster/metadata/placement.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
@@ -232,7 +233,7 @@ export class ReplicaOperations {
 
   /** Returns the planned moves of replicas in all vhosts. */
   moves(): MoveRow[] {
-    const nameOf = (nodeId: string): string => this.view.get('nodes', nodeId)?.name ?? nodeId;
+    const nameOf = (nodeId: string): string => nodeNameOf(this.view, nodeId);
     return [...this.view.rows('queues')].flatMap((queue): MoveRow[] => {
       const { vhost, name, replication } = queue;
       if (replication?.move === undefined) return [];

@@ -35,6 +35,7 @@ import { explainFeatures } from './explain-features.ts';
 import { explainFaults, explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
 import { type ExchangeReport, reportExchange, runningIds, type Survey, surveyNode } from './local-survey.ts';
+import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 
 type Keys = Pick<ExchangeReport, 'keys' | 'lackingNodes'>;
 
@@ -123,7 +124,7 @@ export class ClusterExplainer {
       ),
     );
     const answers = replies.filter((reply) => reply !== null) as T[]; // each node has called `answer`
-    const silent = ids.filter((_id, at) => replies[at] === null).map((id) => view.get('nodes', id)?.name ?? id);
+    const silent = ids.filter((_id, at) => replies[at] === null).map((id) => nodeNameOf(view, id));
     if (silent.length === 0) return { answers, incomplete: null };
     const text = `The queues and publishers on ${names(silent)} were not examined.`;
     const advice = 'This is expected for a node of an older release. Otherwise, check its load and its log.';

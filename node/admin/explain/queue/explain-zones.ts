@@ -10,7 +10,7 @@ import type {
   ReplicaMove,
 } from '../../../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../../../cluster/metadata/members.ts';
-import { nodeOf } from '../../../../cluster/metadata/placement.ts';
+import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import { bestMove } from '../../../../cluster/metadata/replica-balance.ts';
 import { crowdOf, endsMajority, stopWithout, zoneOf, zonesOf } from '../../../../cluster/metadata/zones.ts';
 import { type Finding, note, warning } from '../finding.ts';
@@ -36,7 +36,7 @@ export function explainZones(
 ): Finding | null {
   const record = queue.replication ?? singleReplicaRecord(queue.leader);
   if (record.move !== undefined) {
-    const text = `The replica on ${nameOf(nodes, record.move.from)} moves to ${nameOf(nodes, record.move.to)}.`;
+    const text = `The replica on ${nodeNameOf(nodes, record.move.from)} moves to ${nodeNameOf(nodes, record.move.to)}.`;
     return note('replica-moving', text, [], 'warrenctl list_replica_moves shows all moves.');
   }
   const zones = zonesOf(nodes).filter((zone) => stopWithout(zone, record, nodes) !== null);
@@ -69,8 +69,8 @@ function adviceOf(
   if (moves === null) return moreReplicas(queue, nodes);
   if (record.size === undefined) return 'To spread its replicas over the zones: warrenctl rebalance all';
   const lines = moves.flatMap(({ from, to }) => [
-    memberCommand(queue, 'add', nameOf(nodes, to)),
-    memberCommand(queue, 'delete', nameOf(nodes, from)),
+    memberCommand(queue, 'add', nodeNameOf(nodes, to)),
+    memberCommand(queue, 'delete', nodeNameOf(nodes, from)),
   ]);
   return `An operator has chosen its members, so rebalance does not move them. Run these, each when all members are in sync: ${lines.join('; ')}`;
 }
@@ -107,8 +107,4 @@ function zonesText(zones: readonly string[]): string {
 
 function describe(node: NodeDefinition): string {
   return `${node.name}: ${zoneOf(node) === null ? 'no zone' : `zone '${zoneOf(node)}'`}`;
-}
-
-function nameOf(nodes: Nodes, nodeId: string): string {
-  return nodeOf(nodes, nodeId)?.name ?? nodeId;
 }

@@ -2,6 +2,7 @@
  * Collects the state of a queue for `explain queue`: from the metadata, from its leader, and from the cluster.
  */
 import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
@@ -113,7 +114,7 @@ export function missingCopiesOf(
 }
 
 export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): string | null {
-  return leader === '' ? null : (view.get('nodes', leader)?.name ?? leader);
+  return leader === '' ? null : nodeNameOf(view, leader);
 }
 
 /**

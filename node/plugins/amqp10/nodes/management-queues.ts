@@ -1,5 +1,6 @@
 /** The management node's operations on queues. Clients depend on the exact types in the responses. */
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import { pairsOfTable } from '../../../../proto/amqp10/header-values.ts';
 import { typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { whenDecided } from '../../../access/access.ts';
@@ -94,7 +95,7 @@ async function describe(client: ManagementClient, queue: Queue): Promise<Value> 
 }
 
 function queueMap({ node }: ManagementClient, queue: Described, counts: Omit<QueueCounts, 'unsettled'>): Value {
-  const nameOf = (id: string): Value => typed('string', node.metadata.view.get('nodes', id)?.name ?? id);
+  const nameOf = (id: string): Value => typed('string', nodeNameOf(node.metadata.view, id));
   const replicas = queue.replication?.replicas.map(({ nodeId }) => nodeId) ?? [queue.leader];
   return mapOf({
     name: typed('string', queue.name),
