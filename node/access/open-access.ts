@@ -3,6 +3,7 @@
  * control is open, connections are closed when their login expires.
  */
 import { randomBytes } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { systemRepeater } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
@@ -136,8 +137,4 @@ function guarded(access: Access, protocol: string, limit: LoginLimit, attempts: 
     authenticateProven: async (user, address, target) =>
       counted(user, address, await access.authenticateProven(user, address, target)),
   };
-}
-
-function delay(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -8,6 +8,7 @@ import type { TableOperations } from '../admin/table.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../cli/admin-link.ts';
 import { GrpcLink } from '../cli/grpc-link.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 
 const CONNECT_MS = 3000;
 const RESTART_MS = 50_000;
@@ -49,7 +50,7 @@ export async function checkRestartIsSafe(tables: TableOperations): Promise<void>
             'Consume them, or discard them with stop_app and start_app on that node. Then join again',
         );
       }
-      if (++queueCount % QUEUES_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+      if (++queueCount % QUEUES_PER_TURN === 0) await nextTurn();
     }
   }
 }

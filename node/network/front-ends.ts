@@ -1,4 +1,6 @@
 /** The open ports of a node, and what the connections of all protocols share. Ends the connections at a stop. */
+
+import { setTimeout as pause } from 'node:timers/promises';
 import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { systemRepeater } from '../base/repeaters.ts';
@@ -71,7 +73,7 @@ export class FrontEnds {
     for (const connection of [...connections.all()]) connection.close(text);
     const until = clock.monotonicMs() + CLOSE_MS_MAX;
     while (connections.count + this.context.endings.count > 0 && clock.monotonicMs() < until) {
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await pause(5);
     }
   }
 

@@ -2,6 +2,8 @@
  * Ends a run early if a connection fails or the user interrupts it. All waits of a run use this class, which sends the
  * heartbeats while it waits.
  */
+
+import { setTimeout as pause } from 'node:timers/promises';
 import type { ClientConnection, ConnectionUser } from './client/connection.ts';
 import type { ConnectionFailure } from './client/failure.ts';
 import { monotonicNs } from './monotonic.ts';
@@ -79,7 +81,7 @@ export class Supervisor {
     const looksMax = Math.ceil(quietMs / lookEveryMs);
     let last = count();
     for (let looks = 0; looks < looksMax && !isDone(); looks++) {
-      await new Promise((resolve) => setTimeout(resolve, lookEveryMs));
+      await pause(lookEveryMs);
       this.check();
       if (count() !== last) looks = -1;
       last = count();

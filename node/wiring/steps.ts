@@ -35,6 +35,7 @@ import type { joinAgreement } from './agreement.ts';
 import type { BootDefinitions } from './boot-definitions.ts';
 import { isUserRequired, restoreAdministrator } from './founding.ts';
 import { stampOf } from './stamp-settings.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 
 type Stored = Basics & Awaited<ReturnType<typeof openData>>;
 type Agreed = Stored & Awaited<ReturnType<typeof joinAgreement>>;
@@ -102,11 +103,11 @@ export async function loadBroker(
     wake: brokerClock.wake,
     onNote: (text) => log.info(text, inCategory('queue')),
   });
-  for (const _ of broker.load()) await new Promise<void>((resolve) => setImmediate(resolve));
+  for (const _ of broker.load()) await nextTurn();
   const metadataWarnings = new MetadataWarnings(metadata.view, exchangeTypes, node.warnings);
   metadata.subscribe(metadataWarnings);
   stops.add(exchangeTypes.subscribe((type) => metadataWarnings.checkAgain(type === null ? 'policies' : 'exchanges')));
-  for (const _ of metadataWarnings.load()) await new Promise<void>((resolve) => setImmediate(resolve));
+  for (const _ of metadataWarnings.load()) await nextTurn();
   if (broker.leaderships !== null) node.replicate(broker.leaderships, broker.alarms);
   if (node.health !== null) watchPeerAlarms(node, node.health, broker.peerAlarms);
   stops.own(brokerClock).start(broker);

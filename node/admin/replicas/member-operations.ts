@@ -4,6 +4,8 @@
  *
  * Texts are those of rabbitmq-queues 3.10.8.
  */
+
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Command, SetReplicas } from '../../../cluster/metadata/commands.ts';
 import { type NodeDefinition, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type MemberChange, membersOf } from '../../../cluster/metadata/members.ts';
@@ -188,7 +190,7 @@ export class MemberOperations {
       const { leader } = this.find(vhost, name, type);
       if (leader === to.nodeId) return to.name;
       this.peers?.replicas.moveLeaders([{ queueId: queue.id, from: leader, to: to.nodeId }]);
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      await pause(PAUSE_MS);
     }
     throw new AdminRefusal('unavailable', `${to.name} did not take over within ${PAUSES_MAX * PAUSE_MS} ms`);
   }
@@ -252,7 +254,7 @@ export class MemberOperations {
         const command: Command = { type: 'each', commands: steps };
         await propose(this.metadata, command); // a refused step is proposed again in the next round
       }
-      if (moves.length > 0 || pauses > 0) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      if (moves.length > 0 || pauses > 0) await pause(PAUSE_MS);
     }
   }
 

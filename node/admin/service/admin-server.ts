@@ -5,6 +5,7 @@
  * This module is loaded on demand, because grpc-js slows down the start.
  */
 import type { Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   Server,
   type ServerReadableStream,
@@ -266,7 +267,7 @@ async function stream(
     for await (const part of open()) {
       if (call.cancelled) return;
       if (!call.write(part)) await drained(call);
-      await new Promise<void>((resolve) => setImmediate(resolve)); // let the data plane run between pages
+      await nextTurn(); // let the data plane run between pages
     }
     call.end();
   } catch (error) {

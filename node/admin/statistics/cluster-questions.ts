@@ -2,6 +2,8 @@
  * Requests statistics from all members, including this node, and adds them up. Members that do not answer are
  * listed in `silentNodes`.
  */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
@@ -98,7 +100,7 @@ export class ClusterQuestions {
   async askRaw(member: NodeDefinition, question: StatisticsQuestion): Promise<Report | null> {
     const { cluster } = this;
     if (member.nodeId === cluster.nodeId) {
-      await new Promise<void>((resolve) => setImmediate(resolve)); // a long list is made over many turns
+      await nextTurn(); // a long list is made over many turns
       return cluster.answer(question) as Report;
     }
     if (cluster.questions === null || !this.isRunning(member)) return null;

@@ -2,6 +2,8 @@
  * The statistics of the cluster for operators: asks all members, and turns what they have measured into RabbitMQ's
  * counters.
  */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { totalQueueCount } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
@@ -54,7 +56,7 @@ export class ClusterStatistics implements StatisticsOperations {
     const byKey = new Map<string, ObjectStatistics>();
     for (const [key, object] of measured) {
       byKey.set(key, this.shown(statisticsOf(layouts[kind], object, times)));
-      if (byKey.size % 1000 === 0) await new Promise<void>((resolve) => setImmediate(resolve));
+      if (byKey.size % 1000 === 0) await nextTurn();
     }
     return { byKey, silentNodes: questions.silentNodes };
   }

@@ -2,6 +2,8 @@
  * Finds out to which objects of its vhost a policy applies. A vhost can have very many, so this is done in
  * slices.
  */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
@@ -56,7 +58,7 @@ export async function policyStateOf(
 
   let count = 0;
   const rest = async (): Promise<void> => {
-    if (++count % PER_SLICE === 0) await new Promise<void>((resolve) => setImmediate(resolve));
+    if (++count % PER_SLICE === 0) await nextTurn();
   };
   for (const queue of [...view.queuesOf(policy.vhost)]) {
     examine({ kind: 'queue', type: queue.type, name: queue.name }, policies.namesOfQueue(queue));

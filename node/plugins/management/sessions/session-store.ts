@@ -13,6 +13,7 @@ import { type MetadataClient, MetadataUnavailable } from '../../../../cluster/me
 import type { Clock } from '../../../../proto/base/clock.ts';
 import { dropOldest } from '../../../access/drop-oldest.ts';
 import { sessionIdsOf } from '../../../access/user-names.ts';
+import { within } from '../../../base/within.ts';
 
 /** A request waits this long for the metadata log. */
 const PROPOSAL_WAIT_MS = 3000;
@@ -105,17 +106,11 @@ export class SessionStore {
   /** Returns whether the metadata has applied the command. If not, it may still do so later. */
   private async share(command: Command): Promise<boolean> {
     if (!hasFeature(this.metadata.view, 'web_sessions')) return false;
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<null>((resolve) => {
-      timer = setTimeout(resolve, PROPOSAL_WAIT_MS, null);
-    });
     try {
-      return (await Promise.race([this.metadata.propose(command), late])) !== null;
+      return (await within(PROPOSAL_WAIT_MS, this.metadata.propose(command))) !== null;
     } catch (error) {
       if (error instanceof MetadataUnavailable) return false;
       throw error;
-    } finally {
-      clearTimeout(timer);
     }
   }
 }

@@ -3,6 +3,8 @@
  * holds the lock of its client id during that time. A session has a record in the metadata only if it has an expiry
  * interval, a will message or a shared subscription.
  */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { checkPermission } from '../../../broker/declare/permissions.ts';
@@ -246,7 +248,7 @@ async function loadSubscriptions(context: SessionsContext, request: SessionReque
   for (const subscription of storedSubscriptions(context, request)) {
     await whenDecided(() => checkSubscription(request, subscription));
     table.set(subscription, true);
-    if (table.size % SUBSCRIPTIONS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (table.size % SUBSCRIPTIONS_PER_TURN === 0) await nextTurn();
   }
   return table;
 }

@@ -7,6 +7,8 @@
  * A will takes three steps: write the record, publish, and remove the will from the record. The first write fails on a
  * node that has missed a change of the record. A crash before the last write publishes the will twice.
  */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { BrokerClock } from '../../../base/broker-clock.ts';
 import { DeadlineHeap } from '../../../broker/deadlines.ts';
@@ -117,7 +119,7 @@ export class OfflineSessions {
     let count = 0;
     for (const { vhost, clientId } of [...this.context.metadata.view.rows('mqttSessions')]) {
       this.schedule(rowKey(vhost, clientId));
-      if (++count % RECORDS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+      if (++count % RECORDS_PER_TURN === 0) await nextTurn();
     }
   }
 
