@@ -4,7 +4,9 @@
  *
  * Source: behaviours 54, 59, 60, 67, 93.
  */
-import { exchangeText, removeIfUnused } from './apply-exchange.ts';
+
+import { resourceText } from '../../proto/base/resource-text.ts';
+import { removeIfUnused } from './apply-exchange.ts';
 import type { Removal } from './apply-removal.ts';
 import { hasOrderedBindings } from './binding-order.ts';
 import type { CommandReply } from './commands.ts';
@@ -30,7 +32,7 @@ export function declareBinding(state: MetadataState, binding: BindingDefinition,
 export function deleteBinding(state: MetadataState, binding: BindingDefinition): Removal | CommandReply {
   const existing = state.get('bindings', bindingKey(binding));
   if (existing === null) {
-    const ends = `${binding.destinationKind} '${binding.destination}' and ${exchangeText(binding.vhost, binding.source)}`;
+    const ends = `${binding.destinationKind} '${binding.destination}' and ${resourceText('exchange', binding.source, binding.vhost)}`;
     return { type: 'not-found', what: `binding '${binding.routingKey}' between ${ends}` };
   }
   return removeBinding(state, existing);
@@ -48,10 +50,12 @@ function isOnDefaultExchange(binding: BindingDefinition): boolean {
 
 function missingEnd(state: MetadataState, binding: BindingDefinition): string | null {
   const { vhost, source, destination, destinationKind } = binding;
-  if (state.get('exchanges', rowKey(vhost, source)) === null) return exchangeText(vhost, source);
+  if (state.get('exchanges', rowKey(vhost, source)) === null) return resourceText('exchange', source, vhost);
   if (destinationKind === 'exchange') {
-    return state.get('exchanges', rowKey(vhost, destination)) === null ? exchangeText(vhost, destination) : null;
+    return state.get('exchanges', rowKey(vhost, destination)) === null
+      ? resourceText('exchange', destination, vhost)
+      : null;
   }
   const queue = state.get('queues', rowKey(vhost, destination));
-  return queue === null ? `queue '${destination}' in vhost '${vhost}'` : null;
+  return queue === null ? resourceText('queue', destination, vhost) : null;
 }

@@ -7,6 +7,8 @@
  *
  * Source: behaviours 55, 57, 59.
  */
+
+import { resourceText } from '../../proto/base/resource-text.ts';
 import type { Removal } from './apply-removal.ts';
 import { PREDECLARED_EXCHANGES, vhostText } from './apply-vhost.ts';
 import type { CommandReply } from './commands.ts';
@@ -29,9 +31,9 @@ export function deleteExchange(
   options: { readonly ifUnused: boolean },
 ): Removal | CommandReply {
   const exchange = state.get('exchanges', rowKey(vhost, name));
-  if (exchange === null) return { type: 'not-found', what: exchangeText(vhost, name) };
+  if (exchange === null) return { type: 'not-found', what: resourceText('exchange', name, vhost) };
   if (PREDECLARED_EXCHANGES.some((predeclared) => predeclared.name === name)) {
-    return { type: 'refused', reason: `deletion of system ${exchangeText(vhost, name)} not allowed` };
+    return { type: 'refused', reason: `deletion of system ${resourceText('exchange', name, vhost)} not allowed` };
   }
   if (options.ifUnused && hasBindingsFrom(state, vhost, name)) return { type: 'in-use' };
   return removeExchange(state, exchange);
@@ -99,8 +101,4 @@ function unusedAutoDelete(state: MetadataState, vhost: string, name: string): Ex
 
 function hasBindingsFrom(state: MetadataState, vhost: string, name: string): boolean {
   return state.bindingsBySource.count(groupKey(vhost, name)) > 0;
-}
-
-export function exchangeText(vhost: string, name: string): string {
-  return `exchange '${name}' in vhost '${vhost}'`;
 }

@@ -8,7 +8,9 @@
  *
  * Source: behaviours 76 (exclusive), 59 (auto-delete exchanges), 146 (limit).
  */
-import { exchangeText, removeBindingsTo, removeIfUnused } from './apply-exchange.ts';
+
+import { resourceText } from '../../proto/base/resource-text.ts';
+import { removeBindingsTo, removeIfUnused } from './apply-exchange.ts';
 import type { Removal } from './apply-removal.ts';
 import { vhostText } from './apply-vhost.ts';
 import type { CommandReply, Placement, QueueRef } from './commands.ts';
@@ -35,7 +37,7 @@ export function declareQueue(
     return { type: 'refused', reason: `cannot declare queue '${queue.name}': ${limit}` };
   }
   if (queue.exchange !== undefined && state.get('exchanges', rowKey(queue.vhost, queue.exchange)) === null) {
-    return { type: 'not-found', what: exchangeText(queue.vhost, queue.exchange) };
+    return { type: 'not-found', what: resourceText('exchange', queue.exchange, queue.vhost) };
   }
   const ended = endedOwner(state, queue);
   if (ended !== null) return { type: 'refused', reason: ended };
@@ -81,7 +83,7 @@ export function pauseQueue(state: MetadataState, { vhost, name, id }: QueueRef, 
   if (!hasFeature(state, 'work_queues'))
     return { type: 'refused', reason: `pausing a queue ${needsFeature('work_queues')}` };
   const queue = state.get('queues', rowKey(vhost, name));
-  if (queue?.id !== id) return { type: 'not-found', what: `queue '${name}' in vhost '${vhost}'` };
+  if (queue?.id !== id) return { type: 'not-found', what: resourceText('queue', name, vhost) };
   const { isPaused: wasPaused = false, ...running } = queue;
   if (wasPaused !== isPaused) state.put('queues', isPaused ? { ...running, isPaused } : running);
   return { type: 'ok' };
@@ -96,7 +98,7 @@ export function deleteQueue(
 ): Removal | CommandReply {
   const queue = state.get('queues', rowKey(vhost, name));
   if (queue === null || (id !== null && queue.id !== id)) {
-    return { type: 'not-found', what: `queue '${name}' in vhost '${vhost}'` };
+    return { type: 'not-found', what: resourceText('queue', name, vhost) };
   }
   return removeQueue(state, queue);
 }

@@ -7,6 +7,8 @@
  *
  * Source: replication rules 10 to 15, 37, 38, 42, 44.
  */
+
+import { queueText } from '../../proto/base/resource-text.ts';
 import type { Removal } from './apply-removal.ts';
 import type {
   AlterInSync,
@@ -342,12 +344,8 @@ function belowFloor(
   return `${discs} disc members would stay in sync, the floor is ${wanted}`;
 }
 
-function gone({ vhost, name }: QueueRef): CommandReply {
-  return { type: 'not-found', what: `queue '${name}' in vhost '${vhost}'` };
-}
-
-function queueText({ vhost, name }: QueueRef): string {
-  return `queue '${name}' in vhost '${vhost}'`;
+function gone(queue: QueueRef): CommandReply {
+  return { type: 'not-found', what: queueText(queue) };
 }
 
 function refused(reason: string): CommandReply {

@@ -6,6 +6,7 @@
  * can the cluster's identity and the rows of the state machine itself.
  */
 
+import { resourceText } from '../../proto/base/resource-text.ts';
 import { PREDECLARED_EXCHANGES } from './apply-vhost.ts';
 import { type MetadataTables, rowKey, type TableName } from './definitions.ts';
 import { fromJson } from './json-text.ts';
@@ -35,12 +36,12 @@ export function rowsLeftBehind(rows: Rows): RowToDrop[] {
     const { vhost, source, destination, destinationKind } = binding;
     const target = destinationKind === 'queue' ? 'queues' : 'exchanges';
     if (!has('exchanges', rowKey(vhost, source))) {
-      dropped.push({ table: 'bindings', key, why: `its exchange '${source}' in vhost '${vhost}' is lost` });
+      dropped.push({ table: 'bindings', key, why: `its ${resourceText('exchange', source, vhost)} is lost` });
     } else if (!has(target, rowKey(vhost, destination))) {
       dropped.push({
         table: 'bindings',
         key,
-        why: `its ${destinationKind} '${destination}' in vhost '${vhost}' is lost`,
+        why: `its ${resourceText(destinationKind, destination, vhost)} is lost`,
       });
     }
   }

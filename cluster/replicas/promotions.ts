@@ -14,17 +14,19 @@
  *
  * Source: docs/internals/replication.md, rules 37 to 42.
  */
+
+import { resourceText } from '../../proto/base/resource-text.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { type ReplicaReportRow, ReplicaReportsFrame } from '../../proto/peer/replica-reports.ts';
 import { type PromoteReplica, together } from '../metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { isReplicated, type ReplicatedDefinition } from '../metadata/election.ts';
 import { hasFeature } from '../metadata/features.ts';
+import { nodeNameOf } from '../metadata/node-names.ts';
 import type { FrameHandler } from '../peer-network.ts';
 import { bestReport, mostComplete, type ReplicaReport, reportOf, uncomparedMembers } from '../replication/promotion.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
-import { nodeNameOf } from '../metadata/node-names.ts';
 
 const REPORT_EVERY_MS = 500;
 const REPORTS_MAX = 1000;
@@ -208,7 +210,7 @@ export class Promotions implements FrameHandler {
     if (best === null) return null;
     const node = nodeNameOf(metadata.view, best.nodeId);
     const { vhost, name } = queue;
-    events.warn(`queue '${name}' in vhost '${vhost}': no replica in sync is left, ${node} leads with what it has`);
+    events.warn(`${resourceText('queue', name, vhost)}: no replica in sync is left, ${node} leads with what it has`);
     return best;
   }
 

@@ -8,6 +8,7 @@
  * `cluster/replication` makes all decisions.
  */
 
+import { queueText } from '../../proto/base/resource-text.ts';
 import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
@@ -91,7 +92,7 @@ export class QueueCopy implements LeaderOutput {
   }
 
   get name(): string {
-    return `queue '${this.queue.name}' in vhost '${this.queue.vhost}'`;
+    return queueText(this.queue);
   }
 
   /** True while the broker uses this queue's log. */

@@ -10,6 +10,7 @@
 import { type Change, rowKey } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 import type { PermissionKind, Rights } from './access.ts';
 import { expandVariables } from './topic-variables.ts';
 
@@ -98,7 +99,7 @@ export class InternalPermissions implements MetadataListener {
     const known = this.verdicts.get(key);
     if (known !== undefined) return known;
     const pattern = expandVariables(permission[kind], { username: user, vhost, clientId });
-    const place = `topic ${kind} permission of user '${user}' on exchange '${exchange}' in vhost '${vhost}'`;
+    const place = `topic ${kind} permission of user '${user}' on ${resourceText('exchange', exchange, vhost)}`;
     return this.keep(key, this.matches(pattern, routingKey, place));
   }
 

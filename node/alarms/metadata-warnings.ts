@@ -11,6 +11,7 @@ import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { hasFeature, needsFeature } from '../../cluster/metadata/features.ts';
 import { bindingKey, keyOfRow } from '../../cluster/metadata/keys.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
+import { queueText, resourceText } from '../../proto/base/resource-text.ts';
 import { definitionChecks } from '../broker/definition-problems.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import { workArguments } from '../broker/queue/work-settings.ts';
@@ -111,7 +112,7 @@ export class MetadataWarnings implements MetadataListener {
   private checkWaiting(key: string, queue: QueueDefinition | null): boolean {
     if (queue === null || hasFeature(this.view, 'work_queues')) return this.waiting.delete(key);
     const [name] = Object.keys(workArguments(queue.arguments));
-    if (name !== undefined) this.waiting.set(key, `x-${name} of queue '${queue.name}' in vhost '${queue.vhost}'`);
+    if (name !== undefined) this.waiting.set(key, `x-${name} of ${queueText(queue)}`);
     return name !== undefined;
   }
 
@@ -142,7 +143,7 @@ export class MetadataWarnings implements MetadataListener {
       return;
     }
     this.danglingBindings.set(key, binding);
-    const text = `binding of exchange '${source}' to ${destinationKind} '${destination}' in vhost '${vhost}'`;
+    const text = `binding of exchange '${source}' to ${resourceText(destinationKind, destination, vhost)}`;
     this.problems.set(`bindings ${key}`, `${text}: ${missing} does not exist`);
   }
 

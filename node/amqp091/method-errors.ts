@@ -7,6 +7,7 @@
 import { AmqpError, ReplyCode } from '../../proto/amqp091/errors.ts';
 import { decodeMethod } from '../../proto/amqp091/method-codec.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 
 /** Ends the channel. */
 export function channelError(replyCode: ReplyCode, reason: string, methodId: number): AmqpError {
@@ -41,7 +42,7 @@ export function unexpectedFrame(text: string, methodId: number): AmqpError {
 }
 
 export function noQueue(name: string, vhost: string, methodId: number): AmqpError {
-  return channelError(ReplyCode.notFound, `no queue '${name}' in vhost '${vhost}'`, methodId);
+  return channelError(ReplyCode.notFound, `no ${resourceText('queue', name, vhost)}`, methodId);
 }
 
 /** Invalid input for which RabbitMQ closes the socket without an answer (behaviour 31). */

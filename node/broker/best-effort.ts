@@ -8,6 +8,8 @@
  *
  * Source: MQTT 5, section 4.3.1; Choudhury and Hahne, dynamic queue length thresholds.
  */
+
+import { resourceText } from '../../proto/base/resource-text.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import type { PeerBlock } from './peer-alarms.ts';
 import type { PublishTarget } from './publish-target.ts';
@@ -85,6 +87,8 @@ export class BestEffortInput implements PublisherSink {
   private reportLoss(): void {
     this.isLossReported = true;
     const { name, vhost } = this.targets[0]!.destination.queue.definition;
-    this.shared.onNote(`queue '${name}' in vhost '${vhost}': QoS 0 messages are discarded, because it cannot keep up`);
+    this.shared.onNote(
+      `${resourceText('queue', name, vhost)}: QoS 0 messages are discarded, because it cannot keep up`,
+    );
   }
 }

@@ -15,6 +15,7 @@ import type {
 import { isCorePolicyKey, type PolicyKeys, whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import { fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 import { hashMistake } from '../access/password-hash.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
 import { checkQueueArguments } from './queue/arguments.ts';
@@ -61,7 +62,7 @@ export function queueProblem(queue: QueueDefinition): string | null {
     return null;
   } catch (error) {
     // Expected: the refusal that a client would get for this declaration.
-    if (error instanceof Refusal) return error.message.replace(` for queue '${name}' in vhost '${vhost}'`, '');
+    if (error instanceof Refusal) return error.message.replace(` for ${resourceText('queue', name, vhost)}`, '');
     throw error;
   }
 }

@@ -11,6 +11,7 @@
 
 import { emptyList } from '../../proto/base/empty-list.ts';
 import { invariant } from '../../proto/base/invariant.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { type Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
 import { notFound } from './declare/names.ts';
@@ -233,5 +234,5 @@ function addressOf(targets: readonly PublishTarget[], exchange: string, routingK
 }
 
 function internalExchange(name: string, vhost: string): Refusal {
-  return new Refusal('access-refused', `cannot publish to internal exchange '${name}' in vhost '${vhost}'`);
+  return new Refusal('access-refused', `cannot publish to internal ${resourceText('exchange', name, vhost)}`);
 }

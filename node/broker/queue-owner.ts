@@ -8,6 +8,7 @@
 import type { Command } from '../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata-client.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 import type { EndedConnections } from './ended-connections.ts';
 import type { QueueOwner } from './queue/context.ts';
 import type { Queue } from './queue/queue.ts';
@@ -33,7 +34,7 @@ export class MetadataQueueOwner implements QueueOwner {
 
   note(queue: Queue, text: string): void {
     const { name, vhost } = queue.definition;
-    this.onNote(`queue '${name}' in vhost '${vhost}': ${text}`);
+    this.onNote(`${resourceText('queue', name, vhost)}: ${text}`);
   }
 
   private async delete(

@@ -46,10 +46,3 @@ export function preconditionFailed(reason: string): Refusal {
 export function refusalKindOf(value: unknown): RefusalKind {
   return REFUSAL_KINDS.find((kind) => kind === value) ?? 'precondition-failed';
 }
-
-export type ResourceKind = 'exchange' | 'queue';
-
-/** Returns a text such as `queue 'Q' in vhost 'V'`. */
-export function resourceText(kind: ResourceKind, name: string, vhost: string): string {
-  return `${kind} '${name}' in vhost '${vhost}'`;
-}

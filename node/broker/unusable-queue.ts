@@ -3,6 +3,7 @@
  * listed as down and can be deleted. Clients get a refusal that names the problem.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import { effectiveSettings, type QueueSettings } from './queue/arguments.ts';
 import type { QueueOwner } from './queue/context.ts';
@@ -103,7 +104,7 @@ export class UnusableQueue implements LiveQueue {
 
   private refuse(sink: QueueReplySink, token: number): void {
     const { name, vhost } = this.definition;
-    const refusal = new Refusal('precondition-failed', `queue '${name}' in vhost '${vhost}': ${this.problem}`);
+    const refusal = new Refusal('precondition-failed', `${resourceText('queue', name, vhost)}: ${this.problem}`);
     sink.onQueueReply(this, token, { type: 'refused', refusal });
   }
 }

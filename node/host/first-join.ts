@@ -3,12 +3,14 @@
  * makes it faster and smaller. The joining node asks the admin service of the single node to restart its broker with
  * links.
  */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { addressText, type PeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { resourceText } from '../../proto/base/resource-text.ts';
 import type { TableOperations } from '../admin/table.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../cli/admin-link.ts';
 import { GrpcLink } from '../cli/grpc-link.ts';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 
 const CONNECT_MS = 3000;
 const RESTART_MS = 50_000;
@@ -44,9 +46,10 @@ export async function checkRestartIsSafe(tables: TableOperations): Promise<void>
       const [name, isDurable, isExclusive, messages, persistent] = row;
       const keptCount = isDurable === true && isExclusive !== true ? Number(persistent) : 0;
       if (Number(messages) > keptCount) {
+        const queue = resourceText('queue', String(name), String(vhost));
         throw new AdminRefusal(
           'unavailable',
-          `its broker must restart to form a cluster, and would lose the transient messages of queue '${name}' in vhost '${vhost}'. ` +
+          `its broker must restart to form a cluster, and would lose the transient messages of ${queue}. ` +
             'Consume them, or discard them with stop_app and start_app on that node. Then join again',
         );
       }

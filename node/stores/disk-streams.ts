@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
+import { queueText } from '../../proto/base/resource-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { DataDir } from '../../storage/directory/data-dir.ts';
 import { STREAMS_FOLDER } from '../../storage/directory/data-layout.ts';
@@ -55,9 +56,7 @@ export function streamsExpected(
     repairs: (text, queueId) => {
       const stream = streams().find(({ id }) => id === queueId);
       if (stream?.replication?.inSync.some((other) => other !== nodeId) === true) {
-        warn(
-          `queue '${stream.name}' in vhost '${stream.vhost}': ${text}; this replica will fetch the messages from another one`,
-        );
+        warn(`${queueText(stream)}: ${text}; this replica will fetch the messages from another one`);
       } else if (queueId === null && cluster.hasOthers) warn(text);
       else return false;
       return true;

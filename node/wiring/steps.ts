@@ -1,8 +1,10 @@
 /** The steps of a start that create the core of a node. `node.ts` has their order. */
 import { randomBytes } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { pooledRandom } from '../../proto/base/random-pool.ts';
+import { queueText } from '../../proto/base/resource-text.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { BackendRegistry } from '../access/backends/registry.ts';
 import { InternalPermissions } from '../access/internal-permissions.ts';
@@ -35,7 +37,6 @@ import type { joinAgreement } from './agreement.ts';
 import type { BootDefinitions } from './boot-definitions.ts';
 import { isUserRequired, restoreAdministrator } from './founding.ts';
 import { stampOf } from './stamp-settings.ts';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 
 type Stored = Basics & Awaited<ReturnType<typeof openData>>;
 type Agreed = Stored & Awaited<ReturnType<typeof joinAgreement>>;
@@ -133,7 +134,7 @@ export async function startGuards(node: Loaded, backends: BackendRegistry, stops
     wallMs: () => clock.wallMs(),
     nameOf: (queueId) => {
       const queue = [...metadata.view.rows('queues')].find(({ id }) => id === queueId);
-      return queue === undefined ? null : `queue '${queue.name}' in vhost '${queue.vhost}'`;
+      return queue === undefined ? null : queueText(queue);
     },
     repair: (queueId, text) => peers?.replicas.repair(queueId, text),
   });

@@ -1,4 +1,6 @@
 /** Operations on queues that RabbitMQ does not have. Their names are those of LavinMQ. */
+
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { type CoreOperation, change, TEXT, VHOST } from './declaration.ts';
 
 export const queueOperations: readonly CoreOperation[] = [
@@ -13,7 +15,7 @@ function pausing(name: 'pause_queue' | 'resume_queue', verb: string, summary: st
     summary,
     tag: 'management',
     fields: { vhost: VHOST, queue: TEXT },
-    banner: ({ vhost, queue }) => `${verb} queue '${queue}' in vhost '${vhost}' ...`,
+    banner: ({ vhost, queue }) => `${verb} ${resourceText('queue', queue, vhost)} ...`,
     run: async ({ vhost, queue }, { objects }, call) => {
       await call?.checkPermission('configure', 'queue', queue);
       return objects.setPaused(vhost, queue, name === 'pause_queue');

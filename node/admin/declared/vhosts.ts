@@ -1,4 +1,6 @@
 /** Operations on virtual hosts and their policies, parameters and queues. The texts are those of rabbitmqctl. */
+
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { hideSecretMembers } from '../../../proto/base/secret-keys.ts';
 import { type CoreOperation, change, previewable, TEXT, VHOST } from './declaration.ts';
 
@@ -91,7 +93,7 @@ export const vhostOperations: readonly CoreOperation[] = [
     summary: 'Purges a queue (removes all messages in it)',
     fields: { vhost: VHOST, name: TEXT },
     usage: '[--vhost <vhost>] <queue>',
-    banner: ({ vhost, name }) => `Purging queue '${name}' in vhost '${vhost}' ...`,
+    banner: ({ vhost, name }) => `Purging ${resourceText('queue', name, vhost)} ...`,
     method: 'PurgeQueue',
     run: async ({ vhost, name }, { queues }) => ({ count: await queues.purge(vhost, name) }),
   }),

@@ -12,6 +12,7 @@ import {
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
@@ -90,7 +91,7 @@ export class NodeExplainOperations implements ExplainOperations {
     }
     const live = vhost.queues.get(name)?.queue;
     if (definition === null || live === undefined) {
-      throw new AdminRefusal('no-queue', `queue '${name}' in vhost '${vhostName}' does not exist`);
+      throw new AdminRefusal('no-queue', `${resourceText('queue', name, vhostName)} does not exist`);
     }
     const permission = user === null ? null : permissionOf(view, user, vhostName, name);
     const [numbers, consumers, alarms] = await Promise.all([
@@ -259,7 +260,7 @@ export class NodeExplainOperations implements ExplainOperations {
 function exchangeOf(vhost: Vhost, name: string): Exchange {
   const exchange = vhost.exchanges.get(name);
   if (exchange !== undefined) return exchange;
-  throw new AdminRefusal('no-exchange', `exchange '${name}' in vhost '${vhost.name}' does not exist`);
+  throw new AdminRefusal('no-exchange', `${resourceText('exchange', name, vhost.name)} does not exist`);
 }
 
 function firstOf(names: Iterable<string>): readonly string[] {

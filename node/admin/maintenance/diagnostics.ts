@@ -2,6 +2,7 @@
 import { addressText } from '../../../cluster/drivers/peer/address.ts';
 import { type PolicyDefinition, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { podsOf } from '../../config/stateful-set.ts';
 import { findNodes, systemResolver } from '../../discovery/dns-search.ts';
@@ -58,7 +59,7 @@ export class Diagnostics {
     const queue = isExchange ? null : view.get('queues', rowKey(vhost, name));
     if (isExchange ? view.get('exchanges', rowKey(vhost, name)) === null : queue === null) {
       const kind = isExchange ? 'exchange' : 'queue';
-      throw new AdminRefusal(`no-${kind}`, `no ${kind} '${name}' in vhost '${vhost}'`);
+      throw new AdminRefusal(`no-${kind}`, `no ${resourceText(kind, name, vhost)}`);
     }
     const subject: PolicySubject =
       queue === null ? { kind: 'exchange', name } : { kind: 'queue', type: queue.type, name };

@@ -3,9 +3,10 @@
  * permissions and limits are those of AMQP. All methods throw `Refusal`.
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { type Rights, whenDecided } from '../../access/access.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { preconditionFailed, resourceText } from '../../broker/refusal.ts';
+import { preconditionFailed } from '../../broker/refusal.ts';
 import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
 import type { ObjectParts } from './object-parts.ts';

@@ -4,6 +4,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { queueText } from '../../../proto/base/resource-text.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
 import type { ClusterOperations } from './cluster-operations.ts';
@@ -55,7 +56,7 @@ export async function removeWithoutLoss(
   if (running.includes(name)) throw new AdminRefusal('node-running', `node '${name}' is running: stop it first`);
   const [first, ...others] = (await holdingsOf(view, name, running)).dependent;
   if (first === undefined) return cluster.forget(name);
-  const queues = `queue '${first.name}' in vhost '${first.vhost}'${others.length > 0 ? ` and ${others.length} more` : ''}`;
+  const queues = `${queueText(first)}${others.length > 0 ? ` and ${others.length} more` : ''}`;
   const advice = 'Start the node, or accept the loss with warrenctl forget_cluster_node';
   throw new AdminRefusal('in-use', `removing node '${name}' could lose messages of ${queues}. ${advice}`);
 }

@@ -20,6 +20,7 @@ import {
 } from '../../../proto/amqp091/methods.generated.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../proto/base/random-pool.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumer-arguments.ts';
 import {
@@ -29,7 +30,7 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
-import { Refusal, resourceText } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/refusal.ts';
 import { REPLY_NAME } from '../../broker/reply-to.ts';
 import { streamConsumingOf } from '../../broker/stream/consuming.ts';
 import { isStream, type StreamConsuming } from '../../broker/stream/stream.ts';

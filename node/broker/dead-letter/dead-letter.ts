@@ -14,6 +14,7 @@
 
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { decodeProperties, rewriteProperties } from '../../../proto/amqp091/properties.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
@@ -153,7 +154,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     queue.counters.deadLettersLost++;
     if (why === null) return 'done';
     const { name, vhost } = queue.definition;
-    const text = `dead letters of queue '${name}' in vhost '${vhost}' are dropped: ${why}`;
+    const text = `dead letters of ${resourceText('queue', name, vhost)} are dropped: ${why}`;
     if (this.told.has(text)) return 'done';
     if (this.told.size >= TOLD_MAX) this.told.clear();
     this.told.add(text);

@@ -8,9 +8,10 @@ import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.t
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { missingFeature } from '../exchange/registry.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
-import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
+import { preconditionFailed, Refusal } from '../refusal.ts';
 import type { DeclareExchange, Identity } from '../session.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { checkNotDefaultExchange, checkNotReserved, notFound, withoutLineEnds } from './names.ts';

@@ -1,7 +1,9 @@
 /**
  * Checks of queue and exchange names, and common refusals with RabbitMQ's texts.
  */
-import { Refusal, type ResourceKind, resourceText } from '../refusal.ts';
+
+import { type ResourceKind, resourceText } from '../../../proto/base/resource-text.ts';
+import { Refusal } from '../refusal.ts';
 
 /** The name of the default exchange in permission checks (behaviour 142). */
 export const DEFAULT_EXCHANGE_ALIAS = 'amq.default';

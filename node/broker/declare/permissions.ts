@@ -2,9 +2,11 @@
  * Permission checks with RabbitMQ's error texts (behaviours 142, 143, 145). The `Rights` of the connection decide. The
  * `*Refusal` functions return the refusal instead of throwing it, because the data plane calls them.
  */
+
+import { type ResourceKind, resourceText } from '../../../proto/base/resource-text.ts';
 import type { PermissionKind } from '../../access/access.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { accessRefused, type Refusal, type ResourceKind } from '../refusal.ts';
+import { accessRefused, type Refusal } from '../refusal.ts';
 import type { Identity } from '../session.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from './names.ts';
 
@@ -19,7 +21,7 @@ export function permissionRefusal(
 ): Refusal | null {
   const asked = kind === 'exchange' && name === '' ? DEFAULT_EXCHANGE_ALIAS : name;
   if (identity.rights.isAllowed(identity.vhost, permission, kind, asked)) return null;
-  const what = `access to ${kind} '${asked}' in vhost '${identity.vhost}' refused for user '${identity.user}'`;
+  const what = `access to ${resourceText(kind, asked, identity.vhost)} refused for user '${identity.user}'`;
   return accessRefused(identity.rights, what);
 }
 
@@ -43,6 +45,6 @@ export function topicRefusal(
   const { user, vhost, rights } = identity;
   const name = exchange.definition.name;
   if (rights.isTopicAllowed(vhost, name, permission, routingKey, identity.clientId ?? null)) return null;
-  const what = `access to topic '${routingKey}' in exchange '${name}' in vhost '${vhost}' refused for user '${user}'`;
+  const what = `access to topic '${routingKey}' in ${resourceText('exchange', name, vhost)} refused for user '${user}'`;
   return accessRefused(rights, what);
 }

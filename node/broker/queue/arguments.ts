@@ -13,6 +13,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { stricterLimit, WORK_KEYS } from '../../../cluster/metadata/work-keys.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
+import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, type Refusal } from '../refusal.ts';
@@ -206,7 +207,7 @@ export function checkQueueArguments(
   const exchange = findField(table, 'x-dead-letter-exchange');
   if (exchange !== null && exchange.t !== 'S') {
     throw preconditionFailed(
-      `invalid type '${fieldTypeName(exchange)}' for arg 'x-dead-letter-exchange' in ${queueText(name, vhost)}`,
+      `invalid type '${fieldTypeName(exchange)}' for arg 'x-dead-letter-exchange' in ${resourceText('queue', name, vhost)}`,
     );
   }
   for (const rule of queueArguments) {
@@ -219,7 +220,7 @@ export function checkQueueArguments(
     if (rule === undefined || rule.types.includes(type)) continue;
     if (key === 'x-delivery-limit' && type === 'classic' && declaresRetryOrGroups(table)) continue;
     throw preconditionFailed(
-      `invalid arg '${key}' for ${queueText(name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`,
+      `invalid arg '${key}' for ${resourceText('queue', name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`,
     );
   }
   if (type !== 'classic') checkDurable(name, vhost, properties);
@@ -252,7 +253,7 @@ export function checkQueueEquivalent(
   table: FieldTable,
   comparesWork = false,
 ): void {
-  const where = queueText(existing.name, existing.vhost);
+  const where = queueText(existing);
   checkFlag('durable', where, existing.isDurable, properties.isDurable);
   checkFlag('auto_delete', where, existing.isAutoDelete, properties.isAutoDelete);
   const names = comparedArguments[existing.type];
@@ -369,7 +370,7 @@ function checkDurable(name: string, vhost: string, properties: QueueProperties):
       : properties.isDurable
         ? null
         : 'non-durable';
-  if (wrong !== null) throw preconditionFailed(`invalid property '${wrong}' for ${queueText(name, vhost)}`);
+  if (wrong !== null) throw preconditionFailed(`invalid property '${wrong}' for ${resourceText('queue', name, vhost)}`);
 }
 
 // Equivalence
@@ -437,9 +438,5 @@ function isTrue(value: FieldValue | null): boolean {
 }
 
 function invalidArgument(argumentName: string, name: string, vhost: string, term: string): Refusal {
-  return preconditionFailed(`invalid arg '${argumentName}' for ${queueText(name, vhost)}: ${term}`);
-}
-
-function queueText(name: string, vhost: string): string {
-  return `queue '${name}' in vhost '${vhost}'`;
+  return preconditionFailed(`invalid arg '${argumentName}' for ${resourceText('queue', name, vhost)}: ${term}`);
 }

@@ -4,6 +4,7 @@
  */
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
+import { queueText } from '../../../proto/base/resource-text.ts';
 import { preconditionFailed } from '../refusal.ts';
 import { notNegative } from './argument-checks.ts';
 import { type QueueSettings, type QueueTypeName, RABBIT_TYPE_NAMES } from './arguments.ts';
@@ -38,7 +39,7 @@ export function readConsumerArguments(
   table: FieldTable,
 ): ConsumerArguments {
   if (table.length === 0) return NONE;
-  const where = `queue '${queue.name}' in vhost '${queue.vhost}'`;
+  const where = queueText(queue);
   for (const rule of consumerArguments) {
     const value = rule.types.includes(queue.type) ? findField(table, rule.name) : null;
     const wrong = value === null ? null : rule.check(value);

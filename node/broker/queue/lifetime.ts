@@ -3,10 +3,11 @@
  * 75), and queue.delete (behaviours 73, 74). Proposes the deletion to the metadata.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
-import { Refusal, resourceText } from '../refusal.ts';
+import { Refusal } from '../refusal.ts';
 import type { QueueContext, QueueOwner } from './context.ts';
 import type { Queue, QueueReply, QueueReplySink, RemoveConditions } from './queue.ts';
 import type { Waiters } from './waiters.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 
 /** Delay before a failed deletion is proposed again. */
 const RETRY_MS = 1000;

@@ -1,5 +1,6 @@
 /** The status that this node reports for a queue whose leader is on another node. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { QueueCounters } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
 
@@ -7,6 +8,6 @@ export const countedElsewhere: QueueCounters = Object.freeze(new QueueCounters()
 
 /** Returns RabbitMQ's error for a queue whose node is down. */
 export function downRefusal({ name, vhost }: QueueDefinition, leaderName: string): Refusal {
-  const text = `home node '${leaderName}' of durable queue '${name}' in vhost '${vhost}' is down or inaccessible`;
+  const text = `home node '${leaderName}' of durable ${resourceText('queue', name, vhost)} is down or inaccessible`;
   return new Refusal('not-found', text);
 }

@@ -1,10 +1,11 @@
 /** Reads the arguments that say which messages of a stream a consumer gets. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
 import { valueText } from '../field-values.ts';
 import { integerOf } from '../queue/argument-checks.ts';
-import { preconditionFailed, resourceText } from '../refusal.ts';
+import { preconditionFailed } from '../refusal.ts';
 import { STREAM_NAME_BYTES_MAX, type StreamConsuming, type StreamStart } from './stream.ts';
 
 const FILTER_VALUES_MAX = 1000;

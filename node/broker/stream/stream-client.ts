@@ -6,6 +6,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { FollowedLog } from '../../../cluster/replicas/leaderships.ts';
 import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { type QueueSettings, streamSettings } from '../queue/arguments.ts';
@@ -24,7 +25,7 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { Refusal, resourceText } from '../refusal.ts';
+import { Refusal } from '../refusal.ts';
 import { Appender, type AppenderOwner } from './appender.ts';
 import { Cursor } from './cursor.ts';
 import { type CallsOwner, LeaderCalls } from './leader-calls.ts';

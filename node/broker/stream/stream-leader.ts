@@ -29,7 +29,7 @@ import {
 } from '../queue/queue.ts';
 import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
-import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
+import { preconditionFailed, Refusal } from '../refusal.ts';
 import { leaseMsOf } from './groups.ts';
 import {
   type Answers,
@@ -44,6 +44,7 @@ import {
 import { Readers } from './readers.ts';
 import { type LogWriter, SoloLog } from './solo-log.ts';
 import { StreamContent } from './stream-content.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 
 /** The interval of the retention and of the review of groups. */
 const TICK_MS = 1000;

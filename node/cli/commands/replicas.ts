@@ -9,6 +9,7 @@ import { count } from '../../base/words.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { printBordered } from './command-parts.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 
 const POLL_MS = 200;
 const PROGRESS_MS = 2000;
@@ -22,7 +23,7 @@ export const replicaCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Instructs a mirrored queue with unsynchronised mirrors (follower replicas) to synchronise them',
     args: 1,
-    banner: ([name], { vhost }) => `Synchronising queue '${name}' in vhost '${vhost}' ...`,
+    banner: ([name], { vhost }) => `Synchronising ${resourceText('queue', name!, vhost)} ...`,
     run: syncQueue,
   }),
   command({
@@ -30,7 +31,7 @@ export const replicaCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Instructs a synchronising mirrored queue to stop synchronising itself',
     args: 1,
-    banner: ([name], { vhost }) => `Stopping synchronising queue '${name}' in vhost '${vhost}' ...`,
+    banner: ([name], { vhost }) => `Stopping synchronising ${resourceText('queue', name!, vhost)} ...`,
     run: async ({ link, args, options, print }) => {
       const reply = await link.call('CancelSyncQueue', { vhost: options.vhost, name: args[0] });
       if (!flagOf(reply, 'isChanged')) print('not_syncing\n');
@@ -108,7 +109,7 @@ function disputeCommand(name: string, method: string, summary: string, verb: str
     usage: '[--vhost <vhost>] <queue>',
     summary,
     args: 1,
-    banner: ([queue], { vhost }) => `${verb} messages of queue '${queue}' in vhost '${vhost}' ...`,
+    banner: ([queue], { vhost }) => `${verb} messages of ${resourceText('queue', queue!, vhost)} ...`,
     run: async ({ link, args, options, print }) => {
       const reply = await link.call(method, { vhost: options.vhost, name: args[0] });
       print(`${numberOf(reply, 'count')} messages\n`);

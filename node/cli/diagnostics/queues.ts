@@ -7,6 +7,7 @@ import { failCheck, printRows, type Row, readRows, vhostNames } from '../command
 import { pass } from '../commands/health.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 
 const command = commandWith({ group: 'Queues' });
 const PAYLOAD_BYTES_MAX = 1024;
@@ -74,7 +75,7 @@ async function requireQuorumQueue(context: CommandContext, refusal: string): Pro
   const queues = await readRows(context, 'ListQueues', { vhost, columns: ['name', 'type'] });
   const queue = queues.find(({ name }) => name === context.args[0]);
   if (queue === undefined)
-    throw new CommandFailure(ExitCode.unavailable, `no queue '${context.args[0]}' in vhost '${vhost}'`);
+    throw new CommandFailure(ExitCode.unavailable, `no ${resourceText('queue', context.args[0]!, vhost)}`);
   if (queue['type'] !== 'quorum') throw new CommandFailure(ExitCode.unavailable, `${refusal} a ${queue['type']} queue`);
 }
 
@@ -119,7 +120,7 @@ async function checkLeaders(context: CommandContext): Promise<void> {
     for (const row of await readRows(context, 'ListQueues', { vhost, columns: ['name', 'type', 'state'] })) {
       const name = String(row['name']);
       if (!isLeaderless(row) || pattern.test(name) !== 'match') continue;
-      queues.push({ name, virtual_host: vhost, readable_name: `queue '${name}' in vhost '${vhost}'` });
+      queues.push({ name, virtual_host: vhost, readable_name: resourceText('queue', name, vhost) });
     }
   }
   const lines = queues.map(({ readable_name }) => `${readable_name} has no leader that answers and has a majority`);

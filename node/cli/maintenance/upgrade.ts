@@ -1,5 +1,6 @@
 /** The commands of rabbitmq-upgrade, and the checks that say whether a node may stop. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { type Fields, messagesOf } from '../../admin/admin-codec.ts';
 import { LinkFault } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
@@ -99,7 +100,7 @@ async function checkQueues(context: CommandContext, check: Check): Promise<void>
   const queues = (await failingQueues(context, check)).map(({ vhost, name }) => ({
     name,
     virtual_host: vhost,
-    readable_name: `queue '${name}' in vhost '${vhost}'`,
+    readable_name: resourceText('queue', String(name), String(vhost)),
   }));
   const lines = queues.map((queue) => `${queue.readable_name} ${problem(context.nodeName)}`);
   if (lines.length > 0) failCheck(context, lines, { queues });

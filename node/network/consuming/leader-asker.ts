@@ -5,9 +5,11 @@
  * queue with the same name is another queue, so the answer is then `gone`. It uses callbacks, so that basic.get needs no
  * promise.
  */
+
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Timers } from '../../base/timers.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
-import { Refusal, resourceText } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 
 /** Repetitions of a question, and the pause between them. After about 5 s, the queue counts as unavailable. */

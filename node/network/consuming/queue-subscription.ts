@@ -5,6 +5,8 @@
  * A protocol extends this class. The queue calls its `onDelivery` directly, so a delivery has no additional cost. The
  * protocol must call `release` in the end, also after `subscribe` has failed and after `onLost`.
  */
+
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Timers } from '../../base/timers.ts';
 import type {
@@ -137,7 +139,7 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion 
 
   /** Returns the queue as error messages name it. */
   protected describeQueue(): string {
-    return `queue '${this.queue.definition.name}' in vhost '${this.session.identity.vhost}'`;
+    return resourceText('queue', this.queue.definition.name, this.session.identity.vhost);
   }
 
   /** Called by `cancel` and `release`. */

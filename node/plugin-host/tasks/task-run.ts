@@ -2,7 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
 import { errorText } from '../../../proto/base/error-text.ts';
-import { resourceText } from '../../broker/refusal.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { contentOf } from '../listener/values.ts';
 import type { TaskContext } from './context.ts';

@@ -6,10 +6,11 @@
  */
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
+import { type ResourceKind, resourceText } from '../../../proto/base/resource-text.ts';
 import { Code, StreamError } from '../../../proto/stream/frames.ts';
 import { type PermissionKind, whenDecided } from '../../access/access.ts';
 import { checkPermission, permissionRefusal } from '../../broker/declare/permissions.ts';
-import { Refusal, type ResourceKind, resourceText } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';

@@ -8,6 +8,8 @@
  */
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { FEATURE_LEVEL, featureStatuses } from '../../../../cluster/metadata/features.ts';
+import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
+import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { Slices } from '../../../base/slices.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
@@ -35,7 +37,6 @@ import { explainFeatures } from './explain-features.ts';
 import { explainFaults, explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
 import { type ExchangeReport, reportExchange, runningIds, type Survey, surveyNode } from './local-survey.ts';
-import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 
 type Keys = Pick<ExchangeReport, 'keys' | 'lackingNodes'>;
 
@@ -96,7 +97,7 @@ export class ClusterExplainer {
     const lackingNodes = answers.flatMap((answer) => answer.lackingNodes ?? []);
     const keys = answers.flatMap((answer) => answer.keys);
     const state = await exchangeStateOf(vhost, exchange, keys, viewer, new Slices());
-    return explanationOf(`exchange '${name}' in vhost '${vhost.name}'`, [
+    return explanationOf(resourceText('exchange', name, vhost.name), [
       typeMissing(type, lackingNodes),
       this.unavailableStores(vhost).get(name) ?? null,
       ...tasks.flatMap((task) => explainTask(task, this.parts.clock.wallMs())),

@@ -1,5 +1,6 @@
 /** Explains a node: whether it runs, what its failure means for the queues, and its alarms and warnings. Pure. */
 
+import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { FAULT_CAUSES } from '../../../alarms/warnings.ts';
 import { capital, count, names } from '../../../base/words.ts';
 import type { MemberStatus } from '../../peers/cluster-operations.ts';
@@ -73,7 +74,7 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
     return problem(
       'node-down',
       `${text} It may have the only complete copy of ${count(dependent.length, 'queue')}.`,
-      [...evidence, ...dependent.slice(0, 5).map(({ name, vhost }) => `queue '${name}' in vhost '${vhost}'`)],
+      [...evidence, ...dependent.slice(0, 5).map(({ name, vhost }) => resourceText('queue', name, vhost))],
       'Start the node. Removing it with forget_cluster_node would lose the messages that only this node has.',
       [start],
     );

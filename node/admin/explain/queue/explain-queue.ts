@@ -3,6 +3,7 @@
  * In: the state of the queue. Out: findings. Pure.
  */
 
+import { queueText } from '../../../../proto/base/resource-text.ts';
 import { count, names } from '../../../base/words.ts';
 import { explainAlarms } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
@@ -34,7 +35,7 @@ export function explainQueue(queue: QueueState): Explanation {
     retention === undefined ? totals(queue) : null,
     explainPolicies(queue.policies),
   ];
-  return explanationOf(`queue '${queue.name}' in vhost '${queue.vhost}'`, findings);
+  return explanationOf(queueText(queue), findings);
 }
 
 function definition({ definitionProblem }: QueueState): Finding | null {

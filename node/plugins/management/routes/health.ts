@@ -5,11 +5,11 @@
 
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { JsonObject } from '../../../../proto/base/json.ts';
+import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { listenerProtocolOf } from '../../../admin/listener-names.ts';
 import { type CriticalRule, criticalQueues } from '../../../admin/maintenance/critical-queues.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { patternOf } from '../../../admin/replicas/replica-operations.ts';
-import { resourceText } from '../../../broker/refusal.ts';
 import { withSilentNodes } from '../../../http/list-query.ts';
 import { type Answer, type ApiUser, badRequest, json, notFound, type Route } from '../../../http/route.ts';
 

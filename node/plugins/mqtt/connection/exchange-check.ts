@@ -3,6 +3,7 @@
  * all the time, so the log gets one line per vhost instead of one per attempt.
  */
 import { EMPTY_TABLE } from '../../../../proto/amqp091/field-table.ts';
+import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Publisher, Session } from '../../../broker/session.ts';
@@ -29,7 +30,7 @@ export class ExchangeCheck {
       this.reportedVhosts.delete(vhost);
       return;
     }
-    const text = `no exchange '${this.name}' in vhost '${vhost}': declare it as a topic exchange, or change mqtt.exchange`;
+    const text = `no ${resourceText('exchange', this.name, vhost)}: declare it as a topic exchange, or change mqtt.exchange`;
     if (!this.reportedVhosts.has(vhost)) this.log.warning(`MQTT clients are refused: ${text}`);
     this.reportedVhosts.add(vhost);
     throw new MissingExchange(ReasonCode.serverUnavailable, text);

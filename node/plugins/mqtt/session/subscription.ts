@@ -15,6 +15,7 @@ import {
   RETAIN_AS_PUBLISHED_ARGUMENT,
 } from '../../../../cluster/metadata/subscription-queue.ts';
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
+import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
 import { checkPermission } from '../../../broker/declare/permissions.ts';
 import { Refusal } from '../../../broker/refusal.ts';
@@ -92,7 +93,7 @@ export function checkSubscription({ broker, clientId }: SessionRequest, { bindin
   checkPermission(identity, 'read', 'queue', destination);
   checkPermission(identity, 'read', 'exchange', source);
   if (identity.rights.isTopicAllowed(vhost, source, 'read', routingKey, clientId)) return;
-  const topic = `topic '${routingKey}' in exchange '${source}' in vhost '${vhost}'`;
+  const topic = `topic '${routingKey}' in ${resourceText('exchange', source, vhost)}`;
   throw new Refusal('access-refused', `access to ${topic} refused for user '${identity.user}'`);
 }
 
