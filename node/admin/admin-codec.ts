@@ -61,7 +61,7 @@ function decode(type: protobuf.Type, bytes: Buffer): Fields {
   return type.toObject(type.decode(bytes), { longs: Number, defaults: true, arrays: true });
 }
 
-export function textOf(fields: Fields, name: string): string {
+export function textField(fields: Fields, name: string): string {
   const value = fields[name];
   return typeof value === 'string' ? value : '';
 }

@@ -3,7 +3,7 @@
  * of plugins, so it asks the node for theirs.
  */
 import { isObject } from '../../proto/base/json.ts';
-import { type Fields, numberOf, textOf, textsOf } from '../admin/admin-codec.ts';
+import { type Fields, numberOf, textField, textsOf } from '../admin/admin-codec.ts';
 import { coreOperations, listOperations } from '../admin/declared/all.ts';
 import type { CoreOperation, Description } from '../admin/declared/declaration.ts';
 import { expected, inputOfTexts } from '../admin/declared/input.ts';
@@ -77,7 +77,7 @@ export function commandOf(operation: Description & Partial<CoreOperation>): CliC
 }
 
 async function call(link: AdminLink, name: string, input: OperationInput): Promise<string> {
-  return textOf(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson');
+  return textField(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson');
 }
 
 function isArgument({ type, isRequired }: OperationField): boolean {

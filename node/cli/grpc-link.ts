@@ -8,7 +8,7 @@ import { Client, connectivityState, credentials, Metadata, type ServiceError, st
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { deriveKey, isProofOf, makeProof } from '../../cluster/drivers/peer-auth.ts';
 import { invariant } from '../../proto/base/invariant.ts';
-import { type AdminMethodDefinition, bytesOf, type Fields, loadAdminMethods, textOf } from '../admin/admin-codec.ts';
+import { type AdminMethodDefinition, bytesOf, type Fields, loadAdminMethods, textField } from '../admin/admin-codec.ts';
 import { adminChallenge } from '../admin/service/admin-auth.ts';
 import type { AdminRefusalKind } from '../base/admin-refusal.ts';
 import { type AdminLink, LinkFault, type LinkOptions, NodeRefusal } from './admin-link.ts';
@@ -171,7 +171,7 @@ export class GrpcLink implements AdminLink {
     const clientNonce = randomBytes(32);
     const challenge = await this.callOnce('Challenge', { clientNonce });
     const { instanceId, address } = this.options;
-    if (instanceId && instanceId !== textOf(challenge, 'instanceId')) {
+    if (instanceId && instanceId !== textField(challenge, 'instanceId')) {
       throw new LinkFault('unreachable', `the node has ended, and another one uses its address ${address}`);
     }
     const serverNonce = bytesOf(challenge, 'serverNonce');
@@ -188,7 +188,7 @@ export class GrpcLink implements AdminLink {
     const clientProof = makeProof(key, 'client', both);
     const reply = await this.callOnce('Authenticate', { clientNonce, serverNonce, clientProof });
     if (!isServerFirst) checkServer(reply);
-    this.metadata.set(tokenKey, textOf(reply, 'token'));
+    this.metadata.set(tokenKey, textField(reply, 'token'));
   }
 
   private definition(method: string): AdminMethodDefinition {

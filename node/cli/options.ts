@@ -157,7 +157,7 @@ export function parseLine(words: readonly string[], commands: readonly FlagOwner
     program.parse([...withLongFlags(name, words)], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    throw new UsageMistake(textOf(error));
+    throw new UsageMistake(mistakeText(error));
   }
   const given = program.opts<Record<string, unknown>>();
   const [command, ...args] = program.args;
@@ -165,7 +165,7 @@ export function parseLine(words: readonly string[], commands: readonly FlagOwner
   return { command: command ?? null, args, options: optionsOf(given, own) };
 }
 
-function textOf(error: CommanderError): string {
+function mistakeText(error: CommanderError): string {
   const unknown = /unknown option '(.+?)'/.exec(error.message);
   if (unknown !== null) return `Invalid options for this command:\n${unknown[1]} : `;
   return error.message.replace(/^error: /, '');

@@ -9,12 +9,12 @@ export function effectiveSettings({ all }: ResolvedConfig): readonly EffectiveSe
   const rows = [...all].map(([{ key, defaultText, isSecret }, { value, isSet }]): EffectiveSetting => {
     const source = isSet ? 'configured' : 'default';
     if (isSecret && value !== null) return [key, HIDDEN, source];
-    return [key, isSet ? textOf(value) : defaultText, source];
+    return [key, isSet ? shownValue(value) : defaultText, source];
   });
   return rows.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-function textOf(value: unknown): string {
+function shownValue(value: unknown): string {
   return typeof value === 'object' ? JSON.stringify(value, shown) : String(shown('', value));
 }
 

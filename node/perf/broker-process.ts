@@ -20,11 +20,11 @@ export function processFigures(pids: readonly number[]): ProcessFigures {
   for (const pid of pids) {
     // Drop the command name, which may contain blanks. The next field, the state, is field 3; user and system
     // time are fields 14 and 15.
-    const fields = textOf(`/proc/${pid}/stat`)
+    const fields = readOrEmpty(`/proc/${pid}/stat`)
       .replace(/^.*\)\s*/s, '')
       .split(' ');
     ticks += Number(fields[11] ?? 0) + Number(fields[12] ?? 0);
-    residentKb += Number(/^VmRSS:\s+(\d+) kB/m.exec(textOf(`/proc/${pid}/status`))?.[1] ?? 0);
+    residentKb += Number(/^VmRSS:\s+(\d+) kB/m.exec(readOrEmpty(`/proc/${pid}/status`))?.[1] ?? 0);
   }
   return { cpuSeconds: ticks / ticksPerSecond, residentKb };
 }
@@ -34,7 +34,7 @@ export function ownCpuSeconds(): number {
   return (user + system) / 1e6;
 }
 
-function textOf(path: string): string {
+function readOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

@@ -55,7 +55,7 @@ export async function runPerf(words: readonly string[], world: PerfWorld): Promi
       showLive: (text) => live.show(text),
     });
     live.end();
-    world.writeOut(textOf(summary, line.options));
+    world.writeOut(formatSummary(summary, line.options));
     return summary.isBad ? PerfExit.messages : PerfExit.ok;
   } catch (error) {
     if (!(error instanceof ConnectionFailure)) throw error;
@@ -84,7 +84,7 @@ function run(context: RunContext): Promise<Summary> {
   }
 }
 
-function textOf(summary: Summary, options: PerfOptions): string {
+function formatSummary(summary: Summary, options: PerfOptions): string {
   return options.isJson ? jsonLine(summary.figures) : `${summary.lines.join('\n')}\n`;
 }
 

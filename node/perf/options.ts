@@ -125,13 +125,13 @@ export function parsePerfLine(words: readonly string[]): PerfLine {
     return { type: 'run', options: optionsOf(values) };
   } catch (error) {
     // refusals, by commander and by our own checks
-    if (error instanceof CommanderError) return { type: 'mistake', text: textOf(error) };
+    if (error instanceof CommanderError) return { type: 'mistake', text: mistakeText(error) };
     if (error instanceof UsageMistake) return { type: 'mistake', text: error.message };
     throw error;
   }
 }
 
-function textOf(error: CommanderError): string {
+function mistakeText(error: CommanderError): string {
   const text = error.message.replace(/^error: /, '').replaceAll('\n', ' ');
   return error.code === 'commander.unknownOption' ? `${text}; expected one of warren perf --help` : text;
 }

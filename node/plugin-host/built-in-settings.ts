@@ -17,7 +17,7 @@ export function configOf(plugin: BuiltIn): PluginSettings | null {
   if (settings === undefined) return config;
   const documented = Object.entries(settings).map(([key, { type, summary = '', ...field }]) => ({
     ...optionalText(`plugins.${name}.${key}${type === 'map' ? '.*' : ''}`, summary),
-    defaultText: textOf(field.default ?? (type === 'boolean' ? false : 'none')),
+    defaultText: settingText(field.default ?? (type === 'boolean' ? false : 'none')),
     expected: type === 'map' ? 'a string' : expected({ ...field, type }),
   }));
   return { title: `Plugin ${name}`, declared: [], documented, classic: { [name]: { itemRule: classicRule(plugin) } } };
@@ -34,7 +34,7 @@ function classicRule(plugin: BuiltIn): Rule {
       const translated = plugin.classic?.(name, value, ignore) ?? sameKey(name, plugin.settings?.[name]?.type, value);
       if (translated === null) return output.ignore(`${application}.${name}`, term);
       for (const [key, each] of Object.entries(translated)) {
-        if (each !== undefined && each !== null) output.add(`plugins.${plugin.name}.${key}`, textOf(each), term);
+        if (each !== undefined && each !== null) output.add(`plugins.${plugin.name}.${key}`, settingText(each), term);
       }
     } catch (refusal) {
       output.refuse(term, `${application}.${name}: ${errorText(refusal)}`);
@@ -61,6 +61,6 @@ function jsonOf(term: ErlangTerm): Json {
   return term.name === 'true' || term.name === 'false' ? term.name === 'true' : term.name;
 }
 
-function textOf(value: Json): string {
+function settingText(value: Json): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }

@@ -21,7 +21,7 @@ import {
   writeAnnotations,
 } from './stored-sections.ts';
 import { ValueReader } from './value-reader.ts';
-import { type Pair, textOf, type Value } from './values.ts';
+import { type Pair, stringOrSymbol, type Value } from './values.ts';
 
 /** The broker writes these for each delivery. A client's values are ignored. */
 export const DELIVERY_ANNOTATIONS: readonly string[] = [
@@ -39,7 +39,7 @@ export function checkAnnotations(pairs: readonly Pair[]): void {
 }
 
 export function reservedKey(key: Value): Amqp10Error {
-  const got = `${key?.type ?? 'null'} '${textOf(key)?.slice(0, 100) ?? ''}'`;
+  const got = `${key?.type ?? 'null'} '${stringOrSymbol(key)?.slice(0, 100) ?? ''}'`;
   return new Amqp10Error(
     'invalid-field',
     `the key of an annotation is the ${got}, expected a symbol that begins with 'x-'`,

@@ -8,7 +8,7 @@ import { isUtf8 } from 'node:buffer';
 import type { FieldTable, FieldValue } from '../amqp091/field-table.ts';
 import { numberOrDigits } from '../amqp091/field-table-codec.ts';
 import { DEPTH_MAX, ValueReader } from './value-reader.ts';
-import { type Pair, textOf, typed, type Value } from './values.ts';
+import { type Pair, stringOrSymbol, typed, type Value } from './values.ts';
 
 export const SHORT_STRING_BYTES_MAX = 255;
 /** The last second of the year 9999. The date types of several client libraries end there. */
@@ -39,7 +39,7 @@ export function headerValueOf(item: Value): FieldValue | null {
     case 'array':
       return { t: 'A', v: value.map((element) => headerValueOf(element) ?? { t: 'V' }) };
     case 'map':
-      return { t: 'F', v: value.flatMap(([key, element]) => fieldsOf(textOf(key), headerValueOf(element))) };
+      return { t: 'F', v: value.flatMap(([key, element]) => fieldsOf(stringOrSymbol(key), headerValueOf(element))) };
     case 'char':
     case 'decimal32':
     case 'decimal64':

@@ -14,7 +14,7 @@ import { CHECKED_BODY_BYTES_MAX, markerOf } from './outgoing-message.ts';
 import { storedEntries } from './stored-sections.ts';
 import { isText } from './to-properties.ts';
 import { ValueReader } from './value-reader.ts';
-import { Descriptor, textOf } from './values.ts';
+import { Descriptor, stringOrSymbol } from './values.ts';
 
 /** This many bytes of a body include the longest descriptor, and the format code and size that follow it. */
 const HEAD_BYTES = 40;
@@ -107,7 +107,8 @@ function joinedData(message: Message): Buffer[] {
 function withBody(message: Message, parts: readonly Buffer[], marker: keyof Properties): Message {
   // The marker has displaced the publisher's own type.
   const ownType = storedEntries(message, 'message-annotations').get('x-basic-type');
-  const text = ownType !== undefined && isText(ownType[0]!) ? textOf(new ValueReader().reset(ownType).value()) : null;
+  const text =
+    ownType !== undefined && isText(ownType[0]!) ? stringOrSymbol(new ValueReader().reset(ownType).value()) : null;
   const changes = { [marker]: text !== null && Buffer.byteLength(text) <= SHORT_STRING_BYTES_MAX ? text : null };
   const properties = rewriteProperties(message.bytes, message.propertiesStart, message.propertiesEnd, changes);
   const { address, extraRoutingKeys: keys, isPersistent, priority, expirationMs } = message;

@@ -12,7 +12,7 @@ import { writeU32BE } from '../base/integers.ts';
 import { type Message, SectionFlag } from '../entry/message.ts';
 import { ValueReader } from './value-reader.ts';
 import { writeValue } from './value-writer.ts';
-import { Descriptor, textOf, typed } from './values.ts';
+import { Descriptor, stringOrSymbol, typed } from './values.ts';
 
 /** Maximum size of the sections besides the body. An entry contains them twice: as they came, and converted. */
 export const SECTIONS_BYTES_MAX = 64 * 1024;
@@ -64,7 +64,7 @@ export function readEntries(reader: ValueReader): Entries {
   const entries: Entries = new Map();
   for (let left = enterMap(reader); left > 0; left--) {
     // The map is valid, so the reader's limit on the number of values need not apply to it as a whole.
-    const name = textOf(reader.reset(reader.bytes, reader.at, reader.end).value()) ?? '';
+    const name = stringOrSymbol(reader.reset(reader.bytes, reader.at, reader.end).value()) ?? '';
     const start = reader.at;
     reader.skip();
     entries.set(name, reader.bytes.subarray(start, reader.at));

@@ -103,13 +103,13 @@ export function descriptorName(code: number): string {
 }
 
 /** Returns the text of a string or symbol, and null for other types. */
-export function textOf(value: Value): string | null {
+export function stringOrSymbol(value: Value): string | null {
   return value?.type === 'string' || value?.type === 'symbol' ? value.value : null;
 }
 
 /** Returns the value of the first pair whose key is this string or symbol. */
 export function lookUp(pairs: readonly Pair[] | null, key: string): Value {
-  return pairs?.find(([name]) => textOf(name) === key)?.[1] ?? null;
+  return pairs?.find(([name]) => stringOrSymbol(name) === key)?.[1] ?? null;
 }
 
 /** Returns the pairs of a map whose keys have one type. */

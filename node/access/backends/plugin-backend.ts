@@ -51,7 +51,7 @@ export class PluginBackend implements Backend {
       const permissions = this.permissionsOf(Object.freeze({ name, tags, peerAddress, clientId }));
       return { type: 'accepted', user: name, tags, rights: new AskedRights(this.context.answers, who, permissions) };
     } catch (fault) {
-      return { ...refused(this.textOf(fault)), isUnanswered: true };
+      return { ...refused(this.faultText(fault)), isUnanswered: true };
     }
   }
 
@@ -60,7 +60,7 @@ export class PluginBackend implements Backend {
       this.ask(question).then(
         (answer) => answer === true,
         (fault: unknown) => {
-          this.context.onNote(`a permission of user '${user.name}' is refused: ${this.textOf(fault)}`);
+          this.context.onNote(`a permission of user '${user.name}' is refused: ${this.faultText(fault)}`);
           return null;
         },
       );
@@ -87,7 +87,7 @@ export class PluginBackend implements Backend {
     return reply[0];
   }
 
-  private textOf(fault: unknown): string {
+  private faultText(fault: unknown): string {
     return `the backend ${this.name} failed: ${errorText(fault)}`;
   }
 }

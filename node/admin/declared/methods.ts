@@ -2,7 +2,7 @@
 import { isObject, type JsonObject } from '../../../proto/base/json.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Operation, OperationInput } from '../../plugin-api/operation.ts';
-import { type Fields, textOf } from '../admin-codec.ts';
+import { type Fields, textField } from '../admin-codec.ts';
 import { describeCall } from '../audit/admin-audit.ts';
 import { change, question } from '../method-kinds.ts';
 import type { AdminMethod, BrokerOperations } from '../operations.ts';
@@ -48,14 +48,14 @@ function ownMethods({ method, fields = {}, isChange, run, preview }: CoreOperati
 }
 
 function operationOf(broker: BrokerOperations, request: Fields): Operation {
-  const wanted = textOf(request, 'name');
+  const wanted = textField(request, 'name');
   const operation = genericOperations(broker).find(({ name }) => name === wanted);
   if (operation !== undefined) return operation;
   throw new AdminRefusal('no-operation', `this node has no operation '${wanted.slice(0, 100)}'`);
 }
 
 function givenOf(request: Fields): JsonObject {
-  const given = jsonOf('input_json', textOf(request, 'inputJson') || '{}');
+  const given = jsonOf('input_json', textField(request, 'inputJson') || '{}');
   if (isObject(given)) return given;
   throw new AdminRefusal('invalid', 'input_json: expected a JSON object');
 }

@@ -74,7 +74,7 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
   const body = Buffer.from(message.bodyBase64, 'base64');
   const properties = propertiesOf(message);
   const isTruncated = body.length < message.bodyBytes;
-  const text = encoding === 'auto' ? textOf(body, isTruncated) : null;
+  const text = encoding === 'auto' ? decodeUtf8(body, isTruncated) : null;
   return {
     id: message.id,
     ...(message.offset !== undefined && { offset: message.offset }),
@@ -96,9 +96,9 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
  * Returns the body as text, or null if the bytes are not UTF-8. The last character of a truncated body may be
  * incomplete.
  */
-function textOf(body: Buffer, isTruncated: boolean): string | null {
+function decodeUtf8(body: Buffer, isTruncated: boolean): string | null {
   if (isUtf8(body)) return body.toString();
   const lastStart = body.findLastIndex((byte) => (byte & 0xc0) !== 0x80);
   if (!isTruncated || lastStart < Math.max(1, body.length - 3) || body[lastStart]! < 0xc2) return null;
-  return textOf(body.subarray(0, lastStart), false);
+  return decodeUtf8(body.subarray(0, lastStart), false);
 }

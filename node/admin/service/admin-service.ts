@@ -7,7 +7,7 @@
 import { AdminRefusal, APP_MUST_RUN } from '../../base/admin-refusal.ts';
 import { rabbitmqVersion, warrenVersion } from '../../base/version.ts';
 import { effectiveSettings } from '../../config/effective-settings.ts';
-import { bytesOf, type Fields, flagOf, textOf, textsOf } from '../admin-codec.ts';
+import { bytesOf, type Fields, flagOf, textField, textsOf } from '../admin-codec.ts';
 import { declaredMethods } from '../declared/methods.ts';
 import type { RouteQuestion } from '../explain/finding.ts';
 import type { DrainRequest } from '../maintenance/drain-operations.ts';
@@ -33,7 +33,7 @@ type GrowMessage = Texts<'node' | 'vhostPattern' | 'queuePattern'> & { readonly 
 
 function table(kind: TableKind, owner: 'vhost' | 'user' = 'vhost'): AdminMethod {
   return list(({ tables }, request) =>
-    tables.list(kind, textOf(request, owner), textsOf(request, 'columns'), scopeOf(request)),
+    tables.list(kind, textField(request, owner), textsOf(request, 'columns'), scopeOf(request)),
   );
 }
 
@@ -143,7 +143,7 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
 
   Backup: {
     kind: 'download',
-    handle: async ({ backups }, request) => (await backups()).backup(textOf(request, 'vhost') || null),
+    handle: async ({ backups }, request) => (await backups()).backup(textField(request, 'vhost') || null),
   },
   Restore: {
     kind: 'upload',

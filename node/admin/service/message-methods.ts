@@ -2,7 +2,7 @@
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { type Fields, flagOf, numberOf, textOf, textsOf } from '../admin-codec.ts';
+import { type Fields, flagOf, numberOf, textField, textsOf } from '../admin-codec.ts';
 import { peekedJson } from '../messages/content.ts';
 import {
   type Actor,
@@ -17,7 +17,7 @@ import type { AdminMethod } from '../operations.ts';
 export const messageMethods: Readonly<Record<string, AdminMethod>> = {
   PeekMessages: method('question', async (messages, actor, request) => {
     const page = await messages.peek(actor, {
-      queue: textOf(request, 'queue'),
+      queue: textField(request, 'queue'),
       selection: selectionOf(request),
       from: optionalText(request, 'from'),
       offset: numberOf(request, 'offset'),
@@ -32,7 +32,7 @@ export const messageMethods: Readonly<Record<string, AdminMethod>> = {
     if (action === undefined) throw new AdminRefusal('invalid', `action: expected ${TRANSFER_ACTIONS.join(', ')}`);
     const status = await messages.startTransfer(actor, {
       action,
-      queue: textOf(request, 'queue'),
+      queue: textField(request, 'queue'),
       selection: selectionOf(request),
       target: targetOf(request),
       countMax: numberOf(request, 'count') || null,
@@ -43,7 +43,7 @@ export const messageMethods: Readonly<Record<string, AdminMethod>> = {
   }),
   ListTransfers: method('question', async (messages, actor) => ({ transfers: await messages.transfers(actor) })),
   CancelTransfer: method('change', async (messages, actor, request) => {
-    await messages.cancelTransfer(actor, textOf(request, 'id'));
+    await messages.cancelTransfer(actor, textField(request, 'id'));
     return {};
   }),
 };
@@ -57,7 +57,7 @@ function method(
     isChange: kind === 'change',
     handle: async (operations, request) => {
       try {
-        return await handle(await operations.messages(), { user: null, vhost: textOf(request, 'vhost') }, request);
+        return await handle(await operations.messages(), { user: null, vhost: textField(request, 'vhost') }, request);
       } catch (error) {
         if (!(error instanceof Refusal)) throw error;
         throw new AdminRefusal(error.kind === 'unavailable' ? 'unavailable' : 'invalid', error.message);

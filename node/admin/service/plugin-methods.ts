@@ -1,7 +1,7 @@
 /** The methods of the admin service for plugins. They also work while the broker is stopped. */
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { textOf, textsOf } from '../admin-codec.ts';
+import { textField, textsOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../operations.ts';
 import type { PluginAction } from '../plugin-operations.ts';
 
@@ -25,7 +25,7 @@ export const pluginMethods: Readonly<Record<string, AdminMethod>> = {
     kind: 'unary',
     isChange: true,
     handle: async ({ process }, request) => {
-      const action = PLUGIN_ACTIONS.find((known) => known === textOf(request, 'action'));
+      const action = PLUGIN_ACTIONS.find((known) => known === textField(request, 'action'));
       if (action === undefined) throw new AdminRefusal('invalid', `action: expected ${PLUGIN_ACTIONS.join(', ')}`);
       await process.plugins.change(action, textsOf(request, 'names'));
       return {};

@@ -67,11 +67,11 @@ function parse(
   json: string,
   names: readonly string[],
   what: string,
-  textOf: (mistakes: string) => string,
+  refusalText: (mistakes: string) => string,
 ): NamedLimits {
   const given = parseOperatorJson(json, 'invalid');
   const mistakes = mistakesIn(given, names, what);
-  if (mistakes.length > 0) throw new AdminRefusal('invalid', textOf(mistakes.join('\n')));
+  if (mistakes.length > 0) throw new AdminRefusal('invalid', refusalText(mistakes.join('\n')));
   return given as NamedLimits; // `mistakesIn` has checked that it is an object of integers
 }
 

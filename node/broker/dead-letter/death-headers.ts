@@ -88,7 +88,7 @@ function deathsIn(headers: FieldTable): readonly FieldValue[] {
 }
 
 function isOf(entry: FieldValue, queue: string | null, reason: string | null): boolean {
-  return entry.t === 'F' && textOf(entry.v, 'queue') === queue && textOf(entry.v, 'reason') === reason;
+  return entry.t === 'F' && stringField(entry.v, 'queue') === queue && stringField(entry.v, 'reason') === reason;
 }
 
 /** Merges entries with the same queue and reason into the first one. Other values stay unchanged. */
@@ -96,7 +96,8 @@ function merged(deaths: readonly FieldValue[]): readonly FieldValue[] {
   const places = new Map<string, number>();
   const result: FieldValue[] = [];
   for (const entry of deaths) {
-    const [queue, reason] = entry.t === 'F' ? [textOf(entry.v, 'queue'), textOf(entry.v, 'reason')] : [null, null];
+    const [queue, reason] =
+      entry.t === 'F' ? [stringField(entry.v, 'queue'), stringField(entry.v, 'reason')] : [null, null];
     const key = queue === null || reason === null ? null : `${reason} ${queue}`;
     const place = key === null ? undefined : places.get(key);
     const first = place === undefined ? undefined : result[place];
@@ -143,8 +144,8 @@ function hasRoom(deaths: readonly FieldValue[]): boolean {
 export function isAutomaticCycle(queue: string, headers: FieldTable, ownCount = Number.POSITIVE_INFINITY): boolean {
   for (const entry of deathsIn(headers).slice(0, ownCount)) {
     if (entry.t !== 'F') continue;
-    if (textOf(entry.v, 'reason') === 'rejected') return false;
-    if (textOf(entry.v, 'queue') === queue) return true;
+    if (stringField(entry.v, 'reason') === 'rejected') return false;
+    if (stringField(entry.v, 'queue') === queue) return true;
   }
   return false;
 }
@@ -188,7 +189,7 @@ function withCount(entry: FieldTable, count: number): FieldTable {
   return [['count', { t: 'l', v: count }], ...entry.filter(([name]) => name !== 'count')];
 }
 
-function textOf(table: FieldTable, name: string): string | null {
+function stringField(table: FieldTable, name: string): string | null {
   const value = findField(table, name);
   return value !== null && value.t === 'S' ? value.v : null;
 }

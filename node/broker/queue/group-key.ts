@@ -53,7 +53,7 @@ export class GroupKey {
   }
 
   /** Returns the beginning of the key for operators, in hexadecimal if the key is not text. */
-  textOf(message: Message): string {
+  shownKey(message: Message): string {
     this.find(message);
     const key = this.bytes.subarray(this.start, this.end);
     this.bytes = this.digits;

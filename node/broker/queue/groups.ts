@@ -112,7 +112,7 @@ export class Groups implements LogBarrier {
       this.assign(item, group);
       return true;
     }
-    group.key ??= this.key.textOf(item.message!);
+    group.key ??= this.key.shownKey(item.message!);
     this.blocked.add(item, group);
     this.review(group);
     return false;

@@ -3,7 +3,7 @@
  * The texts are those of rabbitmqctl, but do not repeat passwords or the values of parameters.
  */
 import { newPasswordHash } from '../../access/password-hash.ts';
-import { textOf } from '../../admin/admin-codec.ts';
+import { textField } from '../../admin/admin-codec.ts';
 import { type CliCommand, command, type OfflineContext } from '../command.ts';
 import { UsageMistake } from '../options.ts';
 import { passwordOf } from './change.ts';
@@ -19,7 +19,7 @@ export const administrationCommands: readonly CliCommand[] = [
     args: [0, 1],
     run: async (context) => {
       const password = await passwordToHash(context);
-      context.print(`${textOf(await context.link.call('HashPassword', { password }), 'passwordHash')}\n`);
+      context.print(`${textField(await context.link.call('HashPassword', { password }), 'passwordHash')}\n`);
     },
     runOffline: async (context) =>
       context.print(`${newPasswordHash(await passwordToHash(context), null).passwordHash}\n`),

@@ -5,7 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { votersMissingText } from '../../../cluster/drivers/missing-voters.ts';
-import { type Fields, flagOf, mapOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, mapOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
@@ -35,9 +35,9 @@ export const clusterCommands: readonly CliCommand[] = [
     run: async ({ link, isJson, print, world }) => {
       const status = await link.call('ClusterStatus', {});
       const members = messagesOf(status, 'members').map(memberOf);
-      const clusterName = textOf(status, 'clusterName');
+      const clusterName = textField(status, 'clusterName');
       const flags = messagesOf(status, 'featureFlags').map((flag) => ({
-        name: textOf(flag, 'name'),
+        name: textField(flag, 'name'),
         state: flagOf(flag, 'isEnabled') ? 'enabled' : 'disabled',
       }));
       print(
@@ -76,7 +76,7 @@ export const clusterCommands: readonly CliCommand[] = [
 
 async function enableFeatureFlag({ link, args, nodeName }: CommandContext): Promise<void> {
   const flags = messagesOf(await link.call('ClusterStatus', {}), 'featureFlags');
-  const meant = args[0] === 'all' ? flags : flags.filter((flag) => textOf(flag, 'name') === args[0]);
+  const meant = args[0] === 'all' ? flags : flags.filter((flag) => textField(flag, 'name') === args[0]);
   if (args[0] !== 'all' && meant.length === 0) {
     throw new CommandFailure(ExitCode.usage, `This feature flag is not supported by node ${nodeName}`);
   }
@@ -134,7 +134,7 @@ interface Member {
 function memberOf(fields: Fields): Member {
   const report = fields['report'];
   return {
-    name: textOf(fields, 'name'),
+    name: textField(fields, 'name'),
     isRam: flagOf(fields, 'isRam'),
     isRunning: flagOf(fields, 'isRunning'),
     isDrained: flagOf(fields, 'isDrained'),
@@ -168,11 +168,11 @@ function clusterJson(
     feature_flags: flags,
     listeners: byName(({ name }, report) =>
       messagesOf(report, 'listeners').map((listener) => ({
-        interface: textOf(listener, 'interface'),
+        interface: textField(listener, 'interface'),
         node: name,
         port: numberOf(listener, 'port'),
-        protocol: textOf(listener, 'protocol'),
-        purpose: textOf(listener, 'purpose'),
+        protocol: textField(listener, 'protocol'),
+        purpose: textField(listener, 'purpose'),
       })),
     ),
     maintenance_status: Object.fromEntries(running.map((member) => [member.name, maintenanceOf(member)])),
@@ -182,10 +182,10 @@ function clusterJson(
     running_nodes: namesOf(running),
     warnings: byName((_member, report) => textsOf(report, 'warnings')),
     versions: byName((_member, report) => ({
-      erlang_version: textOf(report, 'runtime'),
+      erlang_version: textField(report, 'runtime'),
       rabbitmq_name: 'RabbitMQ',
-      rabbitmq_version: textOf(report, 'rabbitmqVersion'),
-      warren_version: textOf(report, 'warrenVersion'),
+      rabbitmq_version: textField(report, 'rabbitmqVersion'),
+      warren_version: textField(report, 'warrenVersion'),
     })),
   };
 }
@@ -201,12 +201,12 @@ function clusterText(
   const versions = running.map(({ name, report }) =>
     report === null
       ? `${name}: (did not answer)`
-      : `${name}: RabbitMQ ${textOf(report, 'rabbitmqVersion')} (Warren ${textOf(report, 'warrenVersion')}) on ${textOf(report, 'runtime')}`,
+      : `${name}: RabbitMQ ${textField(report, 'rabbitmqVersion')} (Warren ${textField(report, 'warrenVersion')}) on ${textField(report, 'runtime')}`,
   );
   const listeners = members.flatMap(({ name, report }) =>
     messagesOf(report ?? {}, 'listeners').map(
       (listener) =>
-        `Node: ${name}, interface: ${textOf(listener, 'interface')}, port: ${numberOf(listener, 'port')}, protocol: ${textOf(listener, 'protocol')}, purpose: ${textOf(listener, 'purpose')}`,
+        `Node: ${name}, interface: ${textField(listener, 'interface')}, port: ${numberOf(listener, 'port')}, protocol: ${textField(listener, 'protocol')}, purpose: ${textField(listener, 'purpose')}`,
     ),
   );
   const tags = members.flatMap(({ name, report }) =>

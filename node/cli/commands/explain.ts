@@ -2,7 +2,7 @@
  * `warrenctl explain`: says in sentences what is wrong with an object, why, and what to do.
  */
 
-import { type Fields, messagesOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, messagesOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { capital } from '../../base/words.ts';
 import { type CommandContext, command } from '../command.ts';
 import { tableCell } from '../formatters.ts';
@@ -74,26 +74,26 @@ async function explain({ link, args, options, print, isJson }: CommandContext): 
   const { method, request } = subjects.get(kind!)!; // `check` has validated the kind
   const reply = await link.call(method, request(words, options));
   const findings = messagesOf(reply, 'findings');
-  const summary = textOf(reply, 'summary');
+  const summary = textField(reply, 'summary');
   if (isJson) {
     print(
       `${JSON.stringify({ subject: reply['subject'], ...(summary === '' ? {} : { summary }), findings }, null, 2)}\n`,
     );
     return;
   }
-  print(summary === '' ? `${tableCell(capital(textOf(reply, 'subject')))}:\n` : `${summary}\n`);
+  print(summary === '' ? `${tableCell(capital(textField(reply, 'subject')))}:\n` : `${summary}\n`);
   for (const finding of findings) print(`\n${linesOf(finding).join('\n')}\n`);
 }
 
 function linesOf(finding: Fields): readonly string[] {
-  const advice = textOf(finding, 'advice');
+  const advice = textField(finding, 'advice');
   const lines = [
-    `${textOf(finding, 'severity').toUpperCase().padEnd(9)}${objectPrefix(finding)}${textOf(finding, 'sentence')}`,
+    `${textField(finding, 'severity').toUpperCase().padEnd(9)}${objectPrefix(finding)}${textField(finding, 'sentence')}`,
     ...textsOf(finding, 'evidence').map((fact) => `         - ${fact}`),
     ...(advice === '' ? [] : [`         What to do: ${advice}`]),
     ...messagesOf(finding, 'fixes')
-      .filter((fix) => textOf(fix, 'command') !== '')
-      .map((fix) => `         ${textOf(fix, 'label')}: ${textOf(fix, 'command')}`),
+      .filter((fix) => textField(fix, 'command') !== '')
+      .map((fix) => `         ${textField(fix, 'label')}: ${textField(fix, 'command')}`),
   ];
   // Names come from clients and can contain control characters.
   return lines.map((line) => tableCell(line));

@@ -6,7 +6,7 @@
  */
 
 import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
-import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
 import { type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
@@ -27,7 +27,7 @@ export const healthCommands = [
     banner: (_args, _options, nodeName) => `Checking if RabbitMQ is running on node ${nodeName} ...`,
     run: async (context) => {
       const { link, nodeName } = context;
-      if (textOf(await link.call('Ping', {}), 'appState') !== '') {
+      if (textField(await link.call('Ping', {}), 'appState') !== '') {
         const text = `RabbitMQ on node ${nodeName} is not running or has not fully booted yet (check with is_booting)`;
         throw new CommandFailure(ExitCode.unavailable, text);
       }
@@ -94,7 +94,7 @@ async function checkPorts(context: CommandContext): Promise<void> {
   const host = parsePeerAddress(findNode(options, world).address)?.host ?? 'localhost';
   const isHere = LOOPBACK.test(host);
   const all = messagesOf(await link.call('Status', {}), 'listeners');
-  const listeners = all.filter((listener) => isHere || !LOOPBACK.test(textOf(listener, 'interface')));
+  const listeners = all.filter((listener) => isHere || !LOOPBACK.test(textField(listener, 'interface')));
   const patienceMs = (options.timeoutSeconds * 1000) / (listeners.length + 1);
   const isOpen = await Promise.all(
     listeners.map((listener) =>
@@ -116,7 +116,7 @@ async function checkPorts(context: CommandContext): Promise<void> {
 }
 
 function hostOf(listener: Fields, nodeHost: string): string {
-  const host = textOf(listener, 'interface');
+  const host = textField(listener, 'interface');
   return EVERY_INTERFACE.includes(host) ? nodeHost : host;
 }
 

@@ -3,7 +3,7 @@
  *
  * Source: output of rabbitmq-queues 3.10.8 for a cluster of three.
  */
-import { type Fields, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import { type Fields, messagesOf, numberOf, textField } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { choiceOption, printBordered } from './command-parts.ts';
@@ -70,15 +70,15 @@ async function quorumStatus(context: CommandContext): Promise<void> {
  * a raft log.
  */
 function memberCells(member: Fields): readonly (string | number)[] {
-  const role = textOf(member, 'role');
-  const head = [textOf(member, 'nodeName'), role];
+  const role = textField(member, 'role');
+  const head = [textField(member, 'nodeName'), role];
   if (role === 'nodedown') return [...head, '', '', '', '', ''];
   const known = (name: string): string | number => (numberOf(member, name) < 0 ? '' : numberOf(member, name));
   return [...head, known('logEnd'), known('committed'), 'undefined', numberOf(member, 'epoch'), 'undefined'];
 }
 
 function report({ options, print, table }: CommandContext, reply: Fields): void {
-  const all = messagesOf(reply, 'queues').map((queue) => ({ queue, error: textOf(queue, 'error') }));
+  const all = messagesOf(reply, 'queues').map((queue) => ({ queue, error: textField(queue, 'error') }));
   const shown = options.own['errorsOnly'] === true ? all.filter(({ error }) => error !== '') : all;
   if (shown.length === 0 && (options.formatter ?? 'table') === 'table') {
     print('\n');
@@ -87,7 +87,7 @@ function report({ options, print, table }: CommandContext, reply: Fields): void 
   table.begin(['vhost', 'name', 'size', 'result']);
   for (const { queue, error } of shown) {
     const result = error === '' ? 'ok' : `error: ${error}`;
-    table.row([textOf(queue, 'vhost'), textOf(queue, 'name'), numberOf(queue, 'size'), result]);
+    table.row([textField(queue, 'vhost'), textField(queue, 'name'), numberOf(queue, 'size'), result]);
   }
   table.end();
 }

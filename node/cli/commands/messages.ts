@@ -1,6 +1,6 @@
 /** The commands that show, copy, move and delete the ready messages of a queue. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { isActive, type TransferAction } from '../../admin/messages/message-operations.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
@@ -79,7 +79,7 @@ async function peek({ link, args, options, table, print, isJson }: CommandContex
       else table.row(cellsOf(JSON.parse(json)));
       count++;
     }
-    cursor = textOf(page, 'next');
+    cursor = textField(page, 'next');
   } while (cursor !== '' && count < request.count);
   if (isJson) print(count === 0 ? '[]\n' : ']\n');
   else table.end();
@@ -92,18 +92,18 @@ function cellsOf(message: Fields): string[] {
 
 async function transfer(context: CommandContext, request: Fields): Promise<void> {
   let status = await context.link.call('StartTransfer', request);
-  const id = textOf(status, 'id');
-  if (isActive(textOf(status, 'state'))) {
+  const id = textField(status, 'id');
+  if (isActive(textField(status, 'state'))) {
     context.say(`Transfer ${id} is running. It continues if this command ends; cancel_transfer stops it.`);
   }
-  while (isActive(textOf(status, 'state'))) {
+  while (isActive(textField(status, 'state'))) {
     await pause(POLL_MS);
     const current = (await transfers(context)).find((one) => one['id'] === id);
     status = current ?? { ...status, state: 'failed', reason: 'the node was restarted' };
   }
   printTransfers(context, ['state'], [status]);
   if (status['state'] === 'finished') return;
-  throw new CommandFailure(ExitCode.temporary, textOf(status, 'reason') || 'the transfer was cancelled');
+  throw new CommandFailure(ExitCode.temporary, textField(status, 'reason') || 'the transfer was cancelled');
 }
 
 async function transfers({ link, options: { vhost } }: CommandContext): Promise<readonly Fields[]> {
@@ -113,7 +113,7 @@ async function transfers({ link, options: { vhost } }: CommandContext): Promise<
 function printTransfers({ table }: CommandContext, columns: readonly string[], list: readonly Fields[]): void {
   table.begin([...columns, ...COUNT_COLUMNS]);
   for (const one of list) {
-    table.row([...columns.map((name) => textOf(one, name)), ...COUNT_COLUMNS.map((name) => numberOf(one, name))]);
+    table.row([...columns.map((name) => textField(one, name)), ...COUNT_COLUMNS.map((name) => numberOf(one, name))]);
   }
   table.end();
 }

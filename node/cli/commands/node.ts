@@ -1,6 +1,6 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Fields, flagOf, mapOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, mapOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { bold } from '../formatters.ts';
 import { sizeFormat } from './command-parts.ts';
@@ -86,17 +86,17 @@ async function stop({ link, options }: CommandContext): Promise<void> {
 function statusJson(status: Fields): Record<string, unknown> {
   return {
     pid: numberOf(status, 'pid'),
-    os: textOf(status, 'os'),
+    os: textField(status, 'os'),
     uptime: numberOf(status, 'uptimeSeconds'),
     is_under_maintenance: flagOf(status, 'isDrained'),
-    rabbitmq_version: textOf(status, 'rabbitmqVersion'),
+    rabbitmq_version: textField(status, 'rabbitmqVersion'),
     product_name: 'RabbitMQ',
-    warren_version: textOf(status, 'warrenVersion'),
-    node_name: textOf(status, 'nodeName'),
-    cluster_name: textOf(status, 'clusterName'),
-    erlang_version: textOf(status, 'runtime'),
+    warren_version: textField(status, 'warrenVersion'),
+    node_name: textField(status, 'nodeName'),
+    cluster_name: textField(status, 'clusterName'),
+    erlang_version: textField(status, 'runtime'),
     active_plugins: textsOf(status, 'plugins'),
-    data_directory: textOf(status, 'dataDirectory'),
+    data_directory: textField(status, 'dataDirectory'),
     config_files: textsOf(status, 'configFiles'),
     log_files: textsOf(status, 'logFiles'),
     alarms: textsOf(status, 'alarms'),
@@ -122,17 +122,17 @@ function statusJson(status: Fields): Record<string, unknown> {
       virtual_host_count: numberOf(status, 'vhosts'),
     },
     listeners: messagesOf(status, 'listeners').map((listener) => ({
-      node: textOf(status, 'nodeName'),
-      interface: textOf(listener, 'interface'),
+      node: textField(status, 'nodeName'),
+      interface: textField(listener, 'interface'),
       port: numberOf(listener, 'port'),
-      protocol: textOf(listener, 'protocol'),
-      purpose: textOf(listener, 'purpose'),
+      protocol: textField(listener, 'protocol'),
+      purpose: textField(listener, 'purpose'),
     })),
   };
 }
 
 export function listenerLine(listener: Fields): string {
-  const [host, protocol, purpose] = ['interface', 'protocol', 'purpose'].map((name) => textOf(listener, name));
+  const [host, protocol, purpose] = ['interface', 'protocol', 'purpose'].map((name) => textField(listener, name));
   return `Interface: ${host}, port: ${numberOf(listener, 'port')}, protocol: ${protocol}, purpose: ${purpose}`;
 }
 
@@ -150,18 +150,18 @@ function statusText(status: Fields, { options, world: { isTerminal } }: CommandC
       'Runtime',
       [
         `OS PID: ${numberOf(status, 'pid')}`,
-        `OS: ${textOf(status, 'os')}`,
+        `OS: ${textField(status, 'os')}`,
         `Uptime (seconds): ${numberOf(status, 'uptimeSeconds')}`,
         `Is under maintenance?: ${flagOf(status, 'isDrained')}`,
-        `RabbitMQ version: ${textOf(status, 'rabbitmqVersion')}`,
-        `Warren version: ${textOf(status, 'warrenVersion')}`,
-        `Node name: ${textOf(status, 'nodeName')}`,
-        `Cluster name: ${textOf(status, 'clusterName')}`,
-        `Runtime: ${textOf(status, 'runtime')}`,
+        `RabbitMQ version: ${textField(status, 'rabbitmqVersion')}`,
+        `Warren version: ${textField(status, 'warrenVersion')}`,
+        `Node name: ${textField(status, 'nodeName')}`,
+        `Cluster name: ${textField(status, 'clusterName')}`,
+        `Runtime: ${textField(status, 'runtime')}`,
       ],
     ],
     ['Plugins', plugins.length === 0 ? ['(none)'] : plugins],
-    ['Data directory', [`Node data directory: ${textOf(status, 'dataDirectory')}`]],
+    ['Data directory', [`Node data directory: ${textField(status, 'dataDirectory')}`]],
     ['Config files', files.length === 0 ? ['(none)'] : files],
     ['Log file(s)', textsOf(status, 'logFiles').map((file) => ` * ${file}`)],
     ['Alarms', alarms.length === 0 ? ['(none)'] : alarms],

@@ -7,7 +7,7 @@
  * Everything is done within --timeout, which must be shorter than the pod's terminationGracePeriodSeconds.
  * Source: docs/decisions/0022.
  */
-import { textOf } from '../../admin/admin-codec.ts';
+import { textField } from '../../admin/admin-codec.ts';
 import { SERVICE_ACCOUNT_DIR } from '../../config/settings/kubernetes.ts';
 import { NodeRefusal } from '../admin-link.ts';
 import { type CommandContext, command } from '../command.ts';
@@ -33,13 +33,13 @@ export const podCommands = [
 async function preStop(context: CommandContext): Promise<void> {
   const { link, options, nodeName, print } = context;
   const { isLeaving, reason } = await departureIn(context);
-  if (textOf(await link.call('Ping', {}), 'appState') !== '') {
+  if (textField(await link.call('Ping', {}), 'appState') !== '') {
     print(`${nodeName} does not serve and stays what it is: ${reason}\n`);
     return;
   }
   const allMs = options.timeoutSeconds * 1000;
   const patienceMs = Math.round(Math.max(allMs / 2, allMs - LEAVING_MS));
-  const whyNot = textOf(await link.call('Drain', { isLeaving, patienceMs, reason }), 'whyNot');
+  const whyNot = textField(await link.call('Drain', { isLeaving, patienceMs, reason }), 'whyNot');
   if (!isLeaving) {
     if (whyNot !== '') throw new CommandFailure(ExitCode.unavailable, `${nodeName} is drained, but ${whyNot}`);
     print(`${nodeName} is drained and stays a member: ${reason}\n`);

@@ -4,12 +4,12 @@
  * Source: output of rabbitmqctl and rabbitmq-queues 3.10.8.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
+import { type Fields, flagOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { count } from '../../base/words.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { printBordered } from './command-parts.ts';
-import { resourceText } from '../../../proto/base/resource-text.ts';
 
 const POLL_MS = 200;
 const PROGRESS_MS = 2000;
@@ -95,12 +95,12 @@ async function rebalance(context: CommandContext): Promise<void> {
 
 async function showMoves({ link, say }: CommandContext): Promise<void> {
   const reply = await link.call('RunOperation', { name: 'list_replica_moves', inputJson: '{}' });
-  const moves: readonly unknown[] = JSON.parse(textOf(reply, 'resultJson'));
+  const moves: readonly unknown[] = JSON.parse(textField(reply, 'resultJson'));
   if (moves.length > 0) say(`${count(moves.length, 'replica')} left to move ...`);
 }
 
 function cellsOf(node: Fields): readonly (string | number)[] {
-  return [textOf(node, 'nodeName'), ...['quorum', 'classic', 'stream'].map((type) => numberOf(node, type))];
+  return [textField(node, 'nodeName'), ...['quorum', 'classic', 'stream'].map((type) => numberOf(node, type))];
 }
 
 function disputeCommand(name: string, method: string, summary: string, verb: string): CliCommand {

@@ -3,7 +3,7 @@
  *
  * Source: rabbitmq-diagnostics 3.13: certificates, check_certificate_expiration, cipher_suites, tls_versions.
  */
-import { messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import { messagesOf, numberOf, textField } from '../../admin/admin-codec.ts';
 import { TLS_VERSIONS } from '../../config/settings/tls.ts';
 import { expiryText, MS_BY_UNIT } from '../../network/tls/certificate-expiry.ts';
 import { type CommandContext, commandWith } from '../command.ts';
@@ -67,11 +67,11 @@ async function certificatesOf({ link }: CommandContext, untilMs: number): Promis
     messagesOf(listener, 'certificates')
       .filter((certificate) => numberOf(certificate, 'expiresAtMs') < untilMs)
       .map((certificate) => ({
-        protocol: textOf(listener, 'protocol'),
+        protocol: textField(listener, 'protocol'),
         port: numberOf(listener, 'port'),
-        file: textOf(certificate, 'file'),
-        subject: textOf(certificate, 'subject'),
-        issuer: textOf(certificate, 'issuer'),
+        file: textField(certificate, 'file'),
+        subject: textField(certificate, 'subject'),
+        issuer: textField(certificate, 'issuer'),
         expires: expiryText(numberOf(certificate, 'expiresAtMs')),
       })),
   );

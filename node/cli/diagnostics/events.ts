@@ -1,7 +1,7 @@
 /** The command that follows the events of a node. It polls, so a slow reader cannot fill the node's memory. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { compilePattern } from '../../../proto/base/pattern.ts';
-import { numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { countOption, MONITORING } from '../commands/command-parts.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
@@ -31,7 +31,7 @@ async function follow({ link, options, world, print }: CommandContext): Promise<
     cursor = numberOf(page, 'cursor');
     const lostCount = numberOf(page, 'lostCount');
     if (lostCount > 0) world.writeErr(`Warning: ${lostCount} events were dropped before they could be read\n`);
-    for (const json of textsOf(page, 'events')) if (isWanted(textOf(JSON.parse(json), 'event'))) print(`${json}\n`);
+    for (const json of textsOf(page, 'events')) if (isWanted(textField(JSON.parse(json), 'event'))) print(`${json}\n`);
     if (performance.now() >= untilMs) return;
   }
 }

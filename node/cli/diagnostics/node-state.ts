@@ -1,5 +1,5 @@
 /** Commands of rabbitmq-diagnostics that report the state of a node. */
-import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { resourceAlarmLines } from '../commands/cluster.ts';
 import {
@@ -75,7 +75,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its RabbitMQ version...`,
     run: async (context) => {
-      const value = textOf(await context.link.call('Version', {}), 'rabbitmqVersion');
+      const value = textField(await context.link.call('Version', {}), 'rabbitmqVersion');
       printResult(context, [value], { result: 'ok', value });
     },
   }),
@@ -154,7 +154,7 @@ function passMetadata(context: CommandContext): void {
 
 async function readAlarms({ link, nodeName, world }: CommandContext): Promise<{ lines: string[]; json: Fields }> {
   const alarms = messagesOf(await link.call('ClusterStatus', {}), 'members').flatMap((member) => {
-    const node = textOf(member, 'name');
+    const node = textField(member, 'name');
     const { report } = member;
     if (typeof report === 'object' && report !== null) {
       return textsOf({ ...report }, 'alarms').map((resource) => ({ type: 'resource_limit', resource, node }));
@@ -171,7 +171,7 @@ function noAlarms({ nodeName }: CommandContext): string {
 }
 
 async function printState(context: CommandContext, state: string, [yes, no]: readonly [string, string]): Promise<void> {
-  const result = textOf(await context.link.call('Ping', {}), 'appState') === state;
+  const result = textField(await context.link.call('Ping', {}), 'appState') === state;
   const message = `RabbitMQ on node ${context.nodeName} ${result ? yes : no}`;
   printResult(context, [message], { message, result });
 }
@@ -181,7 +181,7 @@ async function printMemory(context: CommandContext): Promise<void> {
   const total = parts.reduce((sum, part) => sum + numberOf(part, 'bytes'), 0);
   const shares = parts.map((part) => {
     const bytes = numberOf(part, 'bytes');
-    return [textOf(part, 'name'), { bytes, percentage: Number(((100 * bytes) / total).toFixed(2)) }] as const;
+    return [textField(part, 'name'), { bytes, percentage: Number(((100 * bytes) / total).toFixed(2)) }] as const;
   });
   shares.sort(([, a], [, b]) => b.bytes - a.bytes);
   const size = sizeFormat(context.options);
@@ -193,7 +193,7 @@ async function printMetadataStore(context: CommandContext): Promise<void> {
   const status = await context.link.call('MetadataStoreStatus', {});
   const row = {
     'Node Name': context.nodeName,
-    'Raft State': textOf(status, 'role'),
+    'Raft State': textField(status, 'role'),
     Membership: flagOf(status, 'isVoter') ? 'voter' : 'non_voter',
     'Last Log Index': numberOf(status, 'lastIndex'),
     'Last Applied': numberOf(status, 'appliedIndex'),

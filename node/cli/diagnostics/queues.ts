@@ -1,13 +1,13 @@
 /** Commands of rabbitmq-queues and rabbitmq-diagnostics that examine queues. */
 import { compilePattern } from '../../../proto/base/pattern.ts';
-import { textOf, textsOf } from '../../admin/admin-codec.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
+import { textField, textsOf } from '../../admin/admin-codec.ts';
 import { isLeaderless } from '../../admin/maintenance/critical-queues.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { failCheck, printRows, type Row, readRows, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';
-import { resourceText } from '../../../proto/base/resource-text.ts';
 
 const command = commandWith({ group: 'Queues' });
 const PAYLOAD_BYTES_MAX = 1024;
@@ -94,7 +94,7 @@ async function peek(context: CommandContext): Promise<void> {
     const page = await context.link.call('PeekMessages', { ...request, cursor });
     const [json] = textsOf(page, 'messages');
     if (json !== undefined) return printMessage(context, JSON.parse(json));
-    cursor = textOf(page, 'next');
+    cursor = textField(page, 'next');
   }
   throw new CommandFailure(ExitCode.unavailable, `Target queue does not have a message at position ${position}`);
 }

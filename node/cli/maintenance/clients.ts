@@ -1,6 +1,6 @@
 /** Commands that check a login, keep clients out, or close many connections. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { flagOf, textOf } from '../../admin/admin-codec.ts';
+import { flagOf, textField } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { passwordOf } from '../commands/change.ts';
 import { countOption, printResult, type Row, readRows } from '../commands/command-parts.ts';
@@ -21,7 +21,7 @@ export const clientCommands: readonly CliCommand[] = [
       const [name] = context.args;
       const reply = await context.link.call('CheckPassword', { name, password: await passwordOf(context) });
       if (!flagOf(reply, 'isAccepted')) {
-        const text = `Error:\nError: failed to authenticate user "${name}"\n${textOf(reply, 'reason')}`;
+        const text = `Error:\nError: failed to authenticate user "${name}"\n${textField(reply, 'reason')}`;
         throw new CommandFailure(ExitCode.data, text, true);
       }
       printResult(context, ['Success'], { result: 'ok' });

@@ -2,7 +2,7 @@
  * `eval` for the two Erlang expressions that tools depend on: the password check of Puppet's module, and the startup probe
  * of RabbitMQ's cluster operator. The expressions are recognised by their text. Nothing is executed.
  */
-import { flagOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import { flagOf, numberOf, textField } from '../../admin/admin-codec.ts';
 import { parseErlangTerm } from '../../config/classic/erlang-terms.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
@@ -39,7 +39,7 @@ function questionOf(expression: string): (link: CommandContext['link']) => Promi
     const reply = await link.call('CheckPassword', { name, password });
     const user = `<<${JSON.stringify(name)}>>`;
     if (flagOf(reply, 'isAccepted')) return `{ok,{user,${user}}}`;
-    return `{refused,${user},${JSON.stringify(textOf(reply, 'reason'))},[]}`;
+    return `{refused,${user},${JSON.stringify(textField(reply, 'reason'))},[]}`;
   };
 }
 

@@ -1,6 +1,6 @@
 /** Commands that check the stored data of a running node. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Fields, flagOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type Fields, flagOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, commandWith } from '../command.ts';
 import { failCheck, printResult } from '../commands/command-parts.ts';
 
@@ -36,7 +36,7 @@ export const scrubCommands: readonly CliCommand[] = [
 function reportOf(status: Fields) {
   const timeOf = (name: string): string | null =>
     numberOf(status, name) === 0 ? null : new Date(numberOf(status, name)).toISOString();
-  const failure = textOf(status, 'failure');
+  const failure = textField(status, 'failure');
   const json = {
     state: flagOf(status, 'isRunning') ? 'running' : failure === '' ? 'idle' : 'failed',
     failure: failure === '' ? null : failure,

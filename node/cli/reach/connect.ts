@@ -2,7 +2,7 @@
  * Connects to the node that the command line selects. Before a command is sent, it checks that the right node has
  * answered.
  */
-import { textOf } from '../../admin/admin-codec.ts';
+import { textField } from '../../admin/admin-codec.ts';
 import { type AdminLink, LinkFault } from '../admin-link.ts';
 import type { CliWorld } from '../command.ts';
 import { CommandFailure } from '../exit-code.ts';
@@ -25,8 +25,8 @@ export async function connect(options: CliOptions, world: CliWorld): Promise<Con
   const link = await world.openLink({ address, cookie, timeoutMs, instanceId, ...authorityOf(options, world) });
   try {
     const ping = await link.call('Ping', {});
-    const nodeName = textOf(ping, 'nodeName');
-    if (name === null || isNamed(nodeName, name)) return { link, nodeName, appState: textOf(ping, 'appState') };
+    const nodeName = textField(ping, 'nodeName');
+    if (name === null || isNamed(nodeName, name)) return { link, nodeName, appState: textField(ping, 'appState') };
     throw new LinkFault('unreachable', `${address}: the node that answers is ${nodeName}, not ${name}`);
   } catch (error) {
     link.close();

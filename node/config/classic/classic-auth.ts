@@ -21,7 +21,7 @@ export function backendApplication(
     const key = keyOf(classicKey);
     const entries = special(key, value, nested);
     if (entries !== null) return entries;
-    if (value.type !== 'list') return [[key, textOf(value)]];
+    if (value.type !== 'list') return [[key, termText(value)]];
     return value.items.flatMap((item, index) => {
       const [name, inner] = pairOf(item) ?? [index + 1, item];
       return nested(`${key}.${name}`, inner);
@@ -60,23 +60,23 @@ export function backendListEntries(key: string, list: ErlangTerm): readonly KeyA
 
 function backendEntries(key: string, backend: ErlangTerm): readonly KeyAndText[] {
   const pair = pairOf(backend);
-  if (pair === null) return [[key, textOf(backend)]];
+  if (pair === null) return [[key, termText(backend)]];
   return [
     [`${key}.authn`, pair[0]],
-    [`${key}.authz`, itemsOf(pair[1]).map(textOf).join(', ')],
+    [`${key}.authz`, itemsOf(pair[1]).map(termText).join(', ')],
   ];
 }
 
 export function pairOf(term: ErlangTerm): readonly [name: string, value: ErlangTerm] | null {
   const [name, value, more] = term.type === 'tuple' ? term.items : [];
-  return name === undefined || value === undefined || more !== undefined ? null : [textOf(name), value];
+  return name === undefined || value === undefined || more !== undefined ? null : [termText(name), value];
 }
 
 export function itemsOf(term: ErlangTerm): readonly ErlangTerm[] {
   return 'items' in term ? term.items : [term];
 }
 
-export function textOf(term: ErlangTerm): string {
+export function termText(term: ErlangTerm): string {
   if (term.type === 'atom') return term.name;
   return 'items' in term ? sourceOf(term) : String(term.value);
 }

@@ -31,9 +31,9 @@ export interface ClassicApplication {
   readonly entriesOf?: (setting: ErlangTerm) => readonly KeyAndText[];
 }
 
-export function value(key: string, textOf = scalarText): Rule {
+export function value(key: string, format = scalarText): Rule {
   return (term, path, output) => {
-    const text = textOf(term);
+    const text = format(term);
     if (text === null) output.ignore(path, term);
     else output.add(key, text, term);
   };
@@ -51,8 +51,8 @@ export function each(ruleAt: (index: number) => Rule): Rule {
   };
 }
 
-export function list(key: string, textOf = scalarText): Rule {
-  return each((index) => value(`${key}.${index + 1}`, textOf));
+export function list(key: string, format = scalarText): Rule {
+  return each((index) => value(`${key}.${index + 1}`, format));
 }
 
 export function group(rules: Rules): Rule {

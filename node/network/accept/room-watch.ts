@@ -51,7 +51,7 @@ export class RoomWatch {
   /** Records that a client connection was refused because of a limit. */
   onShortage(shortage: Shortage, room: ConnectionRoom): void {
     this.calmLooks[shortage] = 0;
-    this.warnings.raise(`no-room-${shortage}`, this.textOf(shortage, room));
+    this.warnings.raise(`no-room-${shortage}`, this.shortageWarning(shortage, room));
   }
 
   status(room: ConnectionRoom): DescriptorStatus {
@@ -75,7 +75,7 @@ export class RoomWatch {
     }
   }
 
-  private textOf(shortage: Shortage, room: ConnectionRoom): string {
+  private shortageWarning(shortage: Shortage, room: ConnectionRoom): string {
     if (shortage === 'connections') {
       return `connection_max (${room.limits.connections}) is reached: new connections of clients are closed`;
     }

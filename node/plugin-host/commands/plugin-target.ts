@@ -1,5 +1,5 @@
 /** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
-import { flagOf, messagesOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { flagOf, messagesOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import type { PluginAction } from '../../admin/plugin-operations.ts';
 import type { AdminLink } from '../../cli/admin-link.ts';
 import type { Catalogue } from '../catalogue.ts';
@@ -32,18 +32,18 @@ export function nodeTarget(catalogue: Catalogue, link: AdminLink): PluginTarget 
     state: async () => {
       const reply = await link.call('ListPlugins', {});
       const thirdParties = messagesOf(reply, 'thirdParties').map((plugin) => ({
-        name: textOf(plugin, 'name'),
-        version: textOf(plugin, 'version'),
-        description: textOf(plugin, 'description'),
+        name: textField(plugin, 'name'),
+        version: textField(plugin, 'version'),
+        description: textField(plugin, 'description'),
         requires: textsOf(plugin, 'requires'),
       }));
       return {
         catalogue: catalogue.with(thirdParties),
         directories: textsOf(reply, 'directories'),
-        failures: new Map(messagesOf(reply, 'failures').map((it) => [textOf(it, 'name'), textOf(it, 'reason')])),
+        failures: new Map(messagesOf(reply, 'failures').map((it) => [textField(it, 'name'), textField(it, 'reason')])),
         configured: textsOf(reply, 'configured'),
         enabled: textsOf(reply, 'enabled'),
-        file: textOf(reply, 'file'),
+        file: textField(reply, 'file'),
         isRunning: flagOf(reply, 'isRunning'),
       };
     },

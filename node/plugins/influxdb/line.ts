@@ -34,7 +34,7 @@ export function lineOf(message: PointSource, tags: ReadonlySet<string>): string 
     }
     const name = key === 'time' ? 'time_' : escaped('a key', key, /[ ,=]/g);
     if (!tags.has(key)) fields += `${fields === '' ? ' ' : ','}${name}=${fieldOf(value)}`;
-    else if (value !== '') series += `,${name}=${escaped('the value of a tag', textOf(value), /[ ,=]/g)}`;
+    else if (value !== '') series += `,${name}=${escaped('the value of a tag', stringOrJson(value), /[ ,=]/g)}`;
   }
   if (fields === '') throw new InvalidPoint('expected a value that is neither null nor a tag');
   return `${series}${fields} ${timeOf(message)}`;
@@ -67,10 +67,10 @@ function escaped(what: string, name: string, special: RegExp): string {
 function fieldOf(value: unknown): string {
   if (typeof value === 'boolean' || Number.isFinite(value)) return String(value);
   if (typeof value === 'number') throw new InvalidPoint('a number exceeds the range of a 64-bit float');
-  return `"${textOf(value).replaceAll('\n', '\\n').replace(/["\\]/g, '\\$&')}"`;
+  return `"${stringOrJson(value).replaceAll('\n', '\\n').replace(/["\\]/g, '\\$&')}"`;
 }
 
-function textOf(value: unknown): string {
+function stringOrJson(value: unknown): string {
   try {
     return typeof value === 'string' ? value : JSON.stringify(value);
   } catch {

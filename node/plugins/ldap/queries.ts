@@ -70,7 +70,7 @@ const compilers: ReadonlyMap<string, (...args: Argument[]) => Query> = new Map([
 /** @throws Error that quotes the invalid part */
 export function compileQuery(term: Argument): Query {
   const [name, ...args] = itemsOf(term, 'tuple');
-  const compile = compilers.get(textOf(name));
+  const compile = compilers.get(wordOrString(name));
   if (compile === undefined) throw expected(`one of ${[...compilers.keys()].join(', ')}`, name);
   if (args.length > compile.length) throw expected(`at most ${compile.length} arguments`, term);
   const query = compile(...args);
@@ -87,24 +87,24 @@ export function compileQuery(term: Argument): Query {
 export function compileTagQueries(list: Argument): readonly (readonly [tag: string, query: Query])[] {
   return itemsOf(list, 'list').map((item) => {
     const [tag, query] = itemsOf(item, 'tuple');
-    return [textOf(tag), compileQuery(query)];
+    return [wordOrString(tag), compileQuery(query)];
   });
 }
 
 function constant(term: Argument): Query {
-  const value = textOf(term);
+  const value = wordOrString(term);
   if (value !== 'true' && value !== 'false') throw expected('true or false', term);
   return async (_question, wanted) => value === String(wanted);
 }
 
 function exists(dn: Argument): Query {
-  const pattern = textOf(dn);
+  const pattern = wordOrString(dn);
   return async ({ directory, variables }, wanted) =>
     wanted && (await directory.find(fillDn(pattern, variables), 'base', null)).length > 0;
 }
 
 function inGroup(dn: Argument, memberAttribute: Argument): Query {
-  const [pattern, attribute] = [textOf(dn), textOf(memberAttribute, 'member')];
+  const [pattern, attribute] = [wordOrString(dn), wordOrString(memberAttribute, 'member')];
   return async (question, wanted) => {
     const { directory, variables } = question;
     const group = fillDn(pattern, variables);
@@ -123,7 +123,11 @@ async function confirmOutside({ directory, variables }: QueryContext, group: str
 }
 
 function inGroupNested(dn: Argument, memberAttribute: Argument, depth: Argument): Query {
-  const [pattern, attribute, depthName] = [textOf(dn), textOf(memberAttribute, 'member'), textOf(depth, 'subtree')];
+  const [pattern, attribute, depthName] = [
+    wordOrString(dn),
+    wordOrString(memberAttribute, 'member'),
+    wordOrString(depth, 'subtree'),
+  ];
   if (!/^(subtree|(single|one)_?level)$/.test(depthName)) throw expected('subtree or single_level', depth);
   const scope = depthName === 'subtree' ? 'sub' : 'one';
   return async (question, wanted) => {
@@ -146,7 +150,7 @@ function inGroupNested(dn: Argument, memberAttribute: Argument, depth: Argument)
 function forCases(list: Argument): Query {
   const cases = itemsOf(list, 'list').map((item) => {
     const [name, value, query] = itemsOf(item, 'tuple');
-    return { name: textOf(name), value: textOf(value), query: compileQuery(query) };
+    return { name: wordOrString(name), value: wordOrString(value), query: compileQuery(query) };
   });
   return async (question, wanted) => {
     for (const { name, value, query } of cases) {
@@ -201,10 +205,10 @@ function matchesAny(source: string, texts: readonly string[]): boolean {
 /** Compiles `"text"`, `{string, "text"}` or `{attribute, Dn, Name}`. */
 function compileText(term: Argument, encode?: (value: string) => string): TextQuery {
   const [kind, first, second] = term?.type === 'tuple' ? term.items : [undefined, term];
-  const pattern = textOf(first);
-  if (textOf(kind, 'string') === 'string') return async ({ variables }) => [fill(pattern, variables, encode)];
-  if (textOf(kind) !== 'attribute') throw expected('string or attribute', kind);
-  const attribute = textOf(second);
+  const pattern = wordOrString(first);
+  if (wordOrString(kind, 'string') === 'string') return async ({ variables }) => [fill(pattern, variables, encode)];
+  if (wordOrString(kind) !== 'attribute') throw expected('string or attribute', kind);
+  const attribute = wordOrString(second);
   return async ({ directory, variables }, wanted) => {
     const dn = fillDn(pattern, variables);
     const values = await directory.valuesOf(dn, attribute);
@@ -218,7 +222,7 @@ function itemsOf(term: Argument, type: 'list' | 'tuple'): readonly ErlangTerm[] 
   return term.items;
 }
 
-function textOf(term: Argument, ifMissing?: string): string {
+function wordOrString(term: Argument, ifMissing?: string): string {
   if (term === undefined && ifMissing !== undefined) return ifMissing;
   if (term?.type === 'atom') return term.name;
   if (term?.type === 'string' || term?.type === 'binary') return term.value;

@@ -3,7 +3,7 @@
  *
  * Source: the schema and the defaults of RabbitMQ's plugin rabbitmq_auth_backend_ldap.
  */
-import { backendApplication, sourceOf, textOf, tlsKeyOf } from '../../config/classic/classic-auth.ts';
+import { backendApplication, sourceOf, termText, tlsKeyOf } from '../../config/classic/classic-auth.ts';
 import { ignoredBackendKeys } from '../../config/known-keys.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
@@ -147,7 +147,7 @@ const classicKeyOf = (key: string): string =>
 const application = backendApplication('auth_ldap', classicKeyOf, (key, value) => {
   if (key.startsWith('auth_ldap.queries.')) return [[key, sourceOf(value)]];
   if (!key.endsWith('_bind') || !('items' in value)) return null;
-  const [dn = '', password = ''] = value.items.map(textOf);
+  const [dn = '', password = ''] = value.items.map(termText);
   return [
     [`${key}.user_dn`, dn],
     [`${key}.password`, password],

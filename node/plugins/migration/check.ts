@@ -11,7 +11,7 @@ import { ChunkReader } from './chunk-reader.ts';
 import { Copy } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
-import { type Access, allStored, textOf } from './plan.ts';
+import { type Access, allStored, quotedName } from './plan.ts';
 import {
   behaviourOfSource,
   canRelay,
@@ -92,7 +92,7 @@ async function findingsOfStreams(source: Source, streamPort: number | null, stre
   if (streams.length === 0) return [];
   const { listeners = [] } = await source.get<Overview>('overview');
   const hasProtocol = listeners.some(({ protocol }) => protocol.startsWith('stream'));
-  const names = streams.map(textOf);
+  const names = streams.map(quotedName);
   return [
     ...findingOf(
       hasProtocol ? 'stays' : 'differs',

@@ -1,13 +1,13 @@
 /** The command `warrenctl migrate`. The node does the work; this file prints its results. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { textOf as fieldOf } from '../../admin/admin-codec.ts';
+import { textField } from '../../admin/admin-codec.ts';
 import { type CommandContext, command } from '../../cli/command.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { tableCell } from '../../cli/formatters.ts';
 import { UsageMistake } from '../../cli/options.ts';
 import type { Report } from './check.ts';
 import type { Ending, Left } from './ending.ts';
-import { textOf } from './plan.ts';
+import { quotedName } from './plan.ts';
 import type { QueueStatus, Status, VhostStatus } from './status.ts';
 import type { Application } from './usage.ts';
 
@@ -56,7 +56,9 @@ abort\tmoves back what has been cut over, and ends the migration when no applica
 });
 
 async function call<Result>({ link }: CommandContext, name: string, input: object): Promise<Result> {
-  return JSON.parse(fieldOf(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson'));
+  return JSON.parse(
+    textField(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson'),
+  );
 }
 
 function show<Result>(context: CommandContext, result: Result, linesOf: (result: Result) => readonly string[]): void {
@@ -112,7 +114,7 @@ function section(title: string, lines: readonly string[]): readonly string[] {
 }
 
 function leftLines({ applications, waiting }: Left, side: string): readonly string[] {
-  const messages = waiting.map((each) => `${each.messages} in ${textOf(each)}`);
+  const messages = waiting.map((each) => `${each.messages} in ${quotedName(each)}`);
   return [
     ...section(`Still connected to ${side}:`, applications.map(applicationLine)),
     ...section(`Messages on ${side}:`, messages),
@@ -153,8 +155,8 @@ function statusLines(status: Status & { readonly queue_count?: number }): readon
   const { phase, source, source_error: error, queues, applications, queue_count: count = 0 } = status;
   if (phase === 'none') return [NONE];
   const titles = { moving: 'Moving from', returning: 'Moving back to', ending: 'Ending the migration from' };
-  const width = Math.max(0, ...queues.map((queue) => textOf(queue).length));
-  const lines = queues.map((queue) => `${textOf(queue).padEnd(width)}  ${progressOf(queue)}`);
+  const width = Math.max(0, ...queues.map((queue) => quotedName(queue).length));
+  const lines = queues.map((queue) => `${quotedName(queue).padEnd(width)}  ${progressOf(queue)}`);
   return [
     `${titles[phase]} ${source}`,
     ...section('Virtual hosts:', status.vhosts.map(vhostLine)),

@@ -11,10 +11,10 @@ import {
   MIGRATION,
   OWN_PREFIX,
   type QueueName,
+  quotedName,
   SWITCHED,
   stored,
   storing,
-  textOf,
   type Wish,
 } from './plan.ts';
 import type { Relays } from './relays.ts';
@@ -98,7 +98,7 @@ export class Ender {
       waiting: most(queues.map(({ vhost, name, left }) => ({ vhost, name, messages: left }))),
       errors: [
         ...tasks.filter(({ state }) => state === 'failed').map(({ vhost }) => `'${vhost}': ${reasonOf(vhost)}`),
-        ...queues.filter(({ isStuck }) => isStuck).map((it) => `${textOf(it)}: ${it.fault ?? reasonOf(it.vhost)}`),
+        ...queues.filter(({ isStuck }) => isStuck).map((it) => `${quotedName(it)}: ${it.fault ?? reasonOf(it.vhost)}`),
       ].slice(0, LEFT_MAX),
     };
   }

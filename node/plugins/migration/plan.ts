@@ -115,6 +115,6 @@ export function keyOf({ vhost, name }: QueueName): string {
   return JSON.stringify([vhost, name]);
 }
 
-export function textOf({ vhost, name }: QueueName): string {
+export function quotedName({ vhost, name }: QueueName): string {
   return vhost === '/' ? `'${name}'` : `'${name}' in '${vhost}'`;
 }

@@ -7,7 +7,7 @@ import {
   storedBehaviour,
 } from '../../../cluster/metadata/quorum-behaviour.ts';
 import { type Definitions, type Differences, isSession, isWill, labelOf } from './items.ts';
-import { type QueueName, textOf } from './plan.ts';
+import { type QueueName, quotedName } from './plan.ts';
 import type { Targets } from './relays.ts';
 import type { SourceConnection, SourceQueue } from './source.ts';
 
@@ -99,7 +99,7 @@ export function findingsOfBehaviour(wanted: BehaviourName, view: Tables): readon
 /** @param live the queues with their statistics */
 export function findingsOf(all: Definitions, live: readonly SourceQueue[]): readonly Finding[] {
   const named = <Item extends QueueName>(items: readonly Item[] | undefined, test: (item: Item) => unknown) =>
-    (items ?? []).filter(test).map(textOf);
+    (items ?? []).filter(test).map(quotedName);
   const ofType = (...types: string[]) => named(all.exchanges, ({ type }) => types.includes(type));
   const limitOf = (queue: SourceQueue) => Number(settingOf(queue, 'delivery-limit'));
   return [
@@ -142,7 +142,7 @@ export function findingsOf(all: Definitions, live: readonly SourceQueue[]): read
         .filter(({ arguments: table = {} }) =>
           Object.values(table).some((it) => typeof it === 'number' && it % 1 !== 0),
         )
-        .map(({ vhost, destination: name }) => textOf({ vhost, name })),
+        .map(({ vhost, destination: name }) => quotedName({ vhost, name })),
       'Bindings of these have a fraction in their arguments. RabbitMQ exports a decimal wrongly, so it would not match.',
       'If it is a decimal, let the application bind again when it reconnects.',
     ),

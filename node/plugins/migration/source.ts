@@ -6,7 +6,7 @@ import { HttpClient, type HttpRequest } from '../../network/http-client.ts';
 import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { type Definitions, type Item, itemsOf } from './items.ts';
-import { keyOf, OWN_PREFIX, type QueueName, textOf } from './plan.ts';
+import { keyOf, OWN_PREFIX, type QueueName, quotedName } from './plan.ts';
 
 const CONNECT_MS = 5000;
 const LIMITS = { connectionTimeoutMs: CONNECT_MS, requestTimeoutMs: 20_000, bytesMax: 64 * 1024 * 1024 };
@@ -236,7 +236,7 @@ export async function countReady(amqpUrl: string, queues: readonly QueueName[]):
         } catch (error) {
           if (!errorText(error).includes('no queue')) {
             throw new MigrationFault(
-              `The queue ${textOf(queue)} of the old broker does not answer: ${errorText(error)}`,
+              `The queue ${quotedName(queue)} of the old broker does not answer: ${errorText(error)}`,
             );
           }
           counts.set(keyOf(queue), 0);

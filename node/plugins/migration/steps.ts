@@ -17,11 +17,11 @@ import {
   type Access,
   allStored,
   type QueueName,
+  quotedName,
   RELAYING,
   SWITCHED,
   stored,
   storing,
-  textOf,
   type Wish,
 } from './plan.ts';
 import type { Relays } from './relays.ts';
@@ -175,7 +175,7 @@ export class Steps {
       if (!policy || here === null || here.name === policy) return [];
       const isCopy = items.some((it) => it.kind === 'policies' && it.vhost === vhost && it.json['name'] === here.name);
       const isTie = isCopy && metadata.view.get('policies', rowKey(vhost, policy))?.priority === here.priority;
-      return [{ vhost, isTie, text: `${textOf(queue)} ('${here.name}' instead of '${policy}')` }];
+      return [{ vhost, isTie, text: `${quotedName(queue)} ('${here.name}' instead of '${policy}')` }];
     });
   }
 
@@ -245,8 +245,8 @@ export class Steps {
       ...own(this.withOtherPolicy(checked)).flatMap(({ isTie, text }) => (isTie ? `${text}: equal priorities` : [])),
       ...live
         .filter(dropsUnacknowledged)
-        .map((it) => `${textOf(it)} would drop what its consumers hold: raise its delivery limit of 0`),
-      ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${textOf(it)} is ${it.state}`),
+        .map((it) => `${quotedName(it)} would drop what its consumers hold: raise its delivery limit of 0`),
+      ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${quotedName(it)} is ${it.state}`),
     ];
     const refusal: Ending = { state: 'running', applications, waiting: [], errors, is_refused: true };
     return { refusal: applications.length + errors.length > 0 && refusal, delayQueues: live.filter(isDelayQueue) };

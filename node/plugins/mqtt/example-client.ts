@@ -34,7 +34,7 @@ export const client: Protocol = {
         else events.onSubscribed();
       } else if ((type & 0xf0) === Type.publish) {
         const topicEnd = 2 + body[0]! * 256 + body[1]!;
-        events.onMessage(textOf(body.subarray(2, topicEnd)), textOf(body.subarray(topicEnd)));
+        events.onMessage(decodeUtf8(body.subarray(2, topicEnd)), decodeUtf8(body.subarray(topicEnd)));
       }
     };
     let rest: Uint8Array = new Uint8Array();
@@ -72,4 +72,4 @@ function sized(text: string): number[] {
 }
 
 const bytesOf = (text: string): number[] => [...new TextEncoder().encode(text)];
-const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);

@@ -1,5 +1,5 @@
 /** The methods of the admin service for retained MQTT messages. */
-import { textOf } from '../../admin/admin-codec.ts';
+import { textField } from '../../admin/admin-codec.ts';
 import type { AdminMethod } from '../../admin/operations.ts';
 import type { Cell } from '../../admin/table.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
@@ -10,7 +10,11 @@ export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<R
     handle: (_operations, request) => {
       async function* rows(): AsyncGenerator<readonly Cell[]> {
         const { listRetained } = await import('./retained/operations.ts');
-        const messages = await listRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter') || null);
+        const messages = await listRetained(
+          await store(),
+          textField(request, 'vhost'),
+          textField(request, 'filter') || null,
+        );
         for await (const { topic, payloadBytes, expiresAtMs } of messages) {
           yield [topic, payloadBytes, expiresAtMs === null ? null : new Date(expiresAtMs).toISOString()];
         }
@@ -23,7 +27,7 @@ export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<R
     isChange: true,
     handle: async (_operations, request) => {
       const { clearRetained } = await import('./retained/operations.ts');
-      return { count: await clearRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter')) };
+      return { count: await clearRetained(await store(), textField(request, 'vhost'), textField(request, 'filter')) };
     },
   },
 });

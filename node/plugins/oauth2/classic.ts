@@ -1,5 +1,5 @@
 /** Translates the section of the OAuth 2 backend in advanced.config into keys of rabbitmq.conf. */
-import { backendApplication, itemsOf, pairOf, type Translate, textOf } from '../../config/classic/classic-auth.ts';
+import { backendApplication, itemsOf, pairOf, type Translate, termText } from '../../config/classic/classic-auth.ts';
 import type { KeyAndText } from '../../config/classic/classic-rules.ts';
 import type { ErlangTerm } from '../../config/classic/erlang-terms.ts';
 
@@ -7,7 +7,7 @@ export const oauth2Application = backendApplication('auth_oauth2', keyOf, (key, 
   if (key === 'auth_oauth2.resource_servers')
     return itemsOf(value).flatMap((server) => serverEntries(key, server, nested));
   if (key.includes('.scope_aliases.')) {
-    const scopes = itemsOf(value).map((scope) => textOf(scope).replaceAll(' ', '%20'));
+    const scopes = itemsOf(value).map((scope) => termText(scope).replaceAll(' ', '%20'));
     return [[key, scopes.join(' ')]];
   }
   return key.includes('.signing_keys.') ? [signingKeyEntry(key, value)] : null;
@@ -26,7 +26,7 @@ function keyOf(classicKey: string): string {
 
 /** Translates `Id => Settings`. An id may contain dots, but the name in a key may not. */
 function serverEntries(prefix: string, server: ErlangTerm, nested: Translate): readonly KeyAndText[] {
-  const [id, settings] = pairOf(server) ?? [textOf(server), null];
+  const [id, settings] = pairOf(server) ?? [termText(server), null];
   const key = `${prefix}.${id.replaceAll('.', '%2E')}`;
   return [[`${key}.id`, id], ...(settings === null ? [] : nested(key, settings))];
 }
@@ -34,8 +34,8 @@ function serverEntries(prefix: string, server: ErlangTerm, nested: Translate): r
 /** Translates a signing key: `{pem_file, Path}`, `{pem, Text}`, `{json, Text}` or `{map, #{...}}`. */
 function signingKeyEntry(key: string, value: ErlangTerm): KeyAndText {
   const [form, content] = pairOf(value) ?? ['pem', value];
-  if (form === 'pem_file') return [key, textOf(content)];
+  if (form === 'pem_file') return [key, termText(content)];
   const inlineKey = key.replace('signing_keys', 'inline_signing_keys');
-  if (form !== 'map') return [inlineKey, textOf(content)];
-  return [inlineKey, JSON.stringify(Object.fromEntries(itemsOf(content).map((field) => itemsOf(field).map(textOf))))];
+  if (form !== 'map') return [inlineKey, termText(content)];
+  return [inlineKey, JSON.stringify(Object.fromEntries(itemsOf(content).map((field) => itemsOf(field).map(termText))))];
 }

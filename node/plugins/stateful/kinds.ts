@@ -41,7 +41,7 @@ export const deduplicationKind: Kind = {
   keysOf({ headers }) {
     const value = headers['x-deduplication-header'] ?? null;
     if (value === null) return [];
-    const text = textOf(value);
+    const text = identityKey(value);
     return [text.length <= KEY_CHARACTERS_MAX ? text : createHash('sha256').update(text).digest('base64')];
   },
   ttlMs: ({ headers }, exchange) => positiveOf(headers['x-cache-ttl']) ?? optionOf(exchange, 'x-cache-ttl'),
@@ -82,7 +82,7 @@ function optionOf(exchange: Exchange, name: string): number | null {
 function optionProblem(exchange: Exchange, name: string): string | null {
   const value = exchange.arguments[name];
   if (value === undefined || positiveOf(value) !== null) return null;
-  return `Invalid argument ${textOf(value)}, '${name}' must be a positive integer`;
+  return `Invalid argument ${identityKey(value)}, '${name}' must be a positive integer`;
 }
 
 function positiveOf(value: unknown): number | null {
@@ -92,10 +92,10 @@ function positiveOf(value: unknown): number | null {
 }
 
 /** Returns different texts for different values, such as 1 and '1'. */
-function textOf(value: FieldValue | undefined): string {
+function identityKey(value: FieldValue | undefined): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value !== 'object' || value === null) return String(value);
   if (Buffer.isBuffer(value)) return `0x${value.toString('hex')}`;
-  if (Array.isArray(value)) return `[${value.map(textOf)}]`;
-  return `{${Object.entries(value).map(([name, field]) => textOf(name) + textOf(field))}}`;
+  if (Array.isArray(value)) return `[${value.map(identityKey)}]`;
+  return `{${Object.entries(value).map(([name, field]) => identityKey(name) + identityKey(field))}}`;
 }

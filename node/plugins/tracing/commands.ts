@@ -1,5 +1,5 @@
 /** warrenctl commands for the traces and trace files of a node. rabbitmqctl has no equivalent. */
-import { messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import { messagesOf, numberOf, textField } from '../../admin/admin-codec.ts';
 import { type CliCommand, command } from '../../cli/command.ts';
 import { UsageMistake } from '../../cli/options.ts';
 
@@ -21,7 +21,7 @@ function listCommand(
     run: async ({ link, table }) => {
       const rows = messagesOf(await link.call('ListTraces', {}), field);
       table.begin([...texts, count]);
-      for (const row of rows) table.row([...texts.map((column) => textOf(row, column)), numberOf(row, count)]);
+      for (const row of rows) table.row([...texts.map((column) => textField(row, column)), numberOf(row, count)]);
       table.end();
     },
   });

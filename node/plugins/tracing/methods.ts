@@ -1,5 +1,5 @@
 /** The methods of the admin service for the traces of this node. */
-import { textOf } from '../../admin/admin-codec.ts';
+import { textField } from '../../admin/admin-codec.ts';
 import { change, question } from '../../admin/method-kinds.ts';
 import type { AdminMethod } from '../../admin/operations.ts';
 import type { ClusterTraces } from './cluster-traces.ts';
@@ -9,7 +9,9 @@ export function traceMethods(traces: ClusterTraces): Readonly<Record<string, Adm
   return {
     ListTraces: question(async () => ({ files: await (await local()).files(), traces: await (await local()).list() })),
     StartTrace: change(async (_, request) => (await local()).start({ ...request })),
-    StopTrace: change(async (_, request) => (await local()).stop(textOf(request, 'vhost'), textOf(request, 'name'))),
-    DeleteTraceFile: change(async (_, request) => (await local()).deleteFile(textOf(request, 'name'))),
+    StopTrace: change(async (_, request) =>
+      (await local()).stop(textField(request, 'vhost'), textField(request, 'name')),
+    ),
+    DeleteTraceFile: change(async (_, request) => (await local()).deleteFile(textField(request, 'name'))),
   };
 }

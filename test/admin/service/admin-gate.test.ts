@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { ChannelCredentials, Client, Metadata, status } from '@grpc/grpc-js';
-import { type Fields, loadAdminMethods, textOf } from '../../../node/admin/admin-codec.ts';
+import { type Fields, loadAdminMethods, textField } from '../../../node/admin/admin-codec.ts';
 import { adminStrangers } from '../../../node/admin/reach/admin-strangers.ts';
 import { AdminAuth } from '../../../node/admin/service/admin-auth.ts';
 import { AdminServer, type AdminTls } from '../../../node/admin/service/admin-server.ts';
@@ -46,7 +46,7 @@ const basic = (login: string): string => `Basic ${Buffer.from(login).toString('b
 test('with TLS an administrator needs no cookie, and other users are refused', async (context) => {
   const ping = await serve(context, certificates.node);
   const { code, reply } = await ping(basic('admin:right:1'));
-  assert.deepEqual([code, textOf(reply!, 'nodeName')], [status.OK, 'rabbit@fake']);
+  assert.deepEqual([code, textField(reply!, 'nodeName')], [status.OK, 'rabbit@fake']);
   for (const wrong of [null, basic('admin:wrong'), basic('other:right:1'), basic('admin'), 'Bearer x', 'Basic ', '']) {
     assert.equal((await ping(wrong)).code, status.UNAUTHENTICATED, String(wrong));
   }

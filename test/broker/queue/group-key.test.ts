@@ -38,7 +38,7 @@ test('each source gives its key, and a missing or empty value gives none', () =>
   ];
   for (const [by, routingKey, options, text] of cases) {
     const content = message('exchange', routingKey, options);
-    assert.equal(keyBy(by).textOf(content), text, by);
+    assert.equal(keyBy(by).shownKey(content), text, by);
     assert.equal(keyBy(by).hashOf(content) === NO_KEY, text === '', `${by} ${text}`);
   }
 });

@@ -9,7 +9,7 @@ import {
   loadAdminMethods,
   messagesOf,
   numberOf,
-  textOf,
+  textField,
   textsOf,
 } from '../../../node/admin/admin-codec.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
@@ -44,7 +44,7 @@ function check(input: Buffer): number {
   if (fields === null) return REFUSED;
   let produced = 0;
   for (const name of Object.keys(fields)) {
-    produced += textOf(fields, name).length + bytesOf(fields, name).length + textsOf(fields, name).join('').length;
+    produced += textField(fields, name).length + bytesOf(fields, name).length + textsOf(fields, name).join('').length;
     assert.equal(typeof flagOf(fields, name), 'boolean');
     assert.equal(typeof numberOf(fields, name), 'number');
     for (const cell of messagesOf(fields, name)) assert.ok(cellToMessage(cellFromMessage(cell)) !== undefined);

@@ -6,7 +6,7 @@ import { type Composite, composite, fieldsOf } from '../../../../proto/amqp10/co
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { framingError } from '../../../../proto/amqp10/frame-parser.ts';
 import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
-import { Descriptor, descriptorName, type Pair, textOf } from '../../../../proto/amqp10/values.ts';
+import { Descriptor, descriptorName, type Pair, stringOrSymbol } from '../../../../proto/amqp10/values.ts';
 import { LazySet } from '../../../../proto/base/lazy-map.ts';
 import type {
   AlarmListener,
@@ -208,7 +208,7 @@ function plainProperties(pairs: readonly Pair[]): Record<string, unknown> {
   return Object.fromEntries(
     pairs.flatMap(([key, item]) => {
       if (item === null || typeof item.value === 'object') return [];
-      return [[textOf(key), typeof item.value === 'bigint' ? Number(item.value) : item.value]];
+      return [[stringOrSymbol(key), typeof item.value === 'bigint' ? Number(item.value) : item.value]];
     }),
   );
 }

@@ -5,7 +5,7 @@
  * Source: AMQP Filter Expressions 1.0, section 4; RabbitMQ 4.2 for the modifiers and the limit.
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
-import { textOf, type Value } from '../../../../proto/amqp10/values.ts';
+import { stringOrSymbol, type Value } from '../../../../proto/amqp10/values.ts';
 import { bytesOf, type Condition, isEqual, PROPERTY_NAMES, type Scalar, scalarOf } from './stored-fields.ts';
 
 const FIELDS_MAX = 16;
@@ -16,7 +16,7 @@ export function compilePropertyFilter(section: 'properties' | 'application-prope
     throw invalid(`expected a map with 1 to ${FIELDS_MAX} fields`);
   }
   const conditions = map.value.map(([key, reference]): Condition => {
-    const name = textOf(key);
+    const name = stringOrSymbol(key);
     if (name === null) throw invalid(`a key has the type ${key?.type ?? 'null'}, expected a text`);
     const test = testOf(reference);
     if (section === 'application-properties') {

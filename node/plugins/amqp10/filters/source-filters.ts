@@ -7,7 +7,7 @@
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { headerValueOf } from '../../../../proto/amqp10/header-values.ts';
-import { type Pair, textOf, type Value } from '../../../../proto/amqp10/values.ts';
+import { type Pair, stringOrSymbol, type Value } from '../../../../proto/amqp10/values.ts';
 import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { streamConsumingOf } from '../../../broker/stream/consuming.ts';
@@ -63,7 +63,10 @@ function byName(filters: readonly Pair[]): Map<string, Value> {
     if (filter === null) continue;
     const [descriptor, value] = filter.type === 'described' ? filter.value : [key, filter];
     const name =
-      (descriptor?.type === 'ulong' && NAMES_BY_CODE.get(descriptor.value)) || textOf(descriptor) || textOf(key) || '';
+      (descriptor?.type === 'ulong' && NAMES_BY_CODE.get(descriptor.value)) ||
+      stringOrSymbol(descriptor) ||
+      stringOrSymbol(key) ||
+      '';
     if (values.has(name)) {
       throw new Amqp10Error('invalid-field', `filter '${name.slice(0, 100)}' is repeated, expected it at most once`);
     }
@@ -81,7 +84,7 @@ function conditionOf(name: string, value: Value, wallMs: () => number): Conditio
 }
 
 function textIn(value: Value): string {
-  const text = textOf(value);
+  const text = stringOrSymbol(value);
   if (text) return text;
   throw new Amqp10Error('invalid-field', 'expected a string that is not empty');
 }

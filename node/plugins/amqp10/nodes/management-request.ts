@@ -2,7 +2,7 @@
 
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { headerValueOf } from '../../../../proto/amqp10/header-values.ts';
-import { lookUp, type Pair, pairsOf, textOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { lookUp, type Pair, pairsOf, stringOrSymbol, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { Session } from '../../../broker/session.ts';
@@ -75,7 +75,7 @@ function entriesOf(what: string, item: Value): readonly Pair[] {
 }
 
 function nameOf(what: string, item: Value): string {
-  const text = textOf(item);
+  const text = stringOrSymbol(item);
   if (text === null) throw wrongType(what, item, 'string');
   return shortName(text);
 }

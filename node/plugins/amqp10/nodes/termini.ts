@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { type Composite, composite } from '../../../../proto/amqp10/composites.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
-import { Descriptor, described, pairsOf, textOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { Descriptor, described, pairsOf, stringOrSymbol, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { notFound } from '../../../broker/declare/names.ts';
 import { checkPermission } from '../../../broker/declare/permissions.ts';
@@ -123,7 +123,10 @@ function checkTakesAll({ distributionMode, filter }: Composite<'source'>): void 
   }
   const [name] = filter?.find(([, value]) => value !== null) ?? [];
   if (name !== undefined) {
-    throw new Amqp10Error('not-implemented', `only streams support filters, but the source has '${textOf(name)}'`);
+    throw new Amqp10Error(
+      'not-implemented',
+      `only streams support filters, but the source has '${stringOrSymbol(name)}'`,
+    );
   }
 }
 

@@ -65,7 +65,7 @@ export function contentOf(fields: GivenFields, isPersistentByDefault: boolean): 
   for (const [name, value] of fields) {
     if (value.length === 0) continue;
     const property = TEXT_PROPERTIES.get(name);
-    if (property !== undefined) given[property] = textOf(name, value);
+    if (property !== undefined) given[property] = decodeField(name, value);
     else if (name === 'delivery_mode') given.deliveryMode = integerOf(name, value, 1, PERSISTENT);
     else if (name === 'priority') given.priority = integerOf(name, value, 0, 255);
     else if (name === 'timestamp') given.timestamp = integerOf(name, value, 0, Number.MAX_SAFE_INTEGER);
@@ -82,7 +82,7 @@ export function flagOf(fields: GivenFields, name: string): boolean {
   throw badRequest(`${name}: expected true or false`);
 }
 
-function textOf(name: string, value: Buffer): string {
+function decodeField(name: string, value: Buffer): string {
   if (value.length <= TEXT_BYTES_MAX && isUtf8(value)) return value.toString();
   throw badRequest(`${name}: expected at most ${TEXT_BYTES_MAX} bytes of UTF-8`);
 }

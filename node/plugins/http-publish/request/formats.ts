@@ -61,11 +61,11 @@ function readJson(body: Buffer, fields: Fields): void {
   if (body.length > JSON_BYTES_MAX) throw tooLarge('the JSON object', JSON_BYTES_MAX, RAW_HINT);
   for (const [name, value] of Object.entries(jsonObjectOf('the body of the request', body))) {
     if (!isFieldName(name.replaceAll('-', '_'))) throw badRequest(`unknown field '${name.slice(0, 64)}'; ${RAW_HINT}`);
-    if (value !== null) setField(fields, name, Buffer.from(textOf(name, value)));
+    if (value !== null) setField(fields, name, Buffer.from(jsonFieldText(name, value)));
   }
 }
 
-function textOf(name: string, value: unknown): string {
+function jsonFieldText(name: string, value: unknown): string {
   if (typeof value === 'string') return value;
   if (name === 'body') throw badRequest(`body: expected a string; ${RAW_HINT}`);
   if (typeof value === 'object' && name !== 'headers') throw badRequest(`${name}: expected a string or a number`);

@@ -64,7 +64,7 @@ export async function gunzip(packed: Uint8Array<ArrayBuffer>, bytesMax: number):
 }
 
 /** Returns null unless the bytes are UTF-8. The last character may be incomplete. */
-export function textOf(bytes: Uint8Array): string | null {
+export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: true });
   } catch {

@@ -64,8 +64,8 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
   const amqp = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   const headers = amqp.headers ?? EMPTY_TABLE;
   const exact = exactProperties(headers);
-  const replyKey = textOf(findField(headers, Header.replyToTopic)) ?? replyKeyOf(amqp.replyTo ?? '');
-  const topic = textOf(findField(headers, Header.topic));
+  const replyKey = toMqttString(findField(headers, Header.replyToTopic)) ?? replyKeyOf(amqp.replyTo ?? '');
+  const topic = toMqttString(findField(headers, Header.topic));
   // Use the topic only if it agrees with the routing key. Permissions were checked for the key, and dead-lettering can
   // change it.
   const isTopicValid =
@@ -74,9 +74,9 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
   const encoded = message.hasEncodedBody ? encodedPayloadOf(message) : null;
   return {
     qos: qosWith(message, headers),
-    isRetain: textOf(findField(headers, Header.retain)) === 'true',
+    isRetain: toMqttString(findField(headers, Header.retain)) === 'true',
     exactTopic: isTopicValid ? topic : null,
-    origin: textOf(findField(headers, Header.origin)),
+    origin: toMqttString(findField(headers, Header.origin)),
     isExpired: remainingMs !== null && remainingMs <= 0,
     properties: encodeMqttProperties({
       payloadFormat: exact.payloadFormat,
@@ -96,7 +96,7 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
 
 function qosWith(message: Message, headers: FieldTable): Qos {
   if (!message.isPersistent) return 0;
-  return textOf(findField(headers, Header.qos)) === '2' ? 2 : 1;
+  return toMqttString(findField(headers, Header.qos)) === '2' ? 2 : 1;
 }
 
 /**
@@ -136,14 +136,14 @@ function correlationHeader(headers: FieldTable): Buffer | undefined {
 function userPropertiesOf(headers: FieldTable): UserProperty[] {
   const properties: UserProperty[] = [];
   for (const [name, value] of headers) {
-    const text = isMappingHeader(name) || !isMqttText(name) ? null : textOf(value);
+    const text = isMappingHeader(name) || !isMqttText(name) ? null : toMqttString(value);
     if (text !== null) properties.push([name, text]);
   }
   return properties;
 }
 
 /** Returns a value as an MQTT string, or null if it has no such form. */
-function textOf(value: FieldValue | null): string | null {
+function toMqttString(value: FieldValue | null): string | null {
   if (value === null) return null;
   switch (value.t) {
     case 'A':

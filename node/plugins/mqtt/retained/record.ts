@@ -48,7 +48,7 @@ export interface RecordSummary {
 export function summaryOf(record: Buffer): RecordSummary {
   const expiresAtMs = record.readDoubleBE(0);
   return {
-    topic: textOf(record, Field.topic),
+    topic: readTextField(record, Field.topic),
     payloadBytes: record.length - startOf(record, Field.payload),
     expiresAtMs: expiresAtMs === Infinity ? null : expiresAtMs,
   };
@@ -56,7 +56,7 @@ export function summaryOf(record: Buffer): RecordSummary {
 
 /** Returns the published message. It shares the bytes of the record. */
 export function messageOfRecord(record: Buffer, nowMs: number): Message {
-  const address = new Address(textOf(record, Field.exchange), textOf(record, Field.routingKey));
+  const address = new Address(readTextField(record, Field.exchange), readTextField(record, Field.routingKey));
   const leftMs = record.readDoubleBE(0) - nowMs;
   const expirationMs = leftMs === Infinity ? -1 : Math.max(0, Math.ceil(leftMs));
   const start = startOf(record, Field.properties) + LENGTH_BYTES;
@@ -71,7 +71,7 @@ function startOf(record: Buffer, field: number): number {
   return at;
 }
 
-function textOf(record: Buffer, field: number): string {
+function readTextField(record: Buffer, field: number): string {
   return record.toString('utf8', startOf(record, field) + LENGTH_BYTES, startOf(record, field + 1));
 }
 

@@ -77,7 +77,7 @@ export function Bindings(props: BindingsProps) {
   const filter = useSignal('');
   const rowsMax = useSignal(STEP_ROWS);
   const all = bindings.data ?? [];
-  const found = all.filter((binding) => textOf(binding, isSource).includes(filter.value.toLowerCase()));
+  const found = all.filter((binding) => searchedText(binding, isSource).includes(filter.value.toLowerCase()));
   return (
     <div>
       {(all.length > STEP_ROWS || filter.value !== '') && (
@@ -202,7 +202,7 @@ function bindingPath(binding: Binding): string {
 }
 
 /** Returns the text that the filter searches. */
-function textOf(binding: Binding, isSource: boolean): string {
+function searchedText(binding: Binding, isSource: boolean): string {
   const other = isSource ? binding.destination : binding.source;
   return `${other}\n${binding.routing_key}\n${JSON.stringify(binding.arguments)}`.toLowerCase();
 }

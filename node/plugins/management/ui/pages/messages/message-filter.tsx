@@ -56,8 +56,8 @@ export function MessageFilter({ isStream = false }: { readonly isStream?: boolea
     for (const name of CONDITIONS) fields[name].value = filter[name] ?? '';
   }, [JSON.stringify(filter)]);
 
-  const apply = (textOf: (name: Condition) => string): void =>
-    setQuery({ ...Object.fromEntries(CONDITIONS.map((name) => [name, textOf(name)])), cursor: null });
+  const apply = (enteredText: (name: Condition) => string): void =>
+    setQuery({ ...Object.fromEntries(CONDITIONS.map((name) => [name, enteredText(name)])), cursor: null });
   const submit = (event: Event): void => {
     event.preventDefault();
     apply((name) => (name === 'from' ? withZone(fields.from.value.trim()) : fields[name].value));

@@ -3,7 +3,16 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { saveFile } from '../../api/save-file.ts';
-import { base64Of, bytesOf, gunzip, hexDump, indentedJson, isGzip, textOf, type Unpacked } from '../../body-formats.ts';
+import {
+  base64Of,
+  bytesOf,
+  decodeUtf8,
+  gunzip,
+  hexDump,
+  indentedJson,
+  isGzip,
+  type Unpacked,
+} from '../../body-formats.ts';
 import { ActionButton, Choice, CopyButton } from '../../components/buttons.tsx';
 import { type Fact, Facts, Name, Pairs } from '../../components/text.tsx';
 import { formatBytes, formatTime, plural } from '../../format.ts';
@@ -114,7 +123,7 @@ function useUnpacked(bytes: Uint8Array<ArrayBuffer>): Unpacked | null {
 }
 
 function unpackedFormat({ bytes }: Unpacked): Format {
-  return { ...formatsOf(bytes, textOf(bytes) !== null)[0]!, name: UNPACKED };
+  return { ...formatsOf(bytes, decodeUtf8(bytes) !== null)[0]!, name: UNPACKED };
 }
 
 /** Returns the formats that suit the bytes, the most readable first. */
