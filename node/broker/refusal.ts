@@ -33,6 +33,16 @@ export class Refusal extends Error {
 /** A permission that is denied only because a login backend did not answer. */
 export class UnansweredRefusal extends Refusal {}
 
+/** Refuses to delete a queue with `if-unused` or `if-empty`. */
+export class UnmetCondition extends Refusal {
+  readonly state: 'in use' | 'not empty';
+
+  constructor(subject: string, state: UnmetCondition['state']) {
+    super('precondition-failed', `${subject} ${state}`);
+    this.state = state;
+  }
+}
+
 /** Call it directly after the check of `rights` that has denied the permission. */
 export function accessRefused(rights: { readonly isUnanswered?: boolean }, reason: string): Refusal {
   return new (rights.isUnanswered === true ? UnansweredRefusal : Refusal)('access-refused', reason);

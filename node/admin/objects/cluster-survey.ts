@@ -48,7 +48,7 @@ export class ClusterSurvey {
         remote.get(queue.id) ??
         this.ofLedQueue('queues', queue, columns) ??
         this.parts.rows.ofDownQueue(queue, columns, this.nodeOf(queue));
-      return fieldsOf(columns, cells);
+      return withSyncMessages(fieldsOf(columns, cells));
     });
   }
 
@@ -132,6 +132,12 @@ export class ClusterSurvey {
     await Promise.all(others.map((member) => ask(listing, member)));
     for (const member of others) if (listing.isSilent(member.nodeId)) this.silentNodes.add(member.name);
   }
+}
+
+/** A leader before 0.12.0 lacks the column `sync_messages`, and gives that number only in the text of `state`. */
+export function withSyncMessages(fields: Fields): Fields {
+  const match = fields['sync_messages'] === null ? /^\{syncing, (\d+)\}$/.exec(String(fields['state'])) : null;
+  return match === null ? fields : { ...fields, sync_messages: Number(match[1]) };
 }
 
 function fieldsOf(columns: readonly string[], cells: readonly Cell[], fields: Fields = {}): Fields {

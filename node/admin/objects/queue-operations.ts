@@ -6,7 +6,7 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { SystemTimers } from '../../base/timers.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal, UnmetCondition } from '../../broker/refusal.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';
 
@@ -71,9 +71,9 @@ export class QueueOperations {
   }
 }
 
-/** Converts a refusal of the queue. The text of a failed condition ends with `in use` or `not empty`. */
-function refusalOf({ kind, message }: Refusal): AdminRefusal {
-  if (message.endsWith('in use')) return new AdminRefusal('in-use', 'Queue is in use');
-  if (message.endsWith('not empty')) return new AdminRefusal('not-empty', 'Queue is not empty');
-  return new AdminRefusal(kind === 'unavailable' ? 'unavailable' : 'invalid', message);
+function refusalOf(refusal: Refusal): AdminRefusal {
+  if (refusal instanceof UnmetCondition) {
+    return new AdminRefusal(refusal.state === 'in use' ? 'in-use' : 'not-empty', `Queue is ${refusal.state}`);
+  }
+  return new AdminRefusal(refusal.kind === 'unavailable' ? 'unavailable' : 'invalid', refusal.message);
 }

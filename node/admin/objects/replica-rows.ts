@@ -10,9 +10,9 @@
  * Source: rabbitmqctl(8), list_queues; `unsynchronised` exists only in Warren.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { ReplicaStatusSource } from '../peers/cluster-peers.ts';
-import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 
 export interface ReplicaRow {
   readonly nodeName: string;
@@ -91,12 +91,18 @@ export function unservedState({ replication }: QueueDefinition, replicas: QueueR
  * Returns the state that the replicas give the queue, or null if they need no attention.
  * @param messages the length of the queue
  */
-export function replicaState(replicas: QueueReplicas, { type }: QueueDefinition, messages: number): string | null {
+export function replicaState(replicas: QueueReplicas, queue: QueueDefinition, messages: number): string | null {
   if (isMinority(replicas)) return 'minority';
-  const { rows, isSyncStopped } = replicas;
   // A quorum queue or stream synchronises automatically. Its column `online` shows missing members.
-  if (type !== 'classic' || rows.every(({ isInSync }) => isInSync)) return null;
+  if (queue.type !== 'classic' || replicas.rows.every(({ isInSync }) => isInSync)) return null;
+  const count = syncedCount(replicas, queue, messages);
+  return count === null ? 'unsynchronised' : `{syncing, ${count}}`;
+}
+
+/** Returns about how many messages the slowest replica has fetched. Null unless the state is `syncing`. */
+export function syncedCount(replicas: QueueReplicas, { type }: QueueDefinition, messages: number): number | null {
+  const { rows, isSyncStopped } = replicas;
+  if (type !== 'classic' || isSyncStopped || isMinority(replicas)) return null;
   const shares = rows.flatMap(({ isInSync, synced }) => (isInSync || synced === null || synced === 0 ? [] : [synced]));
-  if (shares.length === 0 || isSyncStopped) return 'unsynchronised';
-  return `{syncing, ${Math.floor(Math.min(...shares) * messages)}}`;
+  return shares.length === 0 ? null : Math.floor(Math.min(...shares) * messages);
 }

@@ -35,7 +35,7 @@ import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
 import type { QueueRow } from '../objects/queue-row.ts';
 import { sourcedSettings } from '../objects/queue-settings.ts';
-import { isMirrored, type ReplicaRow, replicaState, unservedState } from '../objects/replica-rows.ts';
+import { isMirrored, type ReplicaRow, replicaState, syncedCount, unservedState } from '../objects/replica-rows.ts';
 import type { Cell } from '../table.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
 import { listedSessions } from './listed-sessions.ts';
@@ -122,6 +122,11 @@ function pidOf(nodeName: string, { id }: QueueDefinition): string {
   return `<${nodeName}.${id}>`;
 }
 
+function syncMessagesOf({ status, replicas, definition }: QueueRow): number | null {
+  if (status === null || status.state === 'down' || replicas === null) return null;
+  return syncedCount(replicas, definition, messageCountOf(status));
+}
+
 /** Returns the column `state`. An idle queue is shown as running, as in rabbitmqctl. */
 function stateOf({ status, replicas, definition }: QueueRow): string {
   if (status === null || status.state === 'down') return unservedState(definition, replicas);
@@ -198,6 +203,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     work: (row) => withPrintableKey(row.status?.work),
     effective_settings: (row) => sourcedSettings(row.definition, row.policies),
     replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
+    sync_messages: syncMessagesOf,
     sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,
     total_published: total((counters) => counters.publish),
     total_acknowledged: total(acknowledged),

@@ -3,11 +3,11 @@
  * 75), and queue.delete (behaviours 73, 74). Proposes the deletion to the metadata.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
-import { Refusal } from '../refusal.ts';
+import { queueText } from '../../../proto/base/resource-text.ts';
+import { Refusal, UnmetCondition } from '../refusal.ts';
 import type { QueueContext, QueueOwner } from './context.ts';
 import type { Queue, QueueReply, QueueReplySink, RemoveConditions } from './queue.ts';
 import type { Waiters } from './waiters.ts';
-import { resourceText } from '../../../proto/base/resource-text.ts';
 
 /** Delay before a failed deletion is proposed again. */
 const RETRY_MS = 1000;
@@ -105,9 +105,8 @@ export class Lifetime {
   ): void {
     const isUsed = ifUnused && isInUse;
     if (isUsed || (ifEmpty && count > 0)) {
-      const { name, vhost } = this.queue.definition;
-      const why = `${resourceText('queue', name, vhost)} ${isUsed ? 'in use' : 'not empty'}`;
-      sink.onQueueReply(this.queue, token, { type: 'refused', refusal: new Refusal('precondition-failed', why) });
+      const refusal = new UnmetCondition(queueText(this.queue.definition), isUsed ? 'in use' : 'not empty');
+      sink.onQueueReply(this.queue, token, { type: 'refused', refusal });
       return;
     }
     this.requestDelete(ifUnused || ifEmpty ? 'unused' : 'removed', (failure) => {

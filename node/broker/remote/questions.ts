@@ -1,7 +1,7 @@
 /** The JSON encoding of queue replies between nodes, and the flags of the request `remove`. */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueReply } from '../queue/queue.ts';
-import { Refusal, refusalKindOf } from '../refusal.ts';
+import { Refusal, type RefusalKind, refusalKindOf, UnmetCondition } from '../refusal.ts';
 
 export const REMOVE_IF_UNUSED = 1;
 export const REMOVE_IF_EMPTY = 2;
@@ -44,7 +44,7 @@ export function decodeReply(text: string, got: QueuedMessage | null): QueueReply
     case 'answer':
       return { type: 'answer', answer: objectOf(value.answer), message: got?.message ?? null };
     case 'refused':
-      return { type: 'refused', refusal: new Refusal(refusalKindOf(value.kind), String(value.reason)) };
+      return { type: 'refused', refusal: decodeRefusal(refusalKindOf(value.kind), String(value.reason)) };
     case 'got': {
       if (got === null || got.message === null) throw new RangeError('an answer without its message');
       const { epoch, position, message, isRedelivered, deliveryCount, failedCount } = got;
@@ -54,6 +54,13 @@ export function decodeReply(text: string, got: QueuedMessage | null): QueueReply
     default:
       throw new RangeError(`unknown answer ${text.slice(0, 60)}`);
   }
+}
+
+/** Between nodes, a refusal has only a kind and a text, so an unmet condition is recognised by its text. */
+function decodeRefusal(kind: RefusalKind, reason: string): Refusal {
+  const [, subject, state] = /^(queue '.*') (in use|not empty)$/s.exec(reason) ?? [];
+  if (kind !== 'precondition-failed' || subject === undefined) return new Refusal(kind, reason);
+  return new UnmetCondition(subject, state === 'in use' ? state : 'not empty');
 }
 
 function parse(text: string): Readonly<Record<string, unknown>> {

@@ -6,6 +6,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
+import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
@@ -29,7 +30,7 @@ import {
 } from '../queue/queue.ts';
 import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
-import { preconditionFailed, Refusal } from '../refusal.ts';
+import { Refusal, UnmetCondition } from '../refusal.ts';
 import { leaseMsOf } from './groups.ts';
 import {
   type Answers,
@@ -44,7 +45,6 @@ import {
 import { Readers } from './readers.ts';
 import { type LogWriter, SoloLog } from './solo-log.ts';
 import { StreamContent } from './stream-content.ts';
-import { resourceText } from '../../../proto/base/resource-text.ts';
 
 /** The interval of the retention and of the review of groups. */
 const TICK_MS = 1000;
@@ -409,9 +409,8 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     const remove = (): void => {
       const count = this.readyCount;
       const why = ifUnused && this.consumerCount > 0 ? 'in use' : ifEmpty && count > 0 ? 'not empty' : null;
-      const { name, vhost } = this.definition;
       if (why !== null) {
-        reply({ type: 'refused', refusal: preconditionFailed(`${resourceText('queue', name, vhost)} ${why}`) });
+        reply({ type: 'refused', refusal: new UnmetCondition(queueText(this.definition), why) });
         return;
       }
       this.context.owner.requestDelete(this, ifUnused || ifEmpty ? 'unused' : 'removed', (failure) =>

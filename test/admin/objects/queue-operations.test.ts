@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QueueOperations } from '../../../node/admin/objects/queue-operations.ts';
 import type { Queue, QueueReplySink } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
+import { Refusal, UnmetCondition } from '../../../node/broker/refusal.ts';
+import { decodeReply, encodeReply } from '../../../node/broker/remote/questions.ts';
 
 test('a purge waits up to 5 s for a new leader', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
@@ -28,14 +29,25 @@ test('a purge waits up to 5 s for a new leader', async (context) => {
   }
 });
 
-test('a deletion without a majority is reported as unavailable, not as an invalid request', async () => {
-  const queue = {
-    remove(_conditions: unknown, sink: QueueReplySink, token: number): void {
-      sink.onQueueReply(queue, token, { type: 'refused', refusal: new Refusal('unavailable', 'no majority') });
-    },
-  } as Queue; // a deletion uses nothing else
-  const deletion = new QueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: false, ifUnused: false });
-  await assert.rejects(deletion, { kind: 'unavailable', message: 'no majority' });
+test('an operator learns why a deletion was refused, on the node of the leader and on another one', async () => {
+  const subject = "queue 'q' in vhost '/'";
+  for (const [refusal, kind, message] of [
+    [new Refusal('unavailable', 'no majority'), 'unavailable', 'no majority'],
+    [new Refusal('unavailable', 'the disk is in use'), 'unavailable', 'the disk is in use'],
+    [new UnmetCondition(subject, 'in use'), 'in-use', 'Queue is in use'],
+    [new UnmetCondition(subject, 'not empty'), 'not-empty', 'Queue is not empty'],
+  ] as const) {
+    const local = { type: 'refused', refusal } as const;
+    for (const reply of [local, decodeReply(encodeReply(local), null)]) {
+      const queue = {
+        remove(_conditions: unknown, sink: QueueReplySink, token: number): void {
+          sink.onQueueReply(queue, token, reply);
+        },
+      } as Queue; // a deletion uses nothing else
+      const deletion = new QueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: true, ifUnused: true });
+      await assert.rejects(deletion, { kind, message });
+    }
+  }
 });
 
 const MOVED = { type: 'moved' } as const;

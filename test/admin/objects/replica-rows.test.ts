@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { withSyncMessages } from '../../../node/admin/objects/cluster-survey.ts';
 import type { QueueRow } from '../../../node/admin/objects/queue-row.ts';
 import type { QueueReplicas } from '../../../node/admin/objects/replica-rows.ts';
 import { queueColumns } from '../../../node/admin/tables/columns.ts';
@@ -89,6 +90,20 @@ test('the state shows missing and unsynchronised replicas', () => {
   const definition = { replication: { neededCount: 2 } } as QueueDefinition;
   const elected = (replicas: string) => ({ ...rowOf({ replicas, isShort: true }), definition, status: null });
   assert.deepEqual([...shown(elected('a b?'), 'state'), ...shown(elected('a- b?'), 'state')], ['minority', 'down']);
+});
+
+test('the progress of a synchronisation is a number, also if an older leader reports only the state', () => {
+  for (const [described, count] of [
+    [{ replicas: 'a b c?' }, 5],
+    [{ replicas: 'a b c' }, null],
+    [{ replicas: 'a b c!' }, null],
+    [{ replicas: 'a b c?', isSyncStopped: true }, null],
+    [{ replicas: 'a b c?', type: 'quorum' }, null],
+    [{ replicas: 'a b- c?', isShort: true }, null],
+  ] as const) {
+    const [state = null, reported] = shown(rowOf(described), 'state', 'sync_messages');
+    assert.deepEqual([reported, withSyncMessages({ state, sync_messages: null })['sync_messages']], [count, count]);
+  }
 });
 
 test('the condition names the most serious problem of consumers and replicas', () => {

@@ -44,7 +44,7 @@ const pagedOut = (name: string, total: string, inMemory: string): QueueKey => ({
   read: (row) => (row[total] === null ? undefined : Math.max(0, Number(row[total]) - Number(row[inMemory]))),
 });
 
-const SYNCING = /^\{syncing, (\d+)\}$/;
+const STATE_COLUMNS = ['state', 'sync_messages'];
 
 const GENERAL_KEYS: readonly QueueKey[] = [
   defined('name', (queue) => queue.name),
@@ -54,8 +54,12 @@ const GENERAL_KEYS: readonly QueueKey[] = [
   defined('auto_delete', (queue) => queue.isAutoDelete),
   defined('exclusive', (queue) => queue.isExclusive),
   defined('arguments', (queue) => plainTable(queue.arguments)),
-  converted('state', 'state', (state) => (SYNCING.test(String(state)) ? 'syncing' : state)),
-  converted('sync_messages', 'state', (state) => SYNCING.exec(String(state))?.map(Number)[1]),
+  {
+    name: 'state',
+    columns: STATE_COLUMNS,
+    read: (row) => (row['sync_messages'] === null ? (row['state'] ?? undefined) : 'syncing'),
+  },
+  { ...reported('sync_messages'), columns: STATE_COLUMNS },
   converted('slave_nodes', 'slave_pids', nodesOfPids),
   converted('synchronised_slave_nodes', 'synchronised_slave_pids', nodesOfPids),
   ...['leader', 'members', 'online', 'problem'].map(reported),
