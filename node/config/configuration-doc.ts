@@ -68,7 +68,7 @@ In sizes, \`KB\`, \`MB\` and \`GB\` are powers of 1000; \`KiB\`, \`MiB\`, \`GiB\
 
 const withoutEffect = `## RabbitMQ settings without effect
 
-Warren accepts these settings of RabbitMQ 3.13 and ignores them. For each one that is set, the log has a warning with the
+Warren accepts these settings of RabbitMQ and ignores them. For each one that is set, the log has a warning with the
 reason. \`*\` stands for one word, \`**\` for any number of words. All other keys of RabbitMQ 3.13 are listed above.
 
 A time-out or size of a protocol, TLS, statistics or an authentication backend that is outside the supported range is also
