@@ -1,7 +1,7 @@
 // One process of the bare program (bare.mjs): `bare-node.mjs FOLDER [PORT...]`. With the ports of followers it is the
 // leader, otherwise a follower. It sends its own port to the parent process.
 import { createServer } from 'node:net';
-import { ClassicLevel } from 'classic-level';
+import { Level } from 'level';
 import { traffic } from './scenarios.mjs';
 import { dial, ignoreErrors, onCount, sendCount, uint32 } from './sockets.mjs';
 
@@ -9,7 +9,7 @@ import { dial, ignoreErrors, onCount, sendCount, uint32 } from './sockets.mjs';
 const keptBatches = 7;
 
 const [folder, ...followerPorts] = process.argv.slice(2);
-const database = new ClassicLevel(folder, {
+const database = new Level(folder, {
   keyEncoding: 'buffer',
   valueEncoding: 'buffer',
   compression: false,

@@ -5,7 +5,8 @@
  * The native memory of classic-level is freed only when V8 collects its objects. That happens late, because V8 does not
  * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
  */
-import { ClassicLevel } from 'classic-level';
+import type { ClassicLevel } from 'classic-level';
+import { Level } from 'level';
 import { asError } from '../../proto/base/error-text.ts';
 import { removeOrphans } from '../level-files/orphans.ts';
 import type { MeasureDone, ReadDone, WriteBatch, WriteDone } from './key-value.ts';
@@ -23,6 +24,9 @@ export interface LevelDatabaseOptions {
   /** False for a database that must exist. Otherwise, LevelDB would create an empty one if it is lost. */
   readonly createIfMissing: boolean;
 }
+
+/** Outside of browsers, `level` exports this class, but declares only some of its functions. */
+const NodeLevel = Level as unknown as typeof ClassicLevel;
 
 type Bytes = ClassicLevel<Buffer, Buffer>;
 type Steps = Pick<ReturnType<Bytes['iterator']>, 'seek' | 'nextv' | 'close'>;
@@ -183,7 +187,7 @@ export class LevelDatabase implements KeyValueDatabase {
 
   /** Removes what LevelDB can't read. Call it only if the operator has accepted the loss. */
   static repair(path: string): Promise<void> {
-    return ClassicLevel.repair(path);
+    return NodeLevel.repair(path);
   }
 }
 
@@ -219,7 +223,7 @@ export class DatabaseLocked extends Error {
 }
 
 async function openLevel(path: string, options: LevelDatabaseOptions): Promise<Bytes> {
-  const level = new ClassicLevel<Buffer, Buffer>(path, {
+  const level = new NodeLevel<Buffer, Buffer>(path, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     compression: false,

@@ -14,7 +14,7 @@ import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { usePrefixExchange } from './plugin-in-cluster.ts';
 
-const packagesMax = 122;
+const packagesMax = 124;
 const stepTimeoutMs = 180_000;
 
 const folder = temporaryFolder('pack');

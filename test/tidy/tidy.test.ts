@@ -63,7 +63,7 @@ test('nothing that is shipped imports a test', () => {
 test('each package is imported only by the files that may use it', () => {
   const places: readonly (readonly [name: RegExp, places: RegExp])[] = [
     [/^@coaty\//, /^cluster\/raft\/port(-prefill)?\.ts$/],
-    [/^classic-level$/, /^storage\//],
+    [/^(level|classic-level)$/, /^storage\//],
     [/^@grpc\//, /^(cluster\/drivers|node\/admin|node\/cli)\//],
     [/^protobufjs/, /^(cluster\/drivers|node\/admin)\//],
     [/^prom-client$/, /^node\/plugins\/prometheus\//],
