@@ -7,18 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { workloads } from './cluster/workloads.mjs';
 import { root, WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
-import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
+import { printReport, runSuite } from './support/suite.mjs';
 import { Workshop } from './support/workshop.mjs';
-
-const usage = `node bench/everyday.mjs [options]
-  --only W1,WB        only these workloads (${Object.keys(workloads).join(',')})
-  --rounds N          runs of each broker per workload (3)
-  --seconds S         measured seconds per run (3)
-  --warmup S          unmeasured seconds before the first run of a workload, in which V8 compiles (12)
-  --against CHECKOUT  compares with another built version of Warren instead of RabbitMQ
-  --counts            counts commits, keys, frames and allocated bytes per message`;
 
 /** The counters of the nodes, by their column. */
 const counters = {
@@ -31,34 +24,24 @@ const counters = {
 const warmupSeconds = 2;
 const withinMs = 240_000;
 
-const options = readOptions(usage, {
-  only: { type: 'string', default: Object.keys(workloads).join(',') },
-  rounds: { type: 'string', default: '3' },
-  seconds: { type: 'string', default: '3' },
-  warmup: { type: 'string', default: '12' },
-  against: { type: 'string' },
-  counts: { type: 'boolean', default: false },
+const options = option.read('node bench/everyday.mjs [options]', {
+  only: option.someOf(Object.keys(workloads), 'workloads'),
+  brokers: option.brokers(clusterKinds),
+  rounds: option.rounds(3, 'runs of each broker per workload'),
+  seconds: option.seconds(3),
+  warmup: option.warmup(12, 'unmeasured seconds before the first run of a workload, in which V8 compiles'),
+  against: option.text('CHECKOUT', 'compares with another built version of Warren instead of RabbitMQ'),
+  counts: option.flag('counts commits, keys, frames and allocated bytes per message'),
 });
-const keys = options.only.split(',');
-const [rounds, seconds, firstWarmup] = [options.rounds, options.seconds, options.warmup].map(Number);
-if (!keys.every((key) => key in workloads) || !(rounds >= 1 && seconds > 0 && firstWarmup >= 0)) exitWithUsage(usage);
+const { only: keys, rounds, seconds, warmup: firstWarmup, against } = options;
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
-const clusters = [];
-try {
-  console.log(`${describeMachine()}\n\n${options.counts ? await count() : await compare()}`);
-} finally {
-  for (const cluster of clusters) await cluster.discard();
-  workshop.close();
-}
+await (options.counts ? count() : compare());
 
-async function start(kind, variables = {}, checkout = root) {
-  WarrenNode.checkout = checkout;
-  const missing = clusterKinds[kind].missing();
-  if (missing !== null) throw new Error(missing);
-  const cluster = Object.assign(new clusterKinds[kind](workshop, 3), { variables });
-  clusters.push(cluster);
+async function start({ kind = 'warren', checkout = root, ...fields }) {
+  WarrenNode.checkout = resolve(checkout);
+  const cluster = Object.assign(new clusterKinds[kind](workshop, 3), fields);
   await cluster.start();
   return cluster;
 }
@@ -78,37 +61,23 @@ function writtenBytesOf(pid) {
   return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
 }
 
-async function compare() {
-  await start('warren');
+function compare() {
   // Erlang's busy waiting would count as processor time.
-  const calm = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none' };
-  await (options.against === undefined ? start('rabbitmq', calm) : start('warren', {}, resolve(options.against)));
-  const rows = [];
-  for (const key of keys) {
-    const runs = new Map(clusters.map((cluster) => [cluster, []]));
-    for (let round = 1; round <= rounds; round++) {
-      for (const cluster of round % 2 === 1 ? clusters : clusters.toReversed()) {
-        runs.get(cluster).push(await run(cluster, key, round === rounds, round === 1 ? firstWarmup : warmupSeconds));
-      }
-    }
-    for (const [index, { name, unit, isCost, read }] of workloads[key].figures.entries()) {
-      const [own, other] = [...runs.values()].map((all) => median(all.map(read)));
-      const title = `**${key}** ${index === 0 ? `${workloads[key].name}: ` : ''}${name}`;
-      rows.push([
-        title,
-        ...[own, other].map((it) => number(it) + unit),
-        `${number(isCost ? other / own : own / other)}x`,
-      ]);
-      console.error(rows.at(-1).join(' | '));
-    }
-  }
-  return markdownTable(['workload', 'Warren', options.against ?? 'RabbitMQ', 'better by'], rows);
+  const variables = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none' };
+  const brokers = options.brokers.map((kind) => (kind === 'rabbitmq' ? { kind, variables } : { kind }));
+  return runSuite({
+    options,
+    subjects: against === undefined ? brokers : [{}, { checkout: against, title: against }],
+    scenarios: keys.map((key) => ({ key, ...workloads[key] })),
+    start,
+    run: (cluster, { key }, round) => run(cluster, key, round === rounds, round === 1 ? firstWarmup : warmupSeconds),
+  });
 }
 
 async function count() {
   const folder = workshop.makeFolder('allocations');
   const probe = { NODE_OPTIONS: `--import=${join(root, 'bench/support/allocation-probe.mjs')}`, ALLOCATIONS: folder };
-  const cluster = await start('warren', probe);
+  const cluster = await start({ variables: probe });
   const totals = async () => {
     await sleep(500); // for the last settles, and the next report of the probe
     const urls = cluster.nodes.map(({ ports }) => `http://127.0.0.1:${ports.prometheus}/metrics`);
@@ -128,5 +97,7 @@ async function count() {
     const { consumed } = await run(cluster, key, false, 0);
     rows.push([key, ...(await totals()).map((total, index) => number((total - before[index]) / consumed))]);
   }
-  return markdownTable(['per message, on three nodes', ...Object.keys(counters), 'bytes allocated in the heap'], rows);
+  await cluster.discard();
+  const columns = ['per message, on three nodes', ...Object.keys(counters), 'bytes allocated in the heap'];
+  printReport([], markdownTable(columns, rows));
 }

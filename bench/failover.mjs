@@ -9,27 +9,20 @@
 //   back      a node returns to a queue that was used without it, while publishers continue
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { clusterKinds } from './support/clusters.mjs';
-import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { clusterKinds, startMirrored } from './support/clusters.mjs';
+import { less, markdownTable, number } from './support/figures.mjs';
 import { backlogQueue, LoadGenerator } from './support/load.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
+import { hasFailed, measureRounds, medianOf, printReport, ratioOf, Series, times } from './support/suite.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/failover.mjs [options]
-  --only A,B      killed, balanced, silent, back (all)
-  --rounds N      runs of the scenarios killed, balanced and silent (3)
-  --rate N        messages per second during the failure (2000)
-  --backlog N     scenario back: messages of 1 KiB in the queue when the node stops (0)
-  --missed N      scenario back: messages that are published while the node is down (1000000)
-  --brokers A,B   rabbitmq, warren (both, if installed)`;
-
-const options = readOptions(usage, {
-  only: { type: 'string', default: 'killed,balanced,silent,back' },
-  rounds: { type: 'string', default: '3' },
-  rate: { type: 'string', default: '2000' },
-  backlog: { type: 'string', default: '0' },
-  missed: { type: 'string', default: '1000000' },
-  brokers: { type: 'string', default: 'rabbitmq,warren' },
+const options = option.read('node bench/failover.mjs [options]', {
+  only: option.someOf(['killed', 'balanced', 'silent', 'back']),
+  rounds: option.rounds(3, 'runs of the scenarios killed, balanced and silent'),
+  rate: option.whole(2000, 'messages per second during the failure', 0),
+  backlog: option.whole(0, 'scenario back: messages of 1 KiB in the queue when the node stops', 0),
+  missed: option.whole(1_000_000, 'scenario back: messages that are published while the node is down'),
+  brokers: option.brokers(clusterKinds),
 });
 
 const nodeCount = 3;
@@ -50,7 +43,7 @@ const contenders = [
   },
 ];
 const syncedWithinMs = 600_000;
-const rounds = Number(options.rounds);
+const gaps = [less('gap in confirms', 'ms', 'max_confirm_gap_ms'), less('in deliveries', 'ms', 'max_deliver_gap_ms')];
 const flow = ['--size', 1024, '--durable', '--persistent', '--confirm', 200, '--ack-every', 50, '--prefetch', 500];
 const publishWords = [
   ...flow,
@@ -66,17 +59,11 @@ const publishWords = [
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
 const rows = [];
-try {
-  const asked = options.only.split(',');
-  const brokers = options.brokers.split(',').filter((name) => clusterKinds[name].missing() === null);
-  if (asked.includes('killed')) await compare('killed (kill -9)', brokers, 'SIGKILL', placesOfOthers);
-  if (asked.includes('balanced')) await compare('killed, clients on all nodes', brokers, 'SIGKILL', placesOfAll);
-  if (asked.includes('silent')) await compare('silent (SIGSTOP)', ['warren'], 'SIGSTOP', placesOfOthers);
-  if (asked.includes('back')) await comeBack();
-} finally {
-  workshop.close();
-}
-console.log(`${new Date().toISOString().slice(0, 10)}, ${describeMachine()}; ${nodeCount} nodes, ${rounds} rounds.\n`);
+const { only, brokers, rounds, backlog, missed } = options;
+if (only.includes('killed')) await compare('killed (kill -9)', brokers, 'SIGKILL', placesOfOthers);
+if (only.includes('balanced')) await compare('killed, clients on all nodes', brokers, 'SIGKILL', placesOfAll);
+if (only.includes('silent')) await compare('silent (SIGSTOP)', ['warren'], 'SIGSTOP', placesOfOthers);
+const back = only.includes('back') ? [await comeBack()] : [];
 const heads = [
   'the leader’s node is',
   'broker',
@@ -87,7 +74,11 @@ const heads = [
   'duplicates',
   'flagged',
 ];
-if (rows.length > 0) console.log(markdownTable(heads, rows));
+printReport(
+  [`${nodeCount} nodes, ${rounds} rounds`],
+  ...(rows.length > 0 ? [markdownTable(heads, rows)] : []),
+  ...back,
+);
 
 /** Returns the options for one publisher and one consumer on the remaining nodes. */
 function placesOfOthers(ports, victim) {
@@ -106,35 +97,28 @@ function placesOfAll(ports) {
 
 /** Adds rows with the median and the maximum of the longest gaps, and the number of lost and repeated messages. */
 async function compare(what, brokers, signal, placesOf) {
-  const results = contenders.filter(({ name }) => brokers.includes(name)).map((each) => ({ ...each, runs: [] }));
-  for (let round = 1; round <= rounds; round++) {
-    for (const contender of results) {
-      const run = await lose(contender, signal, placesOf);
-      contender.runs.push(run);
-      say(`${what}, ${contender.label}, round ${round}: ${Math.round(run.max_confirm_gap_ms)} ms`);
-    }
-  }
-  const pauseOf = (runs) => median(runs.map((run) => run.max_confirm_gap_ms));
-  const rabbit = results.find(({ name }) => name === 'rabbitmq');
-  for (const { label, runs } of results) {
-    const gap = (read) => `${number(median(runs.map(read)))} (${number(Math.max(...runs.map(read)))})`;
-    const sum = (read) => number(runs.reduce((total, run) => total + read(run), 0));
-    rows.push([
-      what,
-      label,
-      gap((run) => run.max_confirm_gap_ms),
-      number(rabbit === undefined ? null : pauseOf(rabbit.runs) / pauseOf(runs)),
-      gap((run) => run.max_deliver_gap_ms),
-      sum((run) => run.lost),
-      sum((run) => run.duplicated),
-      sum((run) => run.duplicated_redelivered),
-    ]);
+  const present = contenders.filter(({ name }) => brokers.includes(name));
+  const run = async ({ name, victimOf }) => {
+    const cluster = await startMirrored(new clusterKinds[name](workshop, nodeCount));
+    return lose(cluster, victimOf, signal, placesOf).finally(() => cluster.discard());
+  };
+  const all = present.map((contender) => new Series(`${what}, ${contender.label}`, gaps, () => run(contender)));
+  await measureRounds(all, rounds);
+  const rabbit = all[present.findIndex(({ name }) => name === 'rabbitmq')] ?? { runs: [] };
+  for (const [index, series] of all.entries()) {
+    const cell = (text) => (hasFailed(series) ? 'FAILED' : text(series.runs.map(({ figures }) => figures)));
+    const [confirms, deliveries] = gaps.map((gap) =>
+      cell((runs) => `${number(medianOf(series, gap))} (${number(Math.max(...runs.map(gap.read)))})`),
+    );
+    const sums = ['lost', 'duplicated', 'duplicated_redelivered'].map((field) =>
+      cell((runs) => number(runs.reduce((total, each) => total + each[field], 0))),
+    );
+    rows.push([what, present[index].label, confirms, times(ratioOf(series, rabbit, gaps[0])), deliveries, ...sums]);
   }
 }
 
 /** Declares a queue on one node, which then leads it, and sends `signal` to that node under load. Returns the figures. */
-async function lose({ name, victimOf }, signal, placesOf) {
-  const cluster = await clusterOf(name);
+async function lose(cluster, victimOf, signal, placesOf) {
   const victim = await victimOf(cluster);
   const node = { port: cluster.ports[victim], pid: cluster.pids[victim] };
   const words = [
@@ -143,14 +127,13 @@ async function lose({ name, victimOf }, signal, placesOf) {
     ...['--admin-port', node.port, '--queue-prefix', 'mirrored', '--keep'],
     ...['--rate', options.rate, '--warmup', warmupSeconds, '--duration', runSeconds[signal]],
   ];
-  const running = load.run(node, words, { withinMs: 60_000 });
-  await sleep(beforeMs);
-  killPid(node.pid, signal);
-  const run = await running;
-  killPid(node.pid, 'SIGCONT');
-  await cluster.discard();
+  const fault = sleep(beforeMs).then(() => killPid(node.pid, signal));
+  const run = await load.run(node, words, { withinMs: 60_000 }).finally(async () => {
+    await fault;
+    killPid(node.pid, 'SIGCONT');
+  });
   if (run.max_confirm_gap_at_s + run.max_confirm_gap_ms / 1000 >= runSeconds[signal]) {
-    throw new Error(`${name} has not confirmed again before the end of the run`);
+    throw new Error('no confirms again before the end of the run');
   }
   return run;
 }
@@ -160,16 +143,15 @@ async function lose({ name, victimOf }, signal, placesOf) {
  * publishers.
  */
 async function comeBack() {
-  const cluster = await clusterOf('warren');
+  const cluster = await startMirrored(new clusterKinds.warren(workshop, nodeCount));
   await cluster.setPolicy('backlog', '^bench', '{"ha-mode":"all"}');
   const node = { port: cluster.ports[leader], pid: cluster.pids[leader] };
-  const [backlog, missed] = [Number(options.backlog), Number(options.missed)];
   const fill = (count) => load.fill(node, { count, size: 1024, quietMs: 1000, withinMs: syncedWithinMs });
   if (backlog > 0) await fill(backlog);
   const before = await publishRate(node);
   killPid(cluster.pids[away], 'SIGKILL');
   await fill(missed);
-  say(`back: ${missed} messages were published without the node; restarting it`);
+  console.error(`back: ${missed} messages were published without the node; restarting it`);
   await cluster.startAgain();
   const sinceMs = performance.now();
   const receivedBefore = bytesRead(cluster.pids[away]);
@@ -183,9 +165,7 @@ async function comeBack() {
   const meanwhile = await publishing.stop();
   const after = await publishRate(node);
   await cluster.discard();
-  console.log(
-    `A node that missed ${number(missed)} messages of 1 KiB is in sync again after ${number(seconds)} s and ${number(received / 1e6)} MB. Published per second: ${number(before)} before, ${number(meanwhile.confirmed_per_s)} while it caught up (${number(meanwhile.confirmed)} messages), ${number(after)} afterwards.\n`,
-  );
+  return `A node that lacks ${number(missed)} messages of 1 KiB is in sync again after ${number(seconds)} s and ${number(received / 1e6)} MB. Published per second: ${number(before)} before, ${number(meanwhile.confirmed_per_s)} while it caught up (${number(meanwhile.confirmed)} messages), ${number(after)} afterwards.`;
 }
 
 async function publishRate(node) {
@@ -205,15 +185,4 @@ async function isInSync(cluster) {
   const text = await cluster.control(leader, 'list_queues', 'name', 'synchronised_slave_pids');
   const row = text.split('\n').find((line) => line.startsWith(`${backlogQueue}\t`)) ?? '';
   return cluster.nodes.slice(1).every(({ nodeName }) => row.includes(nodeName));
-}
-
-async function clusterOf(name) {
-  const cluster = new clusterKinds[name](workshop, nodeCount);
-  await cluster.start();
-  await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
-  return cluster;
-}
-
-function say(text) {
-  process.stderr.write(`${text}\n`);
 }

@@ -11,7 +11,6 @@ import { Workshop } from './support/workshop.mjs';
 const [word = ''] = readArguments(`node bench/http-input.mjs [WORD]
 Measures what invalid HTTP requests cost. With WORD, runs only the cases that have it in their title.`);
 
-const TARGET = { ms: 1000, mib: 64 };
 const LOGIN = `authorization: Basic ${btoa('guest:guest')}\r\n`;
 const BYTES = 9_900_000;
 
@@ -46,8 +45,8 @@ try {
   for (const [title, clients, request] of cases.filter(([title]) => title.includes(word))) {
     rows.push([title, ...(await measure(clients, Buffer.from(request())))]);
   }
-  console.log(`${describeMachine()}; targets: ${TARGET.ms} ms, ${TARGET.mib} MiB.\n`);
-  console.log(markdownTable(['request', 'status', 'ms', 'MiB', 'targets'], rows));
+  console.log(`${describeMachine()}\n`);
+  console.log(markdownTable(['request', 'status', 'ms', 'MiB'], rows));
 } finally {
   workshop.close();
 }
@@ -66,7 +65,7 @@ async function measure(clients, request) {
   const ms = Math.max(...result.map((response) => response.ms));
   const mib = (peak.rssKib - before.rssKib) / 1024;
   const statuses = [...new Set(result.map(({ status }) => status))].sort().join(', ');
-  return [statuses, number(ms), number(mib), ms <= TARGET.ms && mib <= TARGET.mib ? 'met' : 'MISSED'];
+  return [statuses, number(ms), number(mib)];
 }
 
 /** Sends the whole request, even after an early response. */

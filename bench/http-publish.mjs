@@ -6,76 +6,55 @@ import { join } from 'node:path';
 import { connect } from 'amqplib';
 import { processorTime } from './hardness/children.mjs';
 import { WarrenNode } from './support/broker-node.mjs';
-import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
-import { findFreePort, waitUntilListening } from './support/serving.mjs';
+import { less, more } from './support/figures.mjs';
+import * as option from './support/option-table.mjs';
+import { runSuite } from './support/suite.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const RATE_TARGET = 15_000;
-const P99_MS_TARGET = 30;
-const usage = `node bench/http-publish.mjs [options]
-  --only LIST      some of form,raw,keyed (all)
-  --rounds N       runs of each scenario (3)
-  --warmup S       seconds before each run (5)
-  --seconds S      measured seconds per run (10)
-  --connections N  open connections (256)
-  --size BYTES     size of the message body (256)`;
-
-const options = readOptions(usage, {
-  only: { type: 'string', default: 'form,raw,keyed' },
-  rounds: { type: 'string', default: '3' },
-  warmup: { type: 'string', default: '5' },
-  seconds: { type: 'string', default: '10' },
-  connections: { type: 'string', default: '256' },
-  size: { type: 'string', default: '256' },
+const options = option.read('node bench/http-publish.mjs [options]', {
+  only: option.someOf(['form', 'raw', 'keyed']),
+  rounds: option.rounds(3, 'runs of each scenario'),
+  warmup: option.whole(5, 'seconds of load before each measurement', 0),
+  seconds: option.whole(10, 'measured seconds per run'),
+  connections: option.whole(256, 'open connections'),
+  size: option.whole(256, 'bytes of the message body', 0),
 });
-const body = 'x'.repeat(Number(options.size));
+const body = 'x'.repeat(options.size);
 const form = { type: 'application/x-www-form-urlencoded', query: '', body: `delivery_mode=2&body=${body}` };
 const scenarios = {
   form: { ...form, title: 'form' },
   raw: { title: 'raw body', type: 'text/plain', query: '?delivery_mode=2', body },
   keyed: { ...form, title: 'form with Idempotency-Key', isKeyed: true },
 };
-const names = options.only.split(',');
-if (names.some((name) => scenarios[name] === undefined)) exitWithUsage(usage);
 
 const workshop = new Workshop();
-try {
-  const runs = [];
-  for (let round = 1; round <= Number(options.rounds); round++) {
-    for (const name of names) {
-      runs.push({ name, ...(await measure(scenarios[name])) });
-      console.error(`${name} round ${round}: ${number(runs.at(-1).rate)} publishes/s`);
-    }
-  }
-  const rows = names.map((name) => {
-    const medianOf = (figure) => number(median(runs.filter((run) => run.name === name).map((run) => run[figure])));
-    return [scenarios[name].title, ...['rate', 'p50Ms', 'p99Ms', 'processorUs'].map(medianOf)];
-  });
-  const load = `${options.connections} connections, ${options.size} B`;
-  console.log(`${describeMachine()}; ${load}; medians of ${options.rounds} rounds.\n`);
-  const targets = [`publishes/s (target ${number(RATE_TARGET)})`, 'p50, ms', `p99, ms (target ${P99_MS_TARGET})`];
-  console.log(markdownTable(['', ...targets, 'event loop, us per publish'], rows));
-} finally {
-  workshop.close();
-}
+await runSuite({
+  options,
+  subjects: [{ title: 'Warren' }],
+  scenarios: options.only.map((key) => scenarios[key]),
+  figures: [
+    more('publishes', '/s', 'rate'),
+    less('p50', 'ms', 'p50Ms'),
+    less('p99', 'ms', 'p99Ms'),
+    less('event loop per publish', 'us', 'processorUs'),
+  ],
+  isInterleaved: true,
+  remark: `${options.connections} connections, ${options.size} B`,
+  run(_, scenario) {
+    const node = new WarrenNode(workshop);
+    return measure(node, scenario).finally(() => node.discard());
+  },
+});
 
-async function measure(scenario) {
-  const node = new WarrenNode(workshop);
-  const port = await findFreePort();
-  node.settings = [
-    'warren.http_publish.ip=127.0.0.1',
-    `warren.http_publish.port=${port}`,
-    'management.tcp.listener=none',
-    'prometheus.tcp.listener=none',
-  ];
-  await node.start();
-  await waitUntilListening(port);
+async function measure(node, scenario) {
+  node.settings = ['warren.http_publish.ip=127.0.0.1', 'management.tcp.listener=none', 'prometheus.tcp.listener=none'];
+  const port = await node.startWithPort((free) => [`warren.http_publish.port=${free}`]);
   const model = await connect(`amqp://127.0.0.1:${node.port}`);
+  model.on('error', () => {}); // expected after a failed run, when the node is discarded
   const channel = await model.createChannel();
   await channel.assertQueue('bench', { durable: true });
   const url = `http://127.0.0.1:${port}/%2f/amq.default/bench${scenario.query}`;
-  const warmup = await runWrk(node, url, scenario, 'warmup', options.warmup);
+  const warmup = options.warmup > 0 ? await runWrk(node, url, scenario, 'warmup', options.warmup) : { count: 0 };
   const before = processorTime(node.pid).ran;
   const { count, seconds, p50Ms, p99Ms } = await runWrk(node, url, scenario, 'measured', options.seconds);
   const processorUs = ((processorTime(node.pid).ran - before) * 1e6) / count;
@@ -84,7 +63,6 @@ async function measure(scenario) {
     throw new Error(`${warmup.count + count} publishes were confirmed, but the queue has ${messageCount}`);
   }
   await model.close();
-  await node.discard();
   return { rate: count / seconds, p50Ms, p99Ms, processorUs };
 }
 
@@ -93,7 +71,7 @@ async function runWrk(node, url, scenario, phase, seconds) {
   const script = join(node.folder, 'requests.lua');
   writeFileSync(script, scriptOf(scenario, phase));
   const words = ['-t1', `-c${options.connections}`, `-d${seconds}s`, '--timeout', '30s', '-s', script, url];
-  const { status, stdout, stderr } = await workshop.run('wrk', words, { withinMs: (Number(seconds) + 60) * 1000 });
+  const { status, stdout, stderr } = await workshop.run('wrk', words, { withinMs: (seconds + 60) * 1000 });
   if (status !== 0) throw new Error(`wrk ended with ${status}: ${stderr}`);
   const result = JSON.parse(stdout.trim().split('\n').at(-1));
   if (result.errors > 0) throw new Error(`${result.errors} requests failed:\n${stdout}`);

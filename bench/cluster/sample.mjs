@@ -1,12 +1,12 @@
 // Measures a load that runs in this process, with the same warm-up and the same names of figures as amqpbench.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { processorSeconds } from '../soak/sampler.mjs';
-import { warmupSeconds } from './scenarios.mjs';
+import { warmupSecondsOf } from './scenarios.mjs';
 
 /** @param countDelivered returns the number of messages that the consumer has received so far */
 export async function sampleLoad(pids, seconds, countDelivered) {
   const sample = () => [performance.now(), countDelivered(), pids.reduce((sum, pid) => sum + processorSeconds(pid), 0)];
-  await sleep(warmupSeconds * 1000);
+  await sleep(warmupSecondsOf(seconds) * 1000);
   const before = sample();
   await sleep(seconds * 1000);
   const [elapsedMs, count, cpuSeconds] = sample().map((value, index) => value - before[index]);

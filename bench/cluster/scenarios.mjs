@@ -1,7 +1,8 @@
 // The scenarios of bench/cluster.mjs and bench/cluster-ratios.mjs. Each has options for amqpbench, the figures to
 // report, and the nodes that its clients can use. They run on Warren and on RabbitMQ.
+import { deliveries, latencies, less } from '../support/figures.mjs';
 
-export const warmupSeconds = 2;
+export const warmupSecondsOf = (measuredSeconds) => Math.min(2, measuredSeconds);
 const drainSeconds = 20;
 
 /** The traffic of scenario M. The systems that do not speak AMQP get the same. */
@@ -19,34 +20,24 @@ const confirmed = [...stored, '--confirm', traffic.unconfirmedMax];
 const mirrored = [...confirmed, '--queue-prefix', 'mirrored'];
 const quorum = [...confirmed, '--queue-prefix', 'quorum', '--queue-args', 'x-queue-type=quorum'];
 
-const throughput = { 'delivered/s': (figures) => figures.consumed_per_s };
-const roundTrip = { 'p50 us': (figures) => figures.latency_p50_us };
-const confirming = { ...throughput, 'confirm p50 us': (figures) => figures.confirm_p50_us };
-const latencies = {
-  'delivery p50 us': (figures) => figures.latency_p50_us,
-  'delivery p99 us': (figures) => figures.latency_p99_us,
-};
+export const roundTrip = less('p50', 'us', 'latency_p50_us');
+const confirming = [deliveries, less('confirm p50', 'us', 'confirm_p50_us')];
 
 export const scenarios = {
-  B: oneCopy('B: 1 KiB, ack every 50', flow, throughput),
+  B: oneCopy('B: 1 KiB, ack every 50', flow, [deliveries]),
   C: oneCopy('C: durable, persistent, 200 unconfirmed', confirmed, confirming),
   C1: oneCopy('C1: the same, confirmed one by one', [...stored, '--confirm', 1], confirming),
-  P: oneCopy('P: ping, 16 B there and back', ['--size', 16, '--ping'], roundTrip),
-  M: replicated('M: ha-mode all, 200 unconfirmed', mirrored, { ...confirming, ...latencies }),
+  P: oneCopy('P: ping, 16 B there and back', ['--size', 16, '--ping'], [roundTrip]),
+  M: replicated('M: ha-mode all, 200 unconfirmed', mirrored, [...confirming, ...latencies]),
   M1k: replicated('M1k: the same at 1,000/s', [...mirrored, '--rate', 1000], latencies),
   MQ: replicated('MQ: quorum queue, 200 unconfirmed', quorum, confirming),
 };
-
-/** Starts a cluster with the policy that the mirrored scenarios need. */
-export async function startForScenarios(cluster) {
-  await cluster.start();
-  await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
-}
 
 /** Returns the figures of amqpbench for one run. Processor time is the sum of all nodes. */
 export function runScenario(load, { ports, pids }, { scenario, arrangement, seconds }) {
   const { publisher, consumer } = arrangement;
   const places = ['--admin-port', ports[0], '--pub-port', ports[publisher], '--con-port', ports[consumer]];
+  const warmupSeconds = warmupSecondsOf(seconds);
   const times = ['--warmup', warmupSeconds, '--duration', seconds, '--drain-timeout', drainSeconds];
   const withinMs = (warmupSeconds + seconds + drainSeconds) * 2000;
   return load.run({ port: ports[0], pid: pids.join(',') }, [...scenario.load, ...places, ...times], { withinMs });

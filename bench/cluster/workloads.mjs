@@ -1,24 +1,24 @@
 // The workloads of bench/everyday.mjs: options for amqpbench, and the figures to report. All use quorum queues with
 // persistent messages, and unless they say otherwise, bodies of 1 KiB that are acknowledged one by one.
+import { less, more } from '../support/figures.mjs';
 
 const quorum = ['--durable', '--persistent', '--queue-args', 'x-queue-type=quorum,x-queue-leader-locator=balanced'];
 
-const figure = (name, unit, isCost, read) => ({ name, unit, isCost, read });
-const rate = figure('rate', '/s', false, (it) => it.consumed_per_s);
-const share = figure('share of a core', ' %', true, (it) => (100 * it.broker_cpu_s) / it.seconds);
-const cpu = figure('CPU per message', ' us', true, (it) => (it.broker_cpu_s * 1e6) / (it.consumed_per_s * it.seconds));
-const memory = figure('RSS of the nodes', ' MB', true, (it) => it.broker_peak_rss_kb / 1024);
+const rate = more('rate', '/s', 'consumed_per_s');
+const share = less('share of a core', '%', (it) => (100 * it.broker_cpu_s) / it.seconds);
+const cpu = less('CPU per message', 'us', (it) => (it.broker_cpu_s * 1e6) / (it.consumed_per_s * it.seconds));
+const memory = less('RSS of the nodes', 'MB', (it) => it.broker_peak_rss_kb / 1024);
 const backlog = [
-  figure('fill', '/s', false, (it) => it.fill_per_s),
-  figure('drain', '/s', false, (it) => it.drain_per_s),
-  figure('written', ' MB', true, (it) => it.writtenBytes / 1e6),
+  more('fill', '/s', 'fill_per_s'),
+  more('drain', '/s', 'drain_per_s'),
+  less('written', 'MB', (it) => it.writtenBytes / 1e6),
 ];
 
 /** @param clients queues, publishers and consumers */
-function workload(name, figures, [queues, publishers, consumers], options) {
+function workload(title, figures, [queues, publishers, consumers], options) {
   const all = { size: 1024, 'ack-every': 1, queues, publishers, consumers, ...options };
   const load = [...quorum, ...Object.entries(all).flatMap(([option, value]) => [`--${option}`, value])];
-  return { name, figures, load, isSteady: !('preload' in options) };
+  return { title, figures, load, isSteady: !('preload' in options) };
 }
 
 export const workloads = {

@@ -1,5 +1,5 @@
 // The MQTT brokers that bench/mqtt.mjs compares. `node` and `cluster` start one with a Workshop, and return its MQTT
-// ports, its pids and `discard()`. `missing` returns why it can't be started, or null.
+// ports, its pids, its title and `discard()`. `missing` returns why it can't be started, or null.
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
@@ -36,18 +36,17 @@ export const mqttBrokers = {
 };
 
 async function startNode(node, settings) {
-  const port = await findFreePort();
-  node.settings = [listenerOn(port), ...settings];
-  await node.start();
-  await waitUntilListening(port);
-  return { ports: [port], pids: [node.pid], version: node.version, discard: () => node.discard() };
+  node.settings = settings;
+  const port = await node.startWithPort((free) => [listenerOn(free)]);
+  return { ports: [port], pids: [node.pid], title: node.title, discard: () => node.discard() };
 }
 
 async function startWarrenCluster(workshop, settings) {
   const cluster = new clusterKinds.warren(workshop, nodeCount);
   cluster.settings = settings;
   await cluster.start();
-  return { ports: cluster.nodes.map(({ ports }) => ports.mqtt), pids: cluster.pids, discard: () => cluster.discard() };
+  const ports = cluster.nodes.map((node) => node.ports.mqtt);
+  return { ports, pids: cluster.pids, title: cluster.title, discard: () => cluster.discard() };
 }
 
 async function startRabbitCluster(workshop, settings) {
@@ -57,7 +56,7 @@ async function startRabbitCluster(workshop, settings) {
   cluster.settingsByNode = ports.map((port) => [listenerOn(port), ...settings]);
   await cluster.start();
   for (const port of ports) await waitUntilListening(port);
-  return { ports, pids: cluster.pids, discard: () => cluster.discard() };
+  return { ports, pids: cluster.pids, title: cluster.title, discard: () => cluster.discard() };
 }
 
 async function startMosquitto(workshop) {
@@ -79,7 +78,7 @@ async function startMosquitto(workshop) {
   const child = workshop.start('mosquitto', ['-c', file], { stdio: ['ignore', 'ignore', 'inherit'] });
   await waitUntilListening(port);
   const discard = () => workshop.stop(child, 'SIGKILL');
-  return { ports: [port], pids: [child.pid], version: mosquittoVersion(), discard };
+  return { ports: [port], pids: [child.pid], title: `mosquitto ${mosquittoVersion()}`, discard };
 }
 
 function mosquittoVersion() {

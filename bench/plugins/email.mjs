@@ -51,7 +51,7 @@ try {
   await model.close();
   await node.discard();
   console.log(`${describeMachine()}; ${options.connections} clients, ${options.size} B.\n`);
-  console.log(markdownTable(['', 'mails/s (target 300)', 'event loop, us per mail'], rows));
+  console.log(markdownTable(['', 'mails/s', 'event loop, us per mail'], rows));
 } finally {
   workshop.close();
 }

@@ -6,12 +6,15 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readMemory } from './memory.mjs';
-import { findFreePort, waitUntilServing } from './serving.mjs';
+import { findFreePort, waitUntilListening, waitUntilServing } from './serving.mjs';
 import { findDescendant } from './workshop.mjs';
 
 /** The root of this checkout. */
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 const startMsMax = 900_000;
+
+/** The settings for `startWithPort` that open the management API. */
+export const managementOn = (port) => [`management.tcp.port=${port}`, 'management.tcp.ip=127.0.0.1'];
 
 class BrokerNode {
   port = 0;
@@ -19,8 +22,12 @@ class BrokerNode {
   tlsPort = null;
   /** Additional lines of rabbitmq.conf. Set them before the first start. */
   settings = [];
+  /** The plugins of RabbitMQ to enable, likewise. Warren enables a plugin if one of its settings is present. */
+  plugins = [];
   pid = 0;
   version = '';
+  /** Product and version, for tables. */
+  title = '';
   #child = null;
   #output = '';
 
@@ -46,11 +53,21 @@ class BrokerNode {
       this.pid = this.findPid(child.pid);
       if (this.pid !== child.pid) this.workshop.trackPid(this.pid);
       this.version = this.versionFrom(version);
+      this.title = `${this.constructor.product} ${this.version}`;
       return atMs - startedAtMs;
     } catch (error) {
       this.pid = this.#stillRunning(child.pid); // remember it, or the process would outlive this script
       throw new Error(`${this.name} did not start: ${error.message}\n${this.#output.trim()}`, { cause: error });
     }
+  }
+
+  /** Starts the broker with one more listener. Returns its port when it accepts connections. */
+  async startWithPort(settingsOf) {
+    const port = await findFreePort();
+    this.settings = [...settingsOf(port), ...this.settings];
+    await this.start();
+    await waitUntilListening(port);
+    return port;
   }
 
   #stillRunning(childPid) {
@@ -79,6 +96,7 @@ class BrokerNode {
 }
 
 export class WarrenNode extends BrokerNode {
+  static product = 'Warren';
   /** The checkout that is measured. Change it to compare two versions. */
   static checkout = root;
   /** The Node.js that runs it. */
@@ -120,8 +138,7 @@ export class WarrenNode extends BrokerNode {
 }
 
 export class RabbitNode extends BrokerNode {
-  /** Names of the enabled plugins. Set them before the first start. */
-  plugins = [];
+  static product = 'RabbitMQ';
   #environment = {};
   #nameServer = null;
 

@@ -16,6 +16,7 @@ const run = promisify(execFile);
 
 class WarrenCluster {
   name = 'warren';
+  title = 'Warren';
   static missing = WarrenNode.missing;
   /** Additional settings of all nodes, as `key=value`. */
   settings = [];
@@ -171,7 +172,7 @@ class RabbitCluster {
     };
     this.#environment = env;
     const child = this.workshop.start(findRabbitServer(), [], { env, stdio: ['ignore', 'ignore', 'inherit'] });
-    await waitUntilServing(port, child, startMsMax);
+    this.title = `RabbitMQ ${(await waitUntilServing(port, child, startMsMax)).version}`;
     const pid = findDescendant(child.pid, 'beam.smp');
     if (pid === null) throw new Error(`the start script (pid ${child.pid}) has no child process beam.smp`);
     this.workshop.trackPid(pid);
@@ -194,4 +195,11 @@ function nodeName(port) {
   return `bench${port}@localhost`;
 }
 
-export const clusterKinds = { rabbitmq: RabbitCluster, warren: WarrenCluster };
+export const clusterKinds = { warren: WarrenCluster, rabbitmq: RabbitCluster };
+
+/** Starts and returns the cluster. Queues whose names begin with `mirrored` get a replica on every node. */
+export async function startMirrored(cluster) {
+  await cluster.start();
+  await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
+  return cluster;
+}

@@ -1,5 +1,5 @@
-// Formats figures for people: medians, numbers with suitable precision, Markdown tables, and a description of
-// the machine.
+// Describes and formats figures for people: medians, numbers with suitable precision, Markdown tables, and a
+// description of the machine.
 import { execFileSync } from 'node:child_process';
 import { statfsSync } from 'node:fs';
 import { cpus, release, tmpdir, totalmem } from 'node:os';
@@ -12,6 +12,18 @@ const fileSystems = new Map([
   [0x01021994, 'tmpfs (memory: a sync costs nothing)'],
   [0x794c7630, 'overlayfs'],
 ]);
+
+/** A figure has a `name`, a `unit`, and a function `read` for the result of a run. `source` is that, or a field's name. */
+const figure = (isMoreBetter) => (name, unit, source) => {
+  return { name, unit, isMoreBetter, read: typeof source === 'string' ? (run) => run[source] : source };
+};
+/** Make a figure of which more is better, less is better, or which is not compared. */
+export const [more, less, neutral] = [figure(true), figure(false), figure(null)];
+
+export const deliveries = more('deliveries', '/s', 'consumed_per_s');
+export const brokerCpu = less('CPU per message', 'us', 'broker_cpu_us_per_msg');
+export const latencies = ['p50', 'p99'].map((name) => less(`delivery ${name}`, 'us', `latency_${name}_us`));
+export const generatorCpu = (shareOf) => neutral('generator CPU', '%', (run) => 100 * shareOf(run));
 
 export function median(values) {
   const sorted = values.filter((value) => Number.isFinite(value)).sort((a, b) => a - b);
@@ -26,6 +38,11 @@ export function number(value) {
   const size = Math.abs(value);
   const digits = size >= 100 ? 0 : size >= 10 ? 1 : size >= 1 ? 2 : 3;
   return value.toLocaleString('en-US', { minimumFractionDigits: 0, maximumFractionDigits: digits });
+}
+
+/** Examples: 1,234/s · 12.3 ms */
+export function withUnit(value, unit) {
+  return Number.isFinite(value) ? `${number(value)}${unit === '/s' ? '' : ' '}${unit}` : '-';
 }
 
 export function markdownTable(columns, rows) {

@@ -1,85 +1,42 @@
 // Converts runs into tables. In: runs ({ scenario, broker, round, figures } or with `problem`). Out: rows
-// with medians, ratio and verdict, and Markdown.
+// with medians and their ratio, and Markdown.
+import { brokerKinds } from '../support/broker-node.mjs';
 import { markdownTable, median, number } from '../support/figures.mjs';
-import { rows } from './rows.mjs';
+import { comparison, medianOf, ratioOf } from '../support/suite.mjs';
+import { figuresByScenario } from './rows.mjs';
 
-/** Returns the rows of all scenarios that ran, with their results. */
-export function judgeRows(runs, scenarios) {
-  return rows
-    .filter((row) => scenarios.some(({ key }) => key === row.scenario))
-    .map((row) => {
-      const of = (broker) => runs.filter((run) => run.scenario === row.scenario && run.broker === broker);
-      const [rabbitmq, warren] = ['rabbitmq', 'warren'].map((broker) => median(readings(of(broker), row)));
-      const problem = of('warren').find((run) => run.problem !== undefined)?.problem ?? null;
-      const ratio =
-        rabbitmq === null || warren === null ? null : row.isMoreBetter ? warren / rabbitmq : rabbitmq / warren;
-      const { scenario, what, unit } = row;
-      return {
-        scenario,
-        what,
-        unit,
-        rabbitmq,
-        warren,
-        ratio,
-        ...expectations(row),
-        verdict: verdictOf(row, { warren, ratio, problem }),
-      };
+/** Returns the rows of all scenarios that ran, for the JSON file. */
+export function rowsOf(runs) {
+  return measuredKeys(runs).flatMap((scenario) => {
+    const series = ['warren', 'rabbitmq'].map((broker) => seriesOf(runs, scenario, broker));
+    return figuresByScenario[scenario].map((figure) => {
+      const [warren, rabbitmq] = series.map((each) => medianOf(each, figure));
+      return { scenario, what: figure.name, unit: figure.unit, rabbitmq, warren, ratio: ratioOf(...series, figure) };
     });
-}
-
-function readings(runs, row) {
-  return runs.filter((run) => run.problem === undefined).map((run) => row.read(run.figures));
-}
-
-function expectations(row) {
-  if (row.ratio !== undefined) return { atLeast: bound(row.ratio[0], 'x'), aim: bound(row.ratio[1], 'x') };
-  if (row.value !== undefined)
-    return { atLeast: bound(row.value[0], ` ${row.unit}`), aim: bound(row.value[1], ` ${row.unit}`) };
-  return { atLeast: '', aim: '' };
-}
-
-function bound(value, unit) {
-  if (value === null) return '';
-  return value === 1 && unit === 'x' ? 'better' : `${value}${unit}`;
-}
-
-function verdictOf(row, { warren, ratio, problem }) {
-  if (problem !== null) return 'FAILED';
-  const [atLeast, aim] = row.ratio ?? row.value ?? [null, null];
-  const found = row.ratio === undefined ? warren : ratio;
-  if (atLeast === null || found === null) return '';
-  const isMoreBetter = row.ratio === undefined ? row.isMoreBetter : true;
-  const meets = (limit) => limit !== null && (isMoreBetter ? found >= limit : found <= limit);
-  if (meets(aim)) return 'aim';
-  return meets(atLeast) ? 'at least' : 'BELOW';
-}
-
-export function writeReport({ runs, scenarios, versions, brokers }) {
-  const judged = judgeRows(runs, scenarios);
-  const parts = [comparison(judged, scenarios, versions), costs(runs, scenarios, brokers)];
-  const problems = runs.filter((run) => run.problem !== undefined);
-  if (problems.length > 0) {
-    parts.push(
-      problems.map((run) => `- ${run.scenario}, ${run.broker}, round ${run.round}: ${run.problem}`).join('\n'),
-    );
-  }
-  return parts.join('\n\n');
-}
-
-function comparison(judged, scenarios, versions) {
-  const columns = [
-    'scenario',
-    `RabbitMQ ${versions.rabbitmq ?? '(not run)'}`,
-    `Warren ${versions.warren ?? '(not run)'}`,
-  ];
-  const shown = judged.map((row) => {
-    const { title } = scenarios.find(({ key }) => key === row.scenario);
-    const figure = (value) => (value === null ? '-' : `${number(value)} ${row.unit}`.replace(' /s', '/s'));
-    const ratio = row.ratio === null ? '-' : `${number(row.ratio)}x`;
-    const name = `**${row.scenario}** ${title}: ${row.what}`;
-    return [name, figure(row.rabbitmq), figure(row.warren), ratio, row.atLeast, row.aim, row.verdict];
   });
-  return markdownTable([...columns, 'better by', 'at least', 'aim', 'verdict'], shown);
+}
+
+/** Returns the comparison, the costs, and a line for each failed run. */
+export function tablesOf(runs, scenarios, versions) {
+  const brokers = Object.keys(brokerKinds).filter((broker) => broker in versions);
+  const titles = brokers.map((broker) => `${brokerKinds[broker].product} ${versions[broker]}`);
+  const results = measuredKeys(runs).map((key) => ({
+    ...scenarios.find((scenario) => scenario.key === key),
+    figures: figuresByScenario[key],
+    series: brokers.map((broker) => seriesOf(runs, key, broker)),
+  }));
+  const problems = runs
+    .filter(({ problem }) => problem !== undefined)
+    .map(({ scenario, broker, round, problem }) => `- ${scenario}, ${broker}, round ${round}: ${problem}`);
+  return [comparison(titles, results), costs(runs, results, brokers), ...problems];
+}
+
+function measuredKeys(runs) {
+  return Object.keys(figuresByScenario).filter((key) => runs.some(({ scenario }) => scenario === key));
+}
+
+function seriesOf(runs, scenario, broker) {
+  return { runs: runs.filter((run) => run.scenario === scenario && run.broker === broker) };
 }
 
 /** Returns the table with processor time, memory and latency of each broker. */
@@ -97,7 +54,7 @@ function costs(runs, scenarios, brokers) {
   ];
   const shown = scenarios.flatMap(({ key }) =>
     brokers.flatMap((broker) => {
-      const good = runs.filter((run) => run.scenario === key && run.broker === broker && run.problem === undefined);
+      const good = seriesOf(runs, key, broker).runs.filter(({ problem }) => problem === undefined);
       if (good.length === 0) return [];
       const of = (...names) =>
         median(good.map(({ figures }) => names.map((name) => figures[name]).find(Number.isFinite)));

@@ -30,7 +30,7 @@ test('the speed table measures rates, a restart after kill -9 and a cold start, 
   const options = ['--rounds', '1', '--seconds', '0.3', '--scale', '0.001', '--only', 'C,H,L'];
   const { out, json } = await measure('bench/table.mjs', ...options);
   for (const row of ['**C** ', '**H** ', '**L** ']) assert.ok(out.includes(row), `no row ${row} in ${out}`);
-  assert.doesNotMatch(out, /FAILED/);
+  assert.doesNotMatch(out, /FAILED|target|verdict/);
   for (const figure of ['consumed_per_s', 'kill_restart_ms', 'start_ms']) {
     assert.match(json, new RegExp(`"${figure}": [1-9]`));
   }
@@ -57,7 +57,7 @@ test('the scaling benchmark measures one step', async () => {
 for (const [option, status, stream, pattern] of [
   ['--help', 0, 'stdout', /^node bench\/compare\.mjs --against/],
   ['--round', 64, 'stderr', /^Unknown option '--round'.*\nnode bench\/compare\.mjs --against/],
-  ['--only=Z', 64, 'stderr', /^node bench\/compare\.mjs --against/],
+  ['--only=Z', 64, 'stderr', /^--only: Z, expected some of A,B,.*\nnode bench\/compare\.mjs --against/],
 ] as const) {
   test(`a benchmark answers ${option} with its usage and exit code ${status}`, () => {
     const args = [join(repositoryRoot, 'bench/compare.mjs'), '--against', repositoryRoot, option];
