@@ -7,19 +7,13 @@ import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
 import { withPeakMemory } from './support/memory.mjs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { collect, Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/backup.mjs [options]
-  --megabytes N   size of the messages (1000). The disk needs room for the file and for each replica
-  --nodes N       nodes of both clusters (1). Each has a replica of the queue`;
-
-const options = readOptions(usage, {
-  megabytes: { type: 'string', default: '1000' },
-  nodes: { type: 'string', default: '1' },
+const { megabytes, nodes } = option.read('node bench/backup.mjs [options]', {
+  megabytes: option.whole(1000, 'size of the messages. The disk needs room for the file and for each replica'),
+  nodes: option.whole(1, 'nodes of both clusters. Each has a replica of the queue'),
 });
-const [megabytes, nodes] = [options.megabytes, options.nodes].map(Number);
-if (![megabytes, nodes].every((value) => Number.isInteger(value) && value >= 1)) exitWithUsage(usage);
 
 const withinMs = 3_600_000;
 const workshop = new Workshop();

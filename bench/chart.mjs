@@ -1,10 +1,8 @@
 // Draws the chart of the README from the first table in bench/README.md, so that each figure is recorded once.
 // It measures nothing. The SVG has its own background, because pages that show it may be light or dark.
 import { readFileSync, writeFileSync } from 'node:fs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
-
-const usage = `node bench/chart.mjs [options]
-  --print   prints the chart instead of writing docs/images/speed.svg`;
+import * as option from './support/option-table.mjs';
+import { exitWithUsage } from './support/options.mjs';
 
 /** The rows that are drawn, by their key in a table. Each has its own scale. */
 const scenarios = {
@@ -20,7 +18,9 @@ const width = 760;
 const margin = 20;
 const bars = { left: 225, top: 76, lengthMax: 450, height: 14, step: 16, groupStep: 48 };
 
-const options = readOptions(usage, { print: { type: 'boolean' } });
+const options = option.read('node bench/chart.mjs [options]', {
+  print: option.flag('prints the chart instead of writing docs/images/speed.svg'),
+});
 const table = readFileSync(new URL('README.md', import.meta.url), 'utf8')
   .split('\n')
   .map((line) => line.split('|').map((cell) => cell.trim()));

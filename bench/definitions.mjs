@@ -6,12 +6,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { startNode } from '../dist/node/index.js';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = 'node bench/definitions.mjs [--queues 10000] [--bindings]';
-const options = readOptions(usage, { queues: { type: 'string', default: '10000' }, bindings: { type: 'boolean' } });
-const names = Array.from({ length: Number(options.queues) }, (_, index) => `orders.${index}`);
+const options = option.read('node bench/definitions.mjs [options]', {
+  queues: option.whole(10_000, 'queues in the definitions'),
+  bindings: option.flag('adds a binding for each queue'),
+});
+const names = Array.from({ length: options.queues }, (_, index) => `orders.${index}`);
 const queues = names.map((name) => ({
   name,
   vhost: '/',

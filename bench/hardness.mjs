@@ -11,26 +11,27 @@ import { runningBroker, startBroker } from './hardness/broker.mjs';
 import { MemoryWatch, processorTime, startOffender, startWitness } from './hardness/children.mjs';
 import { offenders } from './hardness/offenders.mjs';
 import { describeMachine, markdownTable } from './support/figures.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 
-const usage = `node bench/hardness.mjs [--only NAME,...] [--seconds 3] [--real-time]
-                        [--uri amqp://... [--pid PID] [--mqtt-port PORT]]
-                        [--program FILE] [--profile FOLDER] [--node-flags '...'] [--list]`;
-const options = readOptions(usage, {
-  only: { type: 'string' },
-  seconds: { type: 'string', default: '3' },
-  'real-time': { type: 'boolean', default: false },
-  uri: { type: 'string' },
-  pid: { type: 'string' },
-  'mqtt-port': { type: 'string' },
-  program: { type: 'string' },
-  profile: { type: 'string' },
-  'node-flags': { type: 'string', default: '' },
-  list: { type: 'boolean', default: false },
+const alarmsName = 'alarms';
+const options = option.read('node bench/hardness.mjs [options]', {
+  only: {
+    ...option.someOf([...Object.keys(offenders), alarmsName], 'misbehaving clients; by default all'),
+    fallback: undefined,
+    expected: 'names that --list shows',
+  },
+  seconds: option.seconds(3, 'seconds of each misbehaving client'),
+  'real-time': option.flag('real-time priority for broker and witness; needs root'),
+  uri: option.text('URI', 'a running broker, as amqp://...'),
+  pid: option.whole(undefined, 'the process of that broker'),
+  'mqtt-port': option.whole(undefined, 'its MQTT port'),
+  program: option.text('FILE', 'starts this instead of bin/warren'),
+  profile: option.text('FOLDER', 'writes a CPU profile of each broker there'),
+  'node-flags': option.text('FLAGS', 'flags for the Node.js of the broker, separated by spaces'),
+  list: option.flag('lists the misbehaving clients'),
 });
 /** Time for the broker to clean up after the misbehaving client has ended. */
 const afterMs = 1500;
-const alarmsName = 'alarms';
 
 if (options.list) {
   for (const [name, { what }] of Object.entries(offenders)) console.log(`${name}: ${what}`);
@@ -41,12 +42,7 @@ const hasMqtt = options.uri === undefined || options['mqtt-port'] !== undefined;
 const possible = Object.keys(offenders)
   .filter((name) => hasMqtt || !offenders[name].isMqtt)
   .filter((name) => options.uri === undefined || !offenders[name].needsOwnBroker);
-const names = options.only?.split(',') ?? [...possible, alarmsName];
-const unknown = names.filter((name) => name !== alarmsName && offenders[name] === undefined);
-if (unknown.length > 0) {
-  console.error(`hardness: no offender is called ${unknown.join(', ')}; --list shows them`);
-  process.exit(64);
-}
+const names = options.only ?? [...possible, alarmsName];
 
 const isRealTime = options['real-time'];
 const rows = [];
@@ -81,7 +77,7 @@ async function runOne(name) {
     const { address } = broker;
     witness = await startWitness({ address, isRealTime, isPublishing: !raisesAlarm });
     const before = memory.look();
-    offender = await startOffender({ name, address, seconds: Number(options.seconds), isRealTime });
+    offender = await startOffender({ name, address, seconds: options.seconds, isRealTime });
     const ranBefore = processorTime(broker.pid);
     witness.measure();
     const { did, told } = await offender.offend();
@@ -106,11 +102,9 @@ async function runOne(name) {
 }
 
 function brokerFor({ settings, isMqtt }) {
-  if (options.uri !== undefined) {
-    const pid = options.pid === undefined ? null : Number(options.pid);
-    return runningBroker({ uri: options.uri, pid, mqttPort: Number(options['mqtt-port']) });
-  }
-  const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '');
+  const { uri, pid = null } = options;
+  if (uri !== undefined) return runningBroker({ uri, pid, mqttPort: options['mqtt-port'] });
+  const nodeFlags = options['node-flags']?.match(/\S+/g) ?? [];
   if (options.profile !== undefined) nodeFlags.push('--cpu-prof', `--cpu-prof-dir=${options.profile}`);
   return startBroker({ program: options.program, settings, nodeFlags, isRealTime, isMqtt });
 }

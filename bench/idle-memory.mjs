@@ -8,14 +8,13 @@ import { builtInPlugins } from '../dist/node/wiring/built-in-plugins.js';
 import { WarrenNode } from './support/broker-node.mjs';
 import { makeCertificate } from './support/certificate.mjs';
 import { markdownTable, number } from './support/figures.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = 'node bench/idle-memory.mjs [--node EXECUTABLE] [--seconds 30]';
-const options = readOptions(usage, {
-  node: { type: 'string', default: process.execPath },
-  seconds: { type: 'string', default: '30' },
+const options = option.read('node bench/idle-memory.mjs [options]', {
+  node: option.text('EXECUTABLE', 'the Node.js that runs the broker', process.execPath),
+  seconds: option.seconds(30, 'seconds of rest before the memory is read'),
 });
 WarrenNode.executable = options.node;
 const [managementPort, prometheusPort, unusedPort] = [await findFreePort(), await findFreePort(), await findFreePort()];
@@ -59,7 +58,7 @@ function allSettings({ certFile, keyFile }) {
 }
 
 async function idleMegabytes(node) {
-  await sleep(Number(options.seconds) * 1000);
+  await sleep(options.seconds * 1000);
   const { rssKib, anonKib } = node.memory();
   return [rssKib, anonKib].map((kib) => number((kib * 1024) / 1e6));
 }

@@ -7,22 +7,17 @@
 // message while two large messages of another queue cross the link, less the round-trip time.
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { connect } from 'amqplib';
-import { WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { DelayingRelay } from './support/delaying-relay.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/links.mjs [options]
-  --rtt A,B          round-trip times in ms (2,30)
-  --megabytes N      size of each large message (40)
-  --warren CHECKOUT  a built checkout to measure instead of this one`;
 const [dialer, listener] = [0, 1];
 const streamMs = 1500;
 const streamBody = Buffer.alloc(32 * 1024);
@@ -33,17 +28,16 @@ if (isMainThread) await main();
 else await serveLargeMessages(workerData);
 
 async function main() {
-  const options = readOptions(usage, {
-    rtt: { type: 'string', default: '2,30' },
-    megabytes: { type: 'string', default: '40' },
-    warren: { type: 'string' },
+  const options = option.read('node bench/links.mjs [options]', {
+    rtt: option.text('LIST', 'round-trip times in ms', '2,30'),
+    megabytes: option.positive('N', 40, 'size of each large message'),
+    warren: option.checkout,
   });
-  if (options.warren !== undefined) WarrenNode.checkout = resolve(options.warren);
   const times = options.rtt.split(',').map(Number);
   const workshop = new Workshop();
   const { cluster, relay } = await startCluster(workshop);
   const large = new Worker(new URL(import.meta.url), {
-    workerData: { ports: cluster.ports, bytes: Number(options.megabytes) * 1e6 },
+    workerData: { ports: cluster.ports, bytes: options.megabytes * 1e6 },
   });
   const rows = new Map();
   try {

@@ -10,21 +10,15 @@ import { connect } from 'amqplib';
 import { WarrenNode } from './support/broker-node.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/management.mjs [options]
-  --queues N      queues on the node (10000)
-  --repeats N     repetitions of each request (10)
-  --dashboards N  simulated dashboards (100)
-  --seconds N     length of each measurement of processor time (15)`;
-
-const options = readOptions(usage, {
-  queues: { type: 'string', default: '10000' },
-  repeats: { type: 'string', default: '10' },
-  dashboards: { type: 'string', default: '100' },
-  seconds: { type: 'string', default: '15' },
+const options = option.read('node bench/management.mjs [options]', {
+  queues: option.whole(10_000, 'queues on the node'),
+  repeats: option.whole(10, 'repetitions of each request'),
+  dashboards: option.whole(100, 'simulated dashboards'),
+  seconds: option.seconds(15, 'length of each measurement of processor time'),
 });
 
 const refreshMs = 5000;
@@ -112,7 +106,7 @@ async function measureRequest(node, path) {
   const firstMs = await node.ask(path);
   const times = [];
   const delayMs = await node.longestDelayMs(async () => {
-    for (let i = 0; i < Number(options.repeats); i++) times.push(await node.ask(`${path}&unshared=${i}`));
+    for (let i = 0; i < options.repeats; i++) times.push(await node.ask(`${path}&unshared=${i}`));
   });
   return [firstMs, median(times), Math.max(...times), delayMs].map(number);
 }
@@ -133,7 +127,7 @@ const workshop = new Workshop();
 const node = new ManagedNode(workshop);
 try {
   await node.start();
-  await fill(node, Number(options.queues));
+  await fill(node, options.queues);
   await sleep(refreshMs); // until the queues have samples
   console.log(`${describeMachine()}; ${options.queues} queues\n`);
   const rows = [];

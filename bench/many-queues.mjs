@@ -10,26 +10,20 @@ import { clusterKinds } from './support/clusters.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { Ledger, NumberedClient } from './support/numbered.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/many-queues.mjs [options]
-  --queues N      durable queues, declared through the first node (10000)
-  --messages N    messages in each queue at the start (2)
-  --connections N connections that check whether the queues are available (20)
-  --only A,B      killed, in-turn, rolling (all)`;
-
-const options = readOptions(usage, {
-  queues: { type: 'string', default: '10000' },
-  messages: { type: 'string', default: '2' },
-  connections: { type: 'string', default: '20' },
-  only: { type: 'string', default: 'killed,in-turn,rolling' },
+const options = option.read('node bench/many-queues.mjs [options]', {
+  queues: option.whole(10_000, 'durable queues, declared through the first node'),
+  messages: option.whole(2, 'messages in each queue at the start', 0),
+  connections: option.whole(20, 'connections that check whether the queues are available'),
+  only: option.someOf(['killed', 'in-turn', 'rolling'], 'experiments'),
 });
 
 const nodeCount = 3;
 const prefix = 'many';
-const queueCount = Number(options.queues);
-const connectionCount = Math.min(queueCount, Number(options.connections));
+const queueCount = options.queues;
+const connectionCount = Math.min(queueCount, options.connections);
 const visitMsMax = 120_000;
 const betweenVisitsMs = 500;
 const syncedMsMax = 300_000;
@@ -69,12 +63,6 @@ const experiments = {
     }
   },
 };
-const asked = options.only.split(',');
-const unknown = asked.filter((name) => experiments[name] === undefined);
-if (unknown.length > 0) {
-  console.error(`many-queues: no experiment is called ${unknown.join(', ')}; expected ${Object.keys(experiments)}`);
-  process.exit(64);
-}
 
 const workshop = new Workshop();
 const ledger = new Ledger();
@@ -83,7 +71,7 @@ const turns = [];
 let cluster;
 try {
   // Each experiment gets a new cluster, because after a failure several nodes lead the queues.
-  for (const name of asked) {
+  for (const name of options.only) {
     cluster = new clusterKinds.warren(workshop, nodeCount);
     await fill();
     await experiments[name]();
@@ -115,7 +103,7 @@ async function fill() {
   const seconds = await declareQueues(cluster.ports[0], { prefix, count: queueCount, isDurable: true });
   say(`${queueCount} queues in ${number(seconds)} s`);
   const visitors = await openVisitors(cluster.ports);
-  for (let i = 0; i < Number(options.messages); i++) await visitAll(visitors, { isTaking: false });
+  for (let i = 0; i < options.messages; i++) await visitAll(visitors, { isTaking: false });
   for (const { client } of visitors) client.close();
 }
 

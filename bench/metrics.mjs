@@ -8,12 +8,12 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { connect } from 'amqplib';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 
-const options = readOptions('node bench/metrics.mjs [--queues 10000] [--messages 100000]', {
-  queues: { type: 'string', default: '10000' },
-  messages: { type: 'string', default: '100000' },
-  serve: { type: 'string' },
+const options = option.read('node bench/metrics.mjs [options]', {
+  queues: option.whole(10_000, 'queues on the node that is scraped'),
+  messages: option.whole(100_000, 'messages of each measurement of spans'),
+  serve: option.text('JSON', 'runs the broker with these settings; the script passes it to its child process'),
 });
 const [scrapeRuns, messagesInFlight] = [7, 500];
 
@@ -59,7 +59,7 @@ async function startBroker(config) {
 
 async function measureScrapes() {
   const broker = await startBroker({});
-  await declareQueues(broker.ports.amqp, { prefix: 'queue', count: Number(options.queues), isDurable: true });
+  await declareQueues(broker.ports.amqp, { prefix: 'queue', count: options.queues, isDurable: true });
   const rows = [];
   for (const path of ['/metrics', '/metrics/detailed?family=queue_coarse_metrics', '/metrics/per-object']) {
     const { length } = await broker.scrape(path);
@@ -97,7 +97,7 @@ async function measureMessages(config, flags) {
   await channel.assertQueue('spans');
   await channel.consume('spans', () => {}, { noAck: true });
   const headers = { traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-${flags}` };
-  const [count, body] = [Number(options.messages), Buffer.alloc(100)];
+  const [count, body] = [options.messages, Buffer.alloc(100)];
   const run = async () => {
     for (let sent = 1; sent <= count; sent++) {
       channel.sendToQueue('spans', body, { headers });

@@ -9,18 +9,17 @@ import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { readMemory } from './support/memory.mjs';
 import { Ledger, NumberedClient } from './support/numbered.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/policy-change.mjs [options]
-  --messages N    messages in the queue (1000000)
-  --size N        bytes per message (100)
-  --rate N        messages published and consumed per second during the change (2000)`;
-
-const options = readOptions(usage, {
-  messages: { type: 'string', default: '1000000' },
-  size: { type: 'string', default: '100' },
-  rate: { type: 'string', default: '2000' },
+const {
+  messages: messageCount,
+  size,
+  rate,
+} = option.read('node bench/policy-change.mjs [options]', {
+  messages: option.whole(1_000_000, 'messages in the queue', 0),
+  size: option.whole(100, 'bytes per message'),
+  rate: option.positive('N', 2000, 'messages published and consumed per second during the change'),
 });
 
 const nodeCount = 3;
@@ -29,7 +28,6 @@ const tickMs = 10;
 const calmMs = 5000;
 const syncedMsMax = 900_000;
 const unconfirmedMax = 5000;
-const [messageCount, size, rate] = [options.messages, options.size, options.rate].map(Number);
 
 const workshop = new Workshop();
 const cluster = new clusterKinds.warren(workshop, nodeCount);

@@ -1,43 +1,38 @@
 // Measures how costs grow: `node bench/scale.mjs`, after `npm run build`. It increases the number of
 // connections, queues, bindings, backlogs and the body size step by step, each time with a new broker. Prints
 // a Markdown table per sweep with rate, processor time and memory. A step is marked as a cliff if a figure is
-// more than three times worse than in the previous step.
+// more than three times worse than in the previous step. The exit code is 1 if a step failed.
 import { writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { sweeps } from './scale/sweeps.mjs';
 import { brokerKinds, WarrenNode } from './support/broker-node.mjs';
 import { describeCheckout, describeMachine, markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const cliffFactor = 3;
-const usage = `node bench/scale.mjs [options]
-  --only A,B         some of ${sweeps.map(({ key }) => key).join(', ')}
-  --up-to N          skips the steps above N
-  --seconds S        measured seconds per step (3)
-  --brokers A,B      warren, rabbitmq (warren)
-  --load NAME        amqpbench or perf (amqpbench, if a C compiler is installed)
-  --warren FOLDER    a built checkout to measure instead of this one
-  --json FILE        writes all results to this file`;
-
-const options = readOptions(usage, {
-  only: { type: 'string' },
-  'up-to': { type: 'string', default: 'Infinity' },
-  seconds: { type: 'string', default: '3' },
-  brokers: { type: 'string', default: 'warren' },
-  load: { type: 'string' },
-  warren: { type: 'string', default: WarrenNode.checkout },
-  json: { type: 'string' },
+const options = option.read('node bench/scale.mjs [options]', {
+  only: {
+    ...option.someOf(
+      sweeps.map(({ key }) => key),
+      'sweeps, by the start of their names',
+    ),
+    parse(words) {
+      const found = words.split(',').map((wanted) => sweeps.filter(({ key }) => key.startsWith(wanted)));
+      return found.every(({ length }) => length > 0) ? [...new Set(found.flat())] : null;
+    },
+  },
+  'up-to': option.positive('N', Infinity, 'skips the steps above N'),
+  seconds: option.seconds(3, 'measured seconds per step'),
+  warren: option.checkout,
+  brokers: option.brokers(brokerKinds, 'warren'),
+  load: option.generator,
+  json: option.text('FILE', 'writes all results to this file'),
 });
+const { only: chosen, 'up-to': sizeMax, seconds, brokers } = options;
 
-WarrenNode.checkout = resolve(options.warren);
-const seconds = positive('seconds');
-const sizeMax = positive('up-to');
-const chosen = chooseSweeps();
-const brokers = chooseBrokers();
 const workshop = new Workshop();
-const load = new LoadGenerator(workshop, options.load ?? null);
+const load = new LoadGenerator(workshop, options.load);
 const results = [];
 const measured = {
   date: new Date().toISOString(),
@@ -45,7 +40,9 @@ const measured = {
   checkout: describeCheckout(WarrenNode.checkout),
 };
 
-say(`${chosen.map(({ key }) => key).join(', ')} on ${brokers.join(' and ')}; load: ${load.name}${load.remark}`);
+console.error(
+  `${chosen.map(({ key }) => key).join(', ')} on ${brokers.join(' and ')}; load: ${load.name}${load.remark}`,
+);
 try {
   for (const sweep of chosen) {
     for (const size of sweep.steps) {
@@ -74,11 +71,12 @@ async function runStep(sweep, size, broker) {
     result.figures = await sweep.run({ node, load, seconds, size });
   } catch (error) {
     result.problem = error.message;
+    process.exitCode = 1;
   } finally {
     await node.discard();
   }
   const shown = sweep.figures.map(({ name, title }) => `${title} ${number(result.figures?.[name])}`).join(', ');
-  say(`${sweep.key} ${number(size)} ${broker}: ${result.problem ?? shown}`);
+  console.error(`${sweep.key} ${number(size)} ${broker}: ${result.problem ?? shown}`);
   return result;
 }
 
@@ -103,35 +101,4 @@ function cliffs(sweep, before, now) {
       return worse > cliffFactor ? [`CLIFF: ${title} ${number(worse)}x worse`] : [];
     })
     .join('; ');
-}
-
-function chooseSweeps() {
-  if (options.only === undefined) return sweeps;
-  return options.only.split(',').flatMap((wanted) => {
-    const found = sweeps.filter(({ key }) => key.startsWith(wanted));
-    return found.length > 0 ? found : refuse(`--only: no sweep ${wanted}\n${usage}`);
-  });
-}
-
-function chooseBrokers() {
-  return options.brokers.split(',').filter((broker) => {
-    const kind = brokerKinds[broker] ?? refuse(`--brokers: no broker ${broker}; expected warren, rabbitmq`);
-    const missing = kind.missing();
-    if (missing !== null) say(`without ${broker}: ${missing}`);
-    return missing === null;
-  });
-}
-
-function positive(name) {
-  const value = Number(options[name]);
-  return value > 0 ? value : refuse(`--${name}: ${options[name]} is not a number above 0`);
-}
-
-function refuse(text) {
-  console.error(`bench/scale.mjs: ${text}`);
-  process.exit(64);
-}
-
-function say(text) {
-  process.stderr.write(`${text}\n`);
 }

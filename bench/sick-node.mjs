@@ -6,22 +6,15 @@ import { RUNS_A_FIFTH, throttle } from '../dist/test/support/sickness/throttle.j
 import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/sick-node.mjs [options]
-  --only A,B      healthy, follower, throttled, leader (all)
-  --settle S      seconds between the start of the fault and the measurement (6)
-  --seconds S     measured time (4)
-  --rate N        messages of 1 KiB per second (500)
-  --brokers A,B   rabbitmq, warren (both, if installed)`;
-
-const options = readOptions(usage, {
-  only: { type: 'string', default: 'healthy,follower,throttled,leader' },
-  settle: { type: 'string', default: '6' },
-  seconds: { type: 'string', default: '4' },
-  rate: { type: 'string', default: '500' },
-  brokers: { type: 'string', default: 'rabbitmq,warren' },
+const options = option.read('node bench/sick-node.mjs [options]', {
+  only: option.someOf(['healthy', 'follower', 'throttled', 'leader'], 'conditions'),
+  settle: option.warmup(6, 'seconds between the start of the fault and the measurement'),
+  seconds: option.seconds(4),
+  rate: option.positive('N', 500, 'messages of 1 KiB per second'),
+  brokers: option.brokers(clusterKinds),
 });
 
 const [leader, entry, follower] = [0, 1, 2];
@@ -41,18 +34,13 @@ const contenders = [
 /** The window of confirms is so large that the publisher keeps its rate. */
 const flow = ['--size', 1024, '--durable', '--persistent', '--confirm', 5000, '--ack-every', 50, '--prefetch', 5000];
 
-const asked = options.only.split(',');
-const brokers = options.brokers.split(',');
-const isKnown = asked.every((name) => name in conditions) && brokers.every((name) => name in clusterKinds);
-if (!isKnown || !(options.settle >= 0 && options.seconds > 0 && options.rate > 0)) exitWithUsage(usage);
-const present = contenders.filter(({ broker }) => brokers.includes(broker) && clusterKinds[broker].missing() === null);
-if (present.length === 0) throw new Error(brokers.map((name) => clusterKinds[name].missing()).join('; '));
+const present = contenders.filter(({ broker }) => options.brokers.includes(broker));
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
 const disks = SlowDisks.create(workshop.makeFolder('disks'));
 if (disks === null) throw new Error('slow disks need Linux and a C compiler');
-const rows = asked.map((name) => [conditions[name].label]);
+const rows = options.only.map((name) => [conditions[name].label]);
 try {
   for (const contender of present) await measureAll(contender);
 } finally {
@@ -63,7 +51,7 @@ console.log(markdownTable(['confirm latency in ms: median (p99)', ...present.map
 
 async function measureAll(contender) {
   let cluster = null;
-  for (const [row, name] of asked.entries()) {
+  for (const [row, name] of options.only.entries()) {
     // Warren remembers a slow node for a while. RabbitMQ does not, and takes long to start.
     if (cluster === null || contender.broker === 'warren') {
       await cluster?.discard();

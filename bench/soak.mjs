@@ -37,7 +37,7 @@ import * as loads from './soak/loads.mjs';
 import { diskOf, heapOf, inUseOf, memoryOf, percentile, processorSeconds } from './soak/sampler.mjs';
 import { number, summarise } from './soak/summary.mjs';
 import { Findings } from './soak/track.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 
 const tickMs = 10;
 const sampleMs = 10_000;
@@ -63,26 +63,19 @@ const columns = [
   'found',
 ];
 
-const usage = `node bench/soak.mjs [--minutes 30] [--rate 1] [--protocols] [--keep FOLDER] [--out FILE]
-node bench/soak.mjs --uri amqp://guest:guest@127.0.0.1:5672 [--pid PID] [--data-dir FOLDER]`;
-const options = readOptions(usage, {
-  minutes: { type: 'string', default: '30' },
-  rate: { type: 'string', default: '1' },
-  protocols: { type: 'boolean', default: false },
-  uri: { type: 'string' },
-  pid: { type: 'string' },
-  'data-dir': { type: 'string' },
-  keep: { type: 'string' },
-  out: { type: 'string' },
-  program: { type: 'string' },
-  warrenctl: { type: 'string' },
+const options = option.read('node bench/soak.mjs [options]', {
+  minutes: option.positive('N', 30, 'length of the run'),
+  rate: option.positive('F', 1, 'factor for the rates of all loads'),
+  protocols: option.flag('adds the other protocols'),
+  uri: option.text('URI', 'a running broker, as amqp://guest:guest@127.0.0.1:5672'),
+  pid: option.whole(undefined, 'the process of that broker'),
+  'data-dir': option.text('FOLDER', 'its data directory'),
+  keep: option.text('FOLDER', 'keeps the data of the started broker there'),
+  out: option.text('FILE', 'appends the summary to this file'),
+  program: option.text('FILE', 'starts this instead of bin/warren'),
+  warrenctl: option.text('FILE', 'runs this instead of bin/warrenctl'),
 });
-const minutes = Number(options.minutes);
-const rate = Number(options.rate);
-if (!(minutes > 0) || !(rate > 0)) {
-  console.error('soak: --minutes and --rate are numbers above 0');
-  process.exit(2);
-}
+const { minutes, rate } = options;
 if (options.protocols && options.uri !== undefined) {
   console.error('soak: --protocols starts its own broker, so it cannot be combined with --uri');
   process.exit(2);
@@ -111,8 +104,7 @@ function openBroker() {
     const { keep = null, program = null, warrenctl = null } = options;
     return startBroker({ folder: keep, program, warrenctl, moreSettings: protocols?.settings ?? [] });
   }
-  const pid = options.pid === undefined ? null : Number(options.pid);
-  return runningBroker({ uri: options.uri, pid, dataDir: options['data-dir'] ?? null });
+  return runningBroker({ uri: options.uri, pid: options.pid ?? null, dataDir: options['data-dir'] ?? null });
 }
 
 async function soak() {

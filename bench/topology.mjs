@@ -7,43 +7,34 @@ import { clusterKinds } from './support/clusters.mjs';
 import { bindQueues, declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { readMemory } from './support/memory.mjs';
-import { readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/topology.mjs [options]
-  --queues N      durable queues (10000)
-  --bindings N    bindings of each queue to a topic exchange (10)
-  --connections N client connections (50)
-  --policy JSON   a policy for all queues, such as {"ha-mode":"all"} (none)
-  --brokers A,B   rabbitmq, warren (both, if installed)`;
-
-const options = readOptions(usage, {
-  queues: { type: 'string', default: '10000' },
-  bindings: { type: 'string', default: '10' },
-  connections: { type: 'string', default: '50' },
-  policy: { type: 'string', default: '' },
-  brokers: { type: 'string', default: 'rabbitmq,warren' },
+const options = option.read('node bench/topology.mjs [options]', {
+  queues: option.whole(10_000, 'durable queues'),
+  bindings: option.whole(10, 'bindings of each queue to a topic exchange', 0),
+  connections: option.whole(50, 'client connections'),
+  policy: option.text('JSON', 'a policy for all queues, such as {"ha-mode":"all"}'),
+  brokers: option.brokers(clusterKinds),
 });
 
 const nodeCount = 3;
 const settleMs = 3000;
 const prefix = 'many';
-const count = Number(options.queues);
-const perQueue = Number(options.bindings);
-const connections = Math.min(count, Number(options.connections));
+const count = options.queues;
+const perQueue = options.bindings;
+const connections = Math.min(count, options.connections);
 const workshop = new Workshop();
 const columns = [];
 try {
-  for (const name of options.brokers.split(',')) {
-    if (clusterKinds[name].missing() === null) columns.push([name, await measure(name)]);
-  }
+  for (const name of options.brokers) columns.push([name, await measure(name)]);
 } finally {
   workshop.close();
 }
 
 const rows = ['declares/s', 'bindings/s', 'memory of all nodes, MB', 'a node that was killed serves again after, s'];
 console.log(`${new Date().toISOString().slice(0, 10)}, ${describeMachine()}; ${nodeCount} nodes, ${connections} connections, ${count} queues, \
-${count * perQueue} bindings${options.policy === '' ? '' : `, ${options.policy}`}.\n`);
+${count * perQueue} bindings${options.policy === undefined ? '' : `, ${options.policy}`}.\n`);
 console.log(
   markdownTable(
     ['figure', ...columns.map(([name]) => name)],
@@ -55,7 +46,7 @@ async function measure(name) {
   const cluster = new clusterKinds[name](workshop, nodeCount);
   try {
     await cluster.start();
-    if (options.policy !== '') await cluster.setPolicy('many', `^${prefix}`, options.policy);
+    if (options.policy !== undefined) await cluster.setPolicy('many', `^${prefix}`, options.policy);
     const declaring = await together(cluster, (port, part) =>
       declareQueues(port, { prefix, isDurable: true, ...part }),
     );

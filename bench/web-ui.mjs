@@ -6,22 +6,15 @@ import { launchChromium } from '../dist/test/ui/support/ui.js';
 import { brokerKinds } from './support/broker-node.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/web-ui.mjs [options]
-  --brokers LIST  brokers to measure (warren,rabbitmq)
-  --queues N      queues on the node (10000)
-  --repeats N     repetitions of each measurement; the table shows medians (5)`;
-
-const options = readOptions(usage, {
-  brokers: { type: 'string', default: 'warren,rabbitmq' },
-  queues: { type: 'string', default: '10000' },
-  repeats: { type: 'string', default: '5' },
+const options = option.read('node bench/web-ui.mjs [options]', {
+  brokers: option.brokers(brokerKinds),
+  queues: option.whole(10_000, 'queues on the node'),
+  repeats: option.whole(5, 'repetitions of each measurement; the table shows medians'),
 });
-const kinds = options.brokers.split(',').map((name) => brokerKinds[name]);
-if (kinds.includes(undefined)) exitWithUsage(usage);
 
 /**
  * The pause is longer than the time for which either broker caches a response, and longer than its statistics interval.
@@ -106,10 +99,10 @@ async function measure(browser, node) {
   try {
     await node.start();
     await waitUntilListening(port);
-    await declareQueues(node.port, { prefix: 'q', count: Number(options.queues), isDurable: true });
+    await declareQueues(node.port, { prefix: 'q', count: options.queues, isDurable: true });
     const samples = [];
-    for (let i = 0; i < Number(options.repeats); i++) samples.push(await sample(browser, `http://127.0.0.1:${port}/`));
-    return { title: `${node.name} ${node.version}`, samples };
+    for (let i = 0; i < options.repeats; i++) samples.push(await sample(browser, `http://127.0.0.1:${port}/`));
+    return { title: node.title, samples };
   } finally {
     await node.discard();
   }
@@ -119,10 +112,7 @@ const workshop = new Workshop();
 const browser = await launchChromium();
 try {
   const results = [];
-  for (const Kind of kinds) {
-    if (Kind.missing() === null) results.push(await measure(browser, new Kind(workshop)));
-    else console.error(`skipped: ${Kind.missing()}`);
-  }
+  for (const name of options.brokers) results.push(await measure(browser, new brokerKinds[name](workshop)));
   const mediansOf = (name) => results.map(({ samples }) => number(median(samples.map((each) => each[name]))));
   const rows = Object.keys(results[0]?.samples[0] ?? {}).map((name) => [name, ...mediansOf(name)]);
   console.log(`${describeMachine()}; Chromium ${browser.version()}; ${options.queues} queues\n`);

@@ -6,14 +6,13 @@ import { Influxd } from '../../dist/test/clients-apt/support/influxd.js';
 import { Postgres } from '../../dist/test/clients-apt/support/postgres.js';
 import { WarrenNode } from '../support/broker-node.mjs';
 import { markdownTable, number } from '../support/figures.mjs';
-import { readOptions } from '../support/options.mjs';
+import * as option from '../support/option-table.mjs';
 import { findFreePort } from '../support/serving.mjs';
 import { Workshop } from '../support/workshop.mjs';
 
-const options = readOptions('node bench/plugins/databases.mjs [--count 300000]', {
-  count: { type: 'string', default: '300000' },
+const { count } = option.read('node bench/plugins/databases.mjs [options]', {
+  count: option.whole(300_000, 'messages for each database'),
 });
-const count = Number(options.count);
 const batch = 10_000;
 const workshop = new Workshop();
 const [postgres, influxd, apiPort] = [new Postgres(), new Influxd(), await findFreePort()];

@@ -5,19 +5,19 @@ import { connect } from 'amqplib';
 import { WarrenNode } from '../support/broker-node.mjs';
 import { clusterKinds } from '../support/clusters.mjs';
 import { markdownTable, number } from '../support/figures.mjs';
-import { readOptions } from '../support/options.mjs';
+import * as option from '../support/option-table.mjs';
 import { findFreePort } from '../support/serving.mjs';
 import { Workshop } from '../support/workshop.mjs';
 
-const options = readOptions('node bench/plugins/delayed.mjs [--count 10000000] [--samples 2000]', {
-  count: { type: 'string', default: '10000000' },
-  samples: { type: 'string', default: '2000' },
+const options = option.read('node bench/plugins/delayed.mjs [options]', {
+  count: option.whole(10_000_000, 'waiting messages'),
+  samples: option.whole(2000, 'messages whose lateness is measured'),
 });
 const dayMs = 86_400_000;
 const unconfirmedMax = 2000;
 const workshop = new Workshop();
 try {
-  const rows = [...(await backlog(Number(options.count))), await lateness(Number(options.samples))];
+  const rows = [...(await backlog(options.count)), await lateness(options.samples)];
   console.log(markdownTable(['delayed messages', 'result'], rows));
 } finally {
   workshop.close();

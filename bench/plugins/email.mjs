@@ -6,20 +6,16 @@ import SMTPConnection from 'nodemailer/lib/smtp-connection';
 import { processorTime } from '../hardness/children.mjs';
 import { WarrenNode } from '../support/broker-node.mjs';
 import { describeMachine, markdownTable, number } from '../support/figures.mjs';
-import { readOptions } from '../support/options.mjs';
+import * as option from '../support/option-table.mjs';
 import { findFreePort, waitUntilListening } from '../support/serving.mjs';
 import { Workshop } from '../support/workshop.mjs';
 
-const usage = `node bench/plugins/email.mjs [options]
-  --seconds S      seconds for each row (10)
-  --connections N  parallel clients (16)
-  --size BYTES     size of a mail (4000)`;
-const options = readOptions(usage, {
-  seconds: { type: 'string', default: '10' },
-  connections: { type: 'string', default: '16' },
-  size: { type: 'string', default: '4000' },
+const options = option.read('node bench/plugins/email.mjs [options]', {
+  seconds: option.seconds(10, 'seconds for each row'),
+  connections: option.whole(16, 'parallel clients'),
+  size: option.whole(4000, 'bytes of a mail'),
 });
-const mail = Buffer.from('Subject: bench\r\n\r\n'.padEnd(Number(options.size), `${'x'.repeat(76)}\r\n`));
+const mail = Buffer.from('Subject: bench\r\n\r\n'.padEnd(options.size, `${'x'.repeat(76)}\r\n`));
 const scenarios = { 'connections stay open': Infinity, 'a connection and a login for each mail': 1 };
 
 const workshop = new Workshop();
@@ -42,7 +38,7 @@ try {
   for (const [title, mailsMax] of Object.entries(scenarios)) {
     const [startMs, before] = [performance.now(), processorTime(node.pid).ran];
     const run = { port, mailsMax, endMs: startMs + options.seconds * 1000, count: 0 };
-    await Promise.all(Array.from({ length: Number(options.connections) }, () => send(run)));
+    await Promise.all(Array.from({ length: options.connections }, () => send(run)));
     const processorUs = ((processorTime(node.pid).ran - before) * 1e6) / run.count;
     rows.push([title, number((run.count * 1000) / (performance.now() - startMs)), number(processorUs)]);
     const { messageCount } = await channel.purgeQueue('bench');
