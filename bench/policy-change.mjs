@@ -12,11 +12,7 @@ import { Ledger, NumberedClient } from './support/numbered.mjs';
 import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const {
-  messages: messageCount,
-  size,
-  rate,
-} = option.read('node bench/policy-change.mjs [options]', {
+const options = option.read('node bench/policy-change.mjs [options]', {
   messages: option.whole(1_000_000, 'messages in the queue', 0),
   size: option.whole(100, 'bytes per message'),
   rate: option.positive('N', 2000, 'messages published and consumed per second during the change'),
@@ -28,6 +24,7 @@ const tickMs = 10;
 const calmMs = 5000;
 const syncedMsMax = 900_000;
 const unconfirmedMax = 5000;
+const { messages: messageCount, size, rate } = options;
 
 const workshop = new Workshop();
 const cluster = new clusterKinds.warren(workshop, nodeCount);

@@ -84,7 +84,10 @@ if (options.protocols && options.uri !== undefined) {
 // Loaded on demand, because it needs the built tests.
 const protocols = options.protocols ? await (await import('./soak/protocols.mjs')).Protocols.create() : null;
 const broker = await openBroker();
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => broker.stop().then(() => process.exit(2)));
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  // Replaces the handler of the Workshop, which would kill the broker.
+  process.removeAllListeners(signal).on(signal, () => broker.stop().then(() => process.exit(2)));
+}
 let isGood = false;
 try {
   isGood = await soak();

@@ -3,12 +3,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ownCpuSeconds, processFigures } from '../../dist/node/perf/broker-process.js';
 import { attach } from '../../dist/test/proto/amqp10/client-frames.js';
-import { Client, method, shortString } from '../support/client.mjs';
+import { Client } from '../support/client.mjs';
+import { declareQueue, deleteQueue, id } from '../support/frames.mjs';
 import { Consumer, Publisher } from './links.mjs';
 
 const queue = 'bench.amqp10';
 const address = `/queues/${queue}`;
-const [declareOk, deleteOk] = [0x0032000b, 0x00320029];
 const sendModes = { unsettled: 0, settled: 1 };
 /** Time for the preparations and for the last messages. */
 const slackMs = 90_000;
@@ -79,9 +79,8 @@ async function drain(publisher, consumer) {
 
 /** Gives `work` a function that connects a client. The first error of a client ends the measurement. */
 async function withQueue({ port }, { isDurable }, expectedMs, work) {
-  const admin = await new Client(port).open();
-  const request = (id, ...rest) => method(1, 50, id, [Buffer.alloc(2), shortString(queue), ...rest]);
-  await admin.ask(request(10, Buffer.of(isDurable ? 2 : 0), Buffer.alloc(4)), declareOk);
+  const admin = await Client.open({ port });
+  await admin.ask(declareQueue(1, queue, { durable: isDurable }), id.declareOk);
   const clients = [];
   let timer;
   try {
@@ -97,7 +96,7 @@ async function withQueue({ port }, { isDurable }, expectedMs, work) {
   } finally {
     clearTimeout(timer);
     for (const client of clients) client.socket.destroy();
-    await admin.ask(request(40, Buffer.alloc(1)), deleteOk);
+    await admin.ask(deleteQueue(1, queue), id.deleteOk);
     admin.close();
   }
 }

@@ -10,11 +10,11 @@ import { mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { Client } from '../support/client.mjs';
 import { markdownTable } from '../support/figures.mjs';
+import * as frames from '../support/frames.mjs';
 import { startBroker } from './broker.mjs';
 import { MemoryWatch, startWitness } from './children.mjs';
-import { Client } from './client.mjs';
-import * as frames from './frames.mjs';
 import { counted } from './words.mjs';
 
 const { id } = frames;
@@ -153,7 +153,7 @@ class SteadyPublisher {
     publisher.#client = client;
     client.write(Buffer.concat([frames.declareQueue(1, 'steady', { durable: true }), frames.selectConfirms(1)]));
     await client.until(id.selectOk);
-    client.onMethod = (methodId, _channel, payload) => publisher.#onMethod(methodId, payload);
+    client.onMethod = (methodId, payload) => publisher.#onMethod(methodId, payload);
     publisher.#running = publisher.#run();
     publisher.#running.catch(() => {}); // `end` reports the error
     return publisher;

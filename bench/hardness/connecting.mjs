@@ -1,7 +1,7 @@
 // Offenders (misbehaving clients) that open connections or channels without using them.
 import { setTimeout as delay } from 'node:timers/promises';
-import { Client, flood } from './client.mjs';
-import * as frames from './frames.mjs';
+import { Client, flood } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
 import { counted, heldText } from './words.mjs';
 
 const { id } = frames;

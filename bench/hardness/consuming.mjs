@@ -1,7 +1,7 @@
 // Offenders (misbehaving clients) that consume messages and do not settle them, or settle them wrongly.
 import { setTimeout as delay } from 'node:timers/promises';
-import { flood } from './client.mjs';
-import * as frames from './frames.mjs';
+import { flood } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
 import { counted, heldText } from './words.mjs';
 
 const { id } = frames;

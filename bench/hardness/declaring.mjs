@@ -1,6 +1,6 @@
 // Offenders (misbehaving clients) that endlessly change declarations or ask for missing objects.
-import { flood } from './client.mjs';
-import * as frames from './frames.mjs';
+import { flood } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
 import { counted, heldText } from './words.mjs';
 
 const { id } = frames;

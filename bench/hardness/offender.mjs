@@ -4,7 +4,7 @@
 // In: {name, address, seconds} as JSON, then 'go' over the channel of `fork` when it is ready. Out:
 // {isReady}, then {did, told}.
 import { once } from 'node:events';
-import { Client } from './client.mjs';
+import { Client } from '../support/client.mjs';
 import { offenders } from './offenders.mjs';
 
 const { name, address, seconds } = JSON.parse(process.argv[2]);

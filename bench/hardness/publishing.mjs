@@ -1,6 +1,6 @@
 // Offenders (misbehaving clients) that publish more than anyone consumes.
-import { flood } from './client.mjs';
-import * as frames from './frames.mjs';
+import { flood } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
 import { counted, heldText, megabytes } from './words.mjs';
 
 const { id } = frames;

@@ -1,6 +1,6 @@
 // Offenders (misbehaving clients) whose frames are as large, as deeply nested, or as hard to match as allowed.
-import { Client, flood } from './client.mjs';
-import * as frames from './frames.mjs';
+import { Client, flood } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
 import { counted, heldText, megabytes } from './words.mjs';
 
 const { id } = frames;

@@ -4,9 +4,9 @@
 // Source of the frame format: RFC 6455, 5.2.
 import { setTimeout as delay } from 'node:timers/promises';
 import { frame } from '../stomp/client.mjs';
-import { Client, flood } from './client.mjs';
+import { Client, flood } from '../support/client.mjs';
+import { repeat } from '../support/frames.mjs';
 import { openWithoutEnd } from './connecting.mjs';
-import { repeat } from './frames.mjs';
 import { connectFrame } from './stomp/client.mjs';
 import { counted, expected, heldText, megabytes } from './words.mjs';
 

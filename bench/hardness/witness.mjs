@@ -5,8 +5,8 @@
 //
 // In: the address as JSON; 'measure' and 'report' over the channel of `fork`. Out: {p50, p99, max, count} in
 // milliseconds since 'measure'.
-import { Client } from './client.mjs';
-import * as frames from './frames.mjs';
+import { Client } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
 
 const perSecond = 200;
 const bodyBytes = 64;

@@ -116,7 +116,7 @@ function frame(key, ...fields) {
   return Buffer.concat([number(4, content.length + 4), number(2, key), number(2, 1), content]);
 }
 
-export function number(bytes, value) {
+function number(bytes, value) {
   const encoded = Buffer.alloc(bytes);
   encoded.writeUIntBE(value, 0, bytes);
   return encoded;

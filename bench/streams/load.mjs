@@ -2,8 +2,9 @@
 // broker. Out: rate and processor time of both phases. It fails if a replay does not have the confirmed number.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ownCpuSeconds, processFigures } from '../../dist/node/perf/broker-process.js';
-import { Client, method, publish, shortString } from '../support/client.mjs';
-import { number, StreamClient } from './client.mjs';
+import { Client } from '../support/client.mjs';
+import * as frames from '../support/frames.mjs';
+import { StreamClient } from './client.mjs';
 
 const batch = 100;
 const unconfirmedMax = 10_000;
@@ -85,17 +86,17 @@ async function streamSide({ streamPort }, stream, size) {
 }
 
 async function amqpSide({ port }, stream, size) {
-  const client = await new Client(port).open();
-  const basic = (id, ...parts) => method(1, 60, id, parts);
-  const [qosOk, cancelOk, ack] = [11, 31, 80].map((id) => (60 << 16) + id);
-  await client.ask(method(1, 85, 10, [number(1, 0)]), (85 << 16) + 11);
-  await client.ask(basic(10, number(4, 0), number(2, prefetch), number(1, 0)), qosOk);
-  const frames = Buffer.concat(Array(batch).fill(publish(1, stream, Buffer.alloc(size, 'x'))));
-  const first = Buffer.concat([shortString('x-stream-offset'), Buffer.from('S'), number(4, 5), Buffer.from('first')]);
+  const client = await Client.open({ port });
+  const { selectOk, qosOk, cancelOk, ack } = frames.id;
+  await client.ask(frames.selectConfirms(1), selectOk);
+  await client.ask(frames.prefetch(1, prefetch), qosOk);
+  const message = frames.publish(1, { routingKey: stream, body: Buffer.alloc(size, 'x'), isPersistent: true });
+  const messages = frames.repeat(message, batch);
+  const args = frames.table([['x-stream-offset', frames.textValue('first')]]);
   let [confirmedTag, deliveryTag] = [0, 0];
   return {
     client,
-    send: () => client.write(frames),
+    send: () => client.write(messages),
     onConfirm(listener) {
       client.onMethod = (name, payload) => {
         // A stream confirms in order. A rejected message is missing in the replay.
@@ -110,23 +111,12 @@ async function amqpSide({ port }, stream, size) {
       await new Promise((resolve) => {
         client.onBody = () => {
           const isLast = ++deliveryTag - before === expected;
-          if (isLast || deliveryTag % batch === 0)
-            client.write(basic(80, number(2, 0), number(6, deliveryTag), number(1, 1)));
+          if (isLast || deliveryTag % batch === 0) client.write(frames.ack(1, deliveryTag));
           if (isLast) resolve();
         };
-        client.write(
-          basic(
-            20,
-            number(2, 0),
-            shortString(stream),
-            shortString('replay'),
-            number(1, 0),
-            number(4, first.length),
-            first,
-          ),
-        );
+        client.write(frames.consume(1, stream, { tag: 'replay', args }));
       });
-      await client.ask(basic(30, shortString('replay'), number(1, 0)), cancelOk);
+      await client.ask(frames.cancel(1, 'replay'), cancelOk);
       return deliveryTag - before;
     },
   };

@@ -2,8 +2,9 @@
 // RabbitMQ. In: a Workshop, which manages the processes. Out: port, pid, start time, memory. `stop` keeps the
 // folder, so a second `start` is a restart.
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { readMemory } from './memory.mjs';
 import { findFreePort, waitUntilListening, waitUntilServing } from './serving.mjs';
@@ -12,6 +13,7 @@ import { findDescendant } from './workshop.mjs';
 /** The root of this checkout. */
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 const startMsMax = 900_000;
+const readyMsMax = 20_000;
 
 /** The settings for `startWithPort` that open the management API. */
 export const managementOn = (port) => [`management.tcp.port=${port}`, 'management.tcp.ip=127.0.0.1'];
@@ -28,8 +30,11 @@ class BrokerNode {
   version = '';
   /** Product and version, for tables. */
   title = '';
+  /** The end of what the process has printed. */
+  output = '';
+  /** Called with everything that the process prints. */
+  onOutput = () => {};
   #child = null;
-  #output = '';
 
   constructor(workshop, name) {
     this.workshop = workshop;
@@ -44,9 +49,12 @@ class BrokerNode {
     const startedAtMs = performance.now();
     const child = this.workshop.start(command, args, { env: { ...process.env, ...environment } });
     this.#child = child;
-    this.#output = '';
+    this.output = '';
     for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (chunk) => (this.#output = (this.#output + chunk).slice(-2000)));
+      stream.on('data', (chunk) => {
+        this.output = (this.output + chunk).slice(-4000);
+        this.onOutput(chunk);
+      });
     }
     try {
       const { atMs, version } = await waitUntilServing(this.port, child, startMsMax);
@@ -57,7 +65,7 @@ class BrokerNode {
       return atMs - startedAtMs;
     } catch (error) {
       this.pid = this.#stillRunning(child.pid); // remember it, or the process would outlive this script
-      throw new Error(`${this.name} did not start: ${error.message}\n${this.#output.trim()}`, { cause: error });
+      throw new Error(`${this.name} did not start: ${error.message}\n${this.output.trim()}`, { cause: error });
     }
   }
 
@@ -78,11 +86,15 @@ class BrokerNode {
     }
   }
 
+  /** The exit code or signal of the last process, or null while it runs. */
+  get ending() {
+    return this.#child?.exitCode ?? this.#child?.signalCode ?? null;
+  }
+
   /** Stops the broker: normally with SIGTERM, like a crash with SIGKILL. */
   async stop(signal = 'SIGTERM') {
-    if (this.#child === null) return;
+    if (this.#child === null || this.ending !== null) return;
     await this.workshop.stop(this.#child, signal, this.pid || this.#child.pid);
-    this.#child = null;
   }
 
   memory() {
@@ -102,8 +114,25 @@ export class WarrenNode extends BrokerNode {
   /** The Node.js that runs it. */
   static executable = process.execPath;
 
+  /** The script to run, flags for Node.js, and additional environment variables. */
+  program = null;
+  nodeFlags = [];
+  variables = {};
+
   constructor(workshop) {
     super(workshop, 'warren');
+    /** A directory outside `folder` is kept by `discard`. */
+    this.dataDir = join(this.folder, 'data');
+    this.readyFile = join(this.folder, 'ready.json');
+  }
+
+  /** Waits after `start` until all ports are open. Returns the contents of the ready file. */
+  async ready() {
+    for (const giveUpAtMs = performance.now() + readyMsMax; !existsSync(this.readyFile); await sleep(20)) {
+      if (this.ending !== null || performance.now() > giveUpAtMs)
+        throw new Error(`warren is not ready: ${this.output}`);
+    }
+    return JSON.parse(readFileSync(this.readyFile, 'utf8'));
   }
 
   static missing() {
@@ -120,11 +149,12 @@ export class WarrenNode extends BrokerNode {
       '--set',
       setting,
     ]);
-    const place = ['--port', `127.0.0.1:${this.port}`, '--data-dir', join(this.folder, 'data')];
+    const place = ['--port', `127.0.0.1:${this.port}`, '--data-dir', this.dataDir, '--ready-file', this.readyFile];
+    rmSync(this.readyFile, { force: true });
     return {
       command: WarrenNode.executable,
-      args: [join(WarrenNode.checkout, 'bin/warren'), ...place, ...settings],
-      environment: {},
+      args: [...this.nodeFlags, this.program ?? join(WarrenNode.checkout, 'bin/warren'), ...place, ...settings],
+      environment: this.variables,
     };
   }
 

@@ -1,35 +1,28 @@
 // Declares and binds many queues with many requests in flight, because amqpbench sends them one by one. Also
 // returns the number of messages in a queue. In: a port and names. Out: seconds and counts.
-import { Client, method, shortString } from './client.mjs';
-
-const [declareOk, bindOk] = [0x0032000b, 0x00320015];
+import { Client } from './client.mjs';
+import { bindQueue, declareQueue, id } from './frames.mjs';
 
 /**
  * Declares `count` queues from `${prefix}${first}` on, with at most `window` unanswered requests. Returns the
  * time in seconds.
  */
 export function declareQueues(port, { prefix, first = 0, count, isDurable, window = 1000 }) {
-  const request = (i) => declare(`${prefix}${first + i}`, { isPassive: false, isDurable });
-  return askAll(port, { count, window, request, answer: declareOk });
+  const request = (i) => declareQueue(1, `${prefix}${first + i}`, { durable: isDurable });
+  return askAll(port, { count, window, request, answer: id.declareOk });
 }
 
 /** Binds each queue `perQueue` times to amq.topic, each time with a different key. Returns the time in seconds. */
 export function bindQueues(port, { prefix, first = 0, count, perQueue, window = 1000 }) {
   const request = (i) => {
     const name = `${prefix}${first + Math.floor(i / perQueue)}`;
-    const parts = [
-      Buffer.alloc(2),
-      shortString(name),
-      shortString('amq.topic'),
-      shortString(`${name}.${i % perQueue}.*`),
-    ];
-    return method(1, 50, 20, [...parts, Buffer.alloc(5)]);
+    return bindQueue(1, name, 'amq.topic', `${name}.${i % perQueue}.*`);
   };
-  return askAll(port, { count: count * perQueue, window, request, answer: bindOk });
+  return askAll(port, { count: count * perQueue, window, request, answer: id.bindOk });
 }
 
 async function askAll(port, { count, window, request, answer }) {
-  const client = await new Client(port).open();
+  const client = await Client.open({ port });
   const startedAtMs = performance.now();
   let [asked, answered] = [0, 0];
   const ask = () => {
@@ -53,19 +46,8 @@ async function askAll(port, { count, window, request, answer }) {
 
 /** Returns the number of ready messages. If there is no such queue, throws an error with the broker's text. */
 export async function countReady(port, name) {
-  const client = await new Client(port).open();
-  const answer = new Promise((resolve) => {
-    client.onMethod = (method, payload) => {
-      if (method === declareOk) resolve(payload.readUInt32BE(4 + 1 + payload[4]));
-    };
-  });
-  client.write(declare(name, { isPassive: true, isDurable: false }));
-  const ready = await Promise.race([answer, client.failed]);
+  const client = await Client.open({ port });
+  const payload = await client.ask(declareQueue(1, name, { passive: true }), id.declareOk);
   client.close();
-  return ready;
-}
-
-function declare(name, { isPassive, isDurable }) {
-  const bits = Buffer.from([(isPassive ? 1 : 0) | (isDurable ? 2 : 0)]);
-  return method(1, 50, 10, [Buffer.alloc(2), shortString(name), bits, Buffer.alloc(4)]);
+  return payload.readUInt32BE(4 + 1 + payload[4]);
 }

@@ -1,10 +1,10 @@
 // Numbered messages, to find out afterwards which were confirmed, which arrived, and which arrived again
 // without the redelivered flag. In: what one connection publishes, gets or consumes. Out: the ledger's
 // verdict and the times of the answers. Knows nothing of clusters.
-import { Client, method, publish, shortString } from './client.mjs';
+import { Client } from './client.mjs';
+import * as frames from './frames.mjs';
 
-const [confirmSelectOk, qosOk] = [0x0055000b, 0x003c000b];
-const [deliver, getOk, getEmpty, ack, nack] = [0x003c003c, 0x003c0047, 0x003c0048, 0x003c0050, 0x003c0078];
+const { deliver, getOk, getEmpty, ack, nack, qosOk, selectOk } = frames.id;
 const [isConfirmed, isReceived] = [1, 2];
 
 export class Ledger {
@@ -51,7 +51,8 @@ export class Ledger {
 
 /** One connection with confirms. Its queues may contain only numbered messages of one ledger. */
 export class NumberedClient {
-  #client;
+  #port;
+  #client = null;
   #ledger;
   #padding;
   /** Unconfirmed message numbers by delivery tag, oldest first. */
@@ -67,7 +68,7 @@ export class NumberedClient {
 
   /** @param size body size in bytes */
   constructor(port, ledger, size = 100) {
-    this.#client = new Client(port);
+    this.#port = port;
     this.#ledger = ledger;
     this.#padding = Buffer.alloc(Math.max(0, size - 4), 'x');
   }
@@ -82,8 +83,8 @@ export class NumberedClient {
   }
 
   async open() {
-    await this.#client.open();
-    await this.#client.ask(method(1, 85, 10, [Buffer.alloc(1)]), confirmSelectOk);
+    this.#client = await Client.open({ port: this.#port });
+    await this.#client.ask(frames.selectConfirms(1), selectOk);
     this.#client.onMethod = (name, payload) => this.#take(name, payload);
     this.#client.onBody = (body) => this.#receive(body.readUInt32BE(0));
     return this;
@@ -97,7 +98,7 @@ export class NumberedClient {
       const head = Buffer.alloc(4);
       head.writeUInt32BE(number);
       this.#unconfirmed.set(++this.#lastTag, number);
-      return publish(1, queue, Buffer.concat([head, this.#padding]));
+      return frames.publish(1, { routingKey: queue, body: Buffer.concat([head, this.#padding]), isPersistent: true });
     });
     this.#client.write(Buffer.concat(messages));
     return first;
@@ -106,26 +107,21 @@ export class NumberedClient {
   /** Gets a message and acknowledges it. @param answer called with false if there was none */
   get(queue, answer) {
     this.#answers.push(answer);
-    this.#client.write(method(1, 60, 70, [Buffer.alloc(2), shortString(queue), Buffer.alloc(1)]));
+    this.#client.write(frames.get(1, queue, false));
   }
 
   /** Starts consuming. Each message must be acknowledged. */
   async consume(queue, prefetch) {
-    const window = Buffer.alloc(7);
-    window.writeUInt16BE(prefetch, 4);
-    await this.#client.ask(method(1, 60, 10, [window]), qosOk);
+    await this.#client.ask(frames.prefetch(1, prefetch), qosOk);
     this.#client.onMethod = (name, payload) => this.#take(name, payload);
-    this.#client.write(method(1, 60, 20, [Buffer.alloc(2), shortString(queue), shortString(''), Buffer.alloc(5)]));
+    this.#client.write(frames.consume(1, queue));
   }
 
   /** Acknowledges the oldest `count` unacknowledged deliveries, or fewer if fewer have arrived. */
   acknowledge(count) {
     const before = this.#acknowledgedTag;
     this.#acknowledgedTag = Math.min(this.#deliveredTag, before + count);
-    if (this.#acknowledgedTag === before) return;
-    const tag = Buffer.alloc(9, 1); // the last byte sets `multiple`
-    tag.writeBigUInt64BE(BigInt(this.#acknowledgedTag));
-    this.#client.write(method(1, 60, 80, [tag]));
+    if (this.#acknowledgedTag > before) this.#client.write(frames.ack(1, this.#acknowledgedTag));
   }
 
   close() {

@@ -4,7 +4,7 @@ import { fieldsOf } from '../../../dist/proto/amqp10/composites.js';
 import { FrameParser } from '../../../dist/proto/amqp10/frame-parser.js';
 import { Descriptor, described } from '../../../dist/proto/amqp10/values.js';
 import { begin, handshake } from '../../../dist/test/proto/amqp10/client-frames.js';
-import { Client } from '../client.mjs';
+import { Client } from '../../support/client.mjs';
 import { CountingClient } from '../counting-client.mjs';
 
 const names = new Map(Object.entries(Descriptor).map(([name, code]) => [code, name]));

@@ -16,9 +16,9 @@ import {
   saslFrame,
   transfer,
 } from '../../../dist/test/proto/amqp10/client-frames.js';
-import { flood } from '../client.mjs';
+import { flood } from '../../support/client.mjs';
+import { repeat } from '../../support/frames.mjs';
 import { openWithoutEnd } from '../connecting.mjs';
-import { repeat } from '../frames.mjs';
 import { counted, expected, heldText, megabytes } from '../words.mjs';
 import { Amqp10Client } from './client.mjs';
 

@@ -1,7 +1,7 @@
 // The MQTT 5 connection of an offender (a misbehaving client). It sends arbitrary bytes and acknowledges nothing. Out:
 // the number of packets received, by type, and the error codes and texts of the broker. Keeps no messages.
 import mqttPacket from 'mqtt-packet';
-import { Client } from '../client.mjs';
+import { Client } from '../../support/client.mjs';
 import { CountingClient } from '../counting-client.mjs';
 
 const version = { protocolVersion: 5 };

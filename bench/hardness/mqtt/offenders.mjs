@@ -1,8 +1,8 @@
 // Offenders (misbehaving clients) that use MQTT. They use version 5, in which the broker can say what is wrong.
 import { randomInt } from 'node:crypto';
-import { flood } from '../client.mjs';
+import { flood } from '../../support/client.mjs';
+import { repeat } from '../../support/frames.mjs';
 import { openWithoutEnd } from '../connecting.mjs';
-import { repeat } from '../frames.mjs';
 import { counted, heldText } from '../words.mjs';
 import { connectPacket, encode, MqttClient, subscribePacket } from './client.mjs';
 

@@ -1,7 +1,7 @@
 // The STOMP connection of an offender (a misbehaving client). It sends arbitrary bytes and acknowledges nothing. Out:
 // the number of frames received, by command, and the last error of the broker. Keeps no messages.
 import { FrameScanner, frame } from '../../stomp/client.mjs';
-import { Client } from '../client.mjs';
+import { Client } from '../../support/client.mjs';
 import { CountingClient } from '../counting-client.mjs';
 
 export function connectFrame({ user = 'guest', password = 'guest' }) {

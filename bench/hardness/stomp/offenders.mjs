@@ -1,8 +1,8 @@
 // Offenders (misbehaving clients) that use STOMP. A row fails if the broker's answer is not the expected one.
 import { frame } from '../../stomp/client.mjs';
-import { flood } from '../client.mjs';
+import { flood } from '../../support/client.mjs';
+import { repeat } from '../../support/frames.mjs';
 import { openWithoutEnd } from '../connecting.mjs';
-import { repeat } from '../frames.mjs';
 import { counted, expected, heldText, megabytes } from '../words.mjs';
 import { connectFrame, StompClient } from './client.mjs';
 

@@ -1,4 +1,4 @@
-// Creates AMQP 0-9-1 frames for offenders. They are written by hand, so that they can be wrong, too large or
+// Creates AMQP 0-9-1 frames for Client. They are written by hand, so that they can be wrong, too large or
 // incomplete, and so that creating them is cheap. In: names and numbers. Out: buffers. Knows no sockets.
 // Source: AMQP 0-9-1 specification, chapter 4.
 export const frameEnd = 0xce;
@@ -26,6 +26,7 @@ export const id = {
   qosOk: 0x003c000b,
   consumeOk: 0x003c0015,
   cancel: 0x003c001e,
+  cancelOk: 0x003c001f,
   returned: 0x003c0032,
   deliver: 0x003c003c,
   getOk: 0x003c0047,
@@ -147,19 +148,11 @@ export function deleteExchange(channel, exchange, { noWait = false } = {}) {
 
 export const prefetch = (channel, count) => method(channel, 60, 10, uint32(0), uint16(count), bits(false));
 
-export function consume(channel, queue, { noAck = false, noWait = false, tag = '' } = {}) {
-  return method(
-    channel,
-    60,
-    20,
-    ticket,
-    shortString(queue),
-    shortString(tag),
-    bits(false, noAck, false, noWait),
-    noTable,
-  );
+export function consume(channel, queue, { noAck = false, noWait = false, tag = '', args = noTable } = {}) {
+  return method(channel, 60, 20, ticket, shortString(queue), shortString(tag), bits(false, noAck, false, noWait), args);
 }
 
+export const cancel = (channel, tag) => method(channel, 60, 30, shortString(tag), bits(false));
 export const get = (channel, queue, noAck = true) => method(channel, 60, 70, ticket, shortString(queue), bits(noAck));
 export const ack = (channel, tag, isMultiple = true) => method(channel, 60, 80, uint64(tag), bits(isMultiple));
 export const requeue = (channel, tag) => method(channel, 60, 120, uint64(tag), bits(true, true));
