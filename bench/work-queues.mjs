@@ -3,38 +3,29 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'amqplib';
 import { clusterKinds } from './support/clusters.mjs';
-import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
 import { readMemory, withPeakMemory } from './support/memory.mjs';
-import { exitWithUsage, readOptions } from './support/options.mjs';
+import * as option from './support/option-table.mjs';
+import { printReport } from './support/suite.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = `node bench/work-queues.mjs [options]
-  --only LIST     of groups, rate, retries, hot-key (all)
-  --rounds N      runs with and without groups (3)
-  --seconds S     measured seconds per run (4)
-  --retries N     messages that wait for their retry (100000)
-  --failures N    messages that fail per second (5000)
-  --backlog N     messages of one key; a tenth of it is measured first (10000000)`;
 /** V8 needs this long under load to compile a node. */
 const WARMUP_SECONDS = 8;
 const scenarios = { groups, rate, retries, 'hot-key': hotKey };
-const options = readOptions(usage, {
-  only: { type: 'string', default: Object.keys(scenarios).join() },
-  rounds: { type: 'string', default: '3' },
-  seconds: { type: 'string', default: '4' },
-  retries: { type: 'string', default: '100000' },
-  failures: { type: 'string', default: '5000' },
-  backlog: { type: 'string', default: '10000000' },
+const options = option.read('node bench/work-queues.mjs [options]', {
+  only: option.someOf(Object.keys(scenarios)),
+  rounds: option.rounds(3, 'runs with and without groups'),
+  seconds: option.seconds(4),
+  retries: option.whole(100_000, 'messages that wait for their retry'),
+  failures: option.whole(5000, 'messages that fail per second'),
+  backlog: option.whole(10_000_000, 'messages of one key; a tenth of them is measured first'),
 });
-const chosen = options.only.split(',');
-const arePositive = ['rounds', 'seconds', 'retries', 'failures', 'backlog'].every((name) => Number(options[name]) > 0);
-if (!arePositive || !chosen.every((name) => name in scenarios)) exitWithUsage(usage);
 
 const workshop = new Workshop();
 const generator = new LoadGenerator(workshop, 'amqpbench');
 const rows = [];
-for (const name of chosen) {
+for (const name of options.only) {
   const cluster = new clusterKinds.warren(workshop, 3);
   try {
     await cluster.start();
@@ -43,7 +34,7 @@ for (const name of chosen) {
     await cluster.discard();
   }
 }
-console.log(`${describeMachine()}\n\n${markdownTable(['measure', 'result'], rows)}`);
+printReport([], markdownTable(['measure', 'result'], rows));
 workshop.close();
 
 /** Runs amqpbench on the quorum queue `${prefix}0`, which the first node leads. */
@@ -67,7 +58,7 @@ async function groups(cluster) {
   const keys = ['--exchange', 'x-random', '--key-cycle', 10_000, '--size', 1024, '--confirm', 200];
   const workers = ['--consumers', 30, '--prefetch', 10, '--ack-every', 1, '--duration', options.seconds];
   const rates = { plain: [], grouped: [] };
-  for (let round = 0; round <= Number(options.rounds); round++) {
+  for (let round = 0; round <= options.rounds; round++) {
     for (const [name, runs] of Object.entries(rates)) {
       const queueArguments = name === 'grouped' ? ['x-message-group-by=routing-key'] : [];
       const figures = await load(cluster, name, queueArguments, [...keys, ...workers]);
@@ -81,7 +72,7 @@ async function groups(cluster) {
 
 async function rate(cluster) {
   const rows = [];
-  for (const wanted of [100, 5000]) {
+  for (const wanted of [100, 1000, 5000]) {
     const supply = ['--rate', 1.5 * wanted, '--size', 100, '--confirm', 1000, '--duration', options.seconds];
     const workers = ['--consumers', 3, '--prefetch', 100, '--ack-every', 1, '--warmup', WARMUP_SECONDS];
     const figures = await load(cluster, `rate${wanted}.`, [`x-delivery-rate=${wanted}`], [...supply, ...workers]);
@@ -92,7 +83,7 @@ async function rate(cluster) {
 
 /** The first wave passes without retries, so that the memory of an active node is not counted. */
 async function retries(cluster) {
-  const count = Number(options.retries);
+  const count = options.retries;
   const delayMs = 5000 + (1000 * count) / options.failures;
   const queueArguments = ['x-delayed-retry-type=all', `x-delayed-retry-min=${Math.ceil(delayMs)}`];
   const fill = ['--size', 1024, '--confirm', 1000, '--preload', count];
@@ -132,17 +123,19 @@ async function retries(cluster) {
 /** One worker holds the only slot, and a second one makes the queue look ahead. */
 async function hotKey(cluster) {
   const rows = [];
-  const backlog = Number(options.backlog);
+  const backlog = options.backlog;
   for (const count of [backlog / 10, backlog].map(Math.ceil)) {
     const fill = ['--size', 16, '--confirm', 5000, '--preload', count, '--no-drain'];
     const channel = await channelOf(cluster);
     await load(cluster, 'hot', ['x-message-group-by=routing-key'], fill);
+    const beforeMb = anonMb(cluster.pids[0]);
     const { peak } = await withPeakMemory(cluster.pids[0], async () => {
       for (let i = 0; i < 2; i++) await channel.consume('hot0', () => {});
-      await sleep(1000 * Number(options.seconds));
+      await sleep(1000 * options.seconds);
     });
     await channel.deleteQueue('hot0');
-    rows.push([`${number(count)} messages of one key: RssAnon of the leader`, `${number(peak.anonKib / 1024)} MB`]);
+    const result = `${number(beforeMb)} MB, ${number(peak.anonKib / 1024)} MB`;
+    rows.push([`${number(count)} messages of one key: the leader's RssAnon after the fill, and with workers`, result]);
   }
   return rows;
 }
