@@ -1,7 +1,7 @@
 // Compares the rate and the processor time of this checkout with another built checkout, or with another version of
 // Node.js. Both brokers run at the same time and get the load alternately, so that a change of the machine's speed
 // affects both. A result is the median of the ratios of all rounds. Even two processes of the same build differ in
-// speed, so the brokers are started several times. The scenarios are those of bench/README.md.
+// speed, so the brokers are started several times. The scenarios are those of table.mjs.
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { root, WarrenNode } from './support/broker-node.mjs';

@@ -1,4 +1,4 @@
-// Measures Warren and, if installed, RabbitMQ in every scenario of bench/README.md, in alternating rounds:
+// Measures Warren and, if installed, RabbitMQ in every scenario of table/, in alternating rounds:
 // `node bench/table.mjs`, after `npm run build`. Prints medians and ratios as Markdown on standard
 // output, and progress on standard error. The exit code is 1 if a run has failed.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
  * The options of grpc-js for both ends of a link, with their reasons.
  *
- * Source: measured figures in bench/README.md, "Links".
+ * Source: measurements with bench/links.mjs.
  */
 import { STREAM_MESSAGE_BYTES_MAX } from './outbox.ts';
 import { WINDOW_BYTES } from './stream.ts';
