@@ -35,6 +35,8 @@ const ours = [
 const notLoaded = /node_modules[\\/](.*[\\/](tests?|bench(marks?)?|examples?|docs|\.github)|classic-level[\\/]deps)$/;
 /** These packages are loaded as ES modules. */
 const commonJsCopy = /(nodemailer|smtp-server)[\\/]dist[\\/]cjs$/;
+/** Node.js loads this package from its folder `src`. */
+const browserCopy = /protobufjs[\\/]dist$/;
 const warrenctl = `#!/bin/sh
 # Addresses the node of this machine, unless the caller passes another --data-dir.
 . "$(dirname "$0")/../lib/warren/environment.sh"
@@ -71,7 +73,7 @@ function copy(path, library, cpu) {
 
 function isNeeded(source, cpu) {
   if (/\.([cm]?ts|cc|gyp|map)$|(?<!LICEN[CS]E)\.md$/i.test(source)) return false;
-  if (notLoaded.test(source) || commonJsCopy.test(source)) return false;
+  if (notLoaded.test(source) || commonJsCopy.test(source) || browserCopy.test(source)) return false;
   return basename(dirname(source)) !== 'prebuilds' || basename(source) === `linux-${cpu}`;
 }
 

@@ -12,7 +12,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts';
 import { buildImage, type Image } from './support/image.ts';
 import { Machine } from './support/machine.ts';
 
-const installedBytesMax = 16_000_000;
+const installedBytesMax = 15_500_000;
 const skip = Machine.isImpossible();
 const cleanUps: (() => void)[] = [];
 let built: Image | null = null;
