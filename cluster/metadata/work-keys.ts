@@ -49,7 +49,7 @@ export const WORK_KEYS: ReadonlyMap<string, WorkKey> = new Map([
 ]);
 
 /**
- * Returns what is expected of `key` if its value is invalid, alone or together with the other values. Otherwise null.
+ * Checks the value of `key`, and its combination with the other values. Returns an error text, or null if it is valid.
  * @param values one policy, or the arguments of one queue, by policy key
  * @param prefix `x-` for arguments
  */

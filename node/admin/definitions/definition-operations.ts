@@ -112,7 +112,7 @@ export class DefinitionOperations {
     return plan.skipped;
   }
 
-  /** Returns what `import` would change, or throws what it would throw. */
+  /** Lists the changes of an import without making them. Throws the same errors as `import`. */
   async preview(input: DefinitionsInput, options: ImportOptions = {}): Promise<ImportPreview> {
     const { items, skipped } = (await runInSlices(this.plan(input, options))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;

@@ -57,7 +57,7 @@ export function workArguments(table: FieldTable): Values {
   return values;
 }
 
-/** Returns the name of each invalid argument, with the text that says what is expected. */
+/** Maps the name of each invalid argument to its error text. */
 export function invalidWorkArguments(table: FieldTable): ReadonlyMap<string, string> {
   const values = workArguments(table);
   const invalid = new Map<string, string>();
