@@ -20,8 +20,8 @@ FROM ${NODE_IMAGE}
 # For rabbitmqadmin.
 RUN apt-get update && apt-get install -y --no-install-recommends python3 && rm -rf /var/lib/apt/lists/*
 COPY --from=build /installed/usr /usr
-# Derived images call the entry point by the name that it has in RabbitMQ's image.
-RUN ln -s /usr/bin/start-warren /usr/local/bin/docker-entrypoint.sh
+# Derived images call the entry point by the name that it has in RabbitMQ's image. The base image has a file of that name.
+RUN ln -sf /usr/bin/start-warren /usr/local/bin/docker-entrypoint.sh
 RUN install -d -o 1000 -g 1000 -m 700 /var/lib/warren
 # A new volume gets the owner of the folder at which it is mounted.
 RUN install -d -o 1000 -g 1000 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
