@@ -12,7 +12,8 @@
  */
 import fc from 'fast-check';
 import type { BrokerAdmin } from '../support/broker/admin.ts';
-import { isRabbitInstalled, RabbitControl, RabbitNode } from '../support/broker/rabbit.ts';
+import { RabbitControl, RabbitNode } from '../support/broker/rabbit.ts';
+import { isRabbitInstalled } from '../support/broker/rabbit-release.ts';
 import { startWarren } from '../support/broker/warren-node.ts';
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Comparison } from './compare.ts';

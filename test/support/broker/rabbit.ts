@@ -1,21 +1,21 @@
 /**
- * Starts the distribution's rabbitmq-server in its own folder, and administers it with rabbitmqctl. Tests use it to
- * check their expectations. WARREN_TEST_RABBIT_BIN names the folder of another release's `rabbitmq-server`.
+ * Starts a RabbitMQ (see rabbit-release.ts) in its own folder, and administers it with rabbitmqctl. Tests use it to
+ * check their expectations.
  *
  * The folder contains `node` (its Erlang name), `dist` (its distribution port) and `rabbitmq.conf`.
  * `RabbitControl` also works with the folder of a RabbitMQ that another process has started.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { temporaryFolder } from '../temporary-folder.ts';
 import { CommandAdmin } from './command-admin.ts';
 import { freePort, waitUntilServing } from './ports.ts';
+import { rabbitRelease } from './rabbit-release.ts';
 
-const RABBIT_BIN = process.env.WARREN_TEST_RABBIT_BIN ?? '/usr/lib/rabbitmq/bin';
 const START_WITHIN_MS = 60_000;
 /**
  * A start can fail because another process has taken one of its ports, or because two nodes start Erlang's
@@ -23,10 +23,6 @@ const START_WITHIN_MS = 60_000;
  */
 const STARTS_MAX = 3;
 const run = promisify(execFile);
-
-export function isRabbitInstalled(): boolean {
-  return existsSync(join(RABBIT_BIN, 'rabbitmq-server'));
-}
 
 /** A RabbitMQ with its own folder. It can be killed and started again. */
 export class RabbitNode {
@@ -52,7 +48,6 @@ export class RabbitNode {
     environment: Readonly<Record<string, string>> = {},
     plugins: readonly string[] = [],
   ): Promise<RabbitNode> {
-    if (!isRabbitInstalled()) throw new Error(`no RabbitMQ in ${RABBIT_BIN}: install the package rabbitmq-server`);
     for (let starts = 1; ; starts++) {
       const node = await RabbitNode.make(settings, plugins);
       const listener = { RABBITMQ_NODE_IP_ADDRESS: node.address.host, RABBITMQ_NODE_PORT: String(node.address.port) };
@@ -89,7 +84,7 @@ export class RabbitNode {
 
   /** Starts the process with the data in the folder. Resolves when it accepts connections. */
   async launch(): Promise<void> {
-    const server = spawn(join(RABBIT_BIN, 'rabbitmq-server'), [], {
+    const server = spawn(join(rabbitRelease().sbin, 'rabbitmq-server'), [], {
       env: { ...environmentOf(this.folder), ...this.environment },
       stdio: 'ignore',
       detached: true, // a process group of its own: the start script has children
@@ -131,7 +126,7 @@ export class RabbitControl extends CommandAdmin {
   }
 
   async call(...args: readonly string[]): Promise<string> {
-    const { stdout } = await run(join(RABBIT_BIN, 'rabbitmqctl'), ['-q', ...args], { env: this.environment });
+    const { stdout } = await run(join(rabbitRelease().sbin, 'rabbitmqctl'), ['-q', ...args], { env: this.environment });
     return stdout;
   }
 
@@ -146,6 +141,7 @@ function environmentOf(folder: string): NodeJS.ProcessEnv {
   const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trim();
   return {
     ...process.env,
+    PATH: rabbitRelease().path,
     HOME: folder,
     RABBITMQ_NODENAME: read('node'),
     RABBITMQ_DIST_PORT: read('dist'),
@@ -154,7 +150,8 @@ function environmentOf(folder: string): NodeJS.ProcessEnv {
     RABBITMQ_CONFIG_FILE: join(folder, 'rabbitmq.conf'),
     RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, 'enabled_plugins'),
     ERL_EPMD_ADDRESS: '127.0.0.1',
-    // RabbitMQ checks acknowledgement time-outs once a minute, which is too slow for tests.
-    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-rabbit channel_tick_interval 1000',
+    // RabbitMQ checks acknowledgement time-outs once a minute, which is too slow for tests. Erlang's busy waiting
+    // would take processor time from them.
+    RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-rabbit channel_tick_interval 1000 +sbwt none +sbwtdcpu none +sbwtdio none',
   };
 }
