@@ -59,6 +59,7 @@ const FEATURES = {
     description: 'An active stream consumer that is cut off stops before the next begins',
   },
   stream_imports: { level: 10, description: 'A copy of a stream keeps the offsets of its messages' },
+  stream_offset_bytes: { level: 13, description: 'Stored offsets count against the size limit of a stream' },
   stream_queue: { level: 8, description: 'Queues of the type stream' },
   stream_single_active_consumer: { level: 8, description: 'Groups of stream consumers with one active member' },
   stream_text_headers: { level: 10, description: 'Streams store nested headers as text, which every client can read' },

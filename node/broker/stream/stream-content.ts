@@ -28,6 +28,8 @@ const CHECKPOINT_BYTES = 256 * 1024;
 const CHECKPOINT_FACTOR = 16;
 /** Maximum number of failed reads that a recovery passes over. */
 const SKIPS_MAX = 16;
+/** The clocks of two leaders may differ by this much. A timestamp that is further ahead came from a wrong clock. */
+const CLOCK_DIFFERENCE_MS = 5000;
 
 /** The end of the log after an entry. */
 interface End extends StreamEnd {
@@ -65,6 +67,8 @@ export class StreamContent {
   readonly reader: EntryReader;
   committed: End = { position: -1, nextOffset: 0, lastChunkId: -1, bytes: 0 };
   settings: StreamSettings;
+  /** Whether stored offsets count as bytes of the stream. Needs the feature `stream_offset_bytes`. */
+  countsOffsets = false;
   private readonly writer: LogWriter;
   private readonly log: StreamLog;
   private appended = this.committed;
@@ -72,7 +76,7 @@ export class StreamContent {
   private oldest: Oldest | null = null;
   /** The positions below this one were removed, possibly by an operation that is not committed yet. */
   private first = 0;
-  /** The timestamp of the last chunk, and the time of the last entry. Neither ever decreases. */
+  /** The timestamp of the last chunk, which decreases only with the clock, and the time of the last entry, which never does. */
   private timestampMs = 0;
   private timeMs = 0;
   private hasMessageTime = false;
@@ -164,7 +168,8 @@ export class StreamContent {
     if (this.bytesSinceSnapshot >= Math.max(segmentBytes, SEGMENT_BYTES_MIN, this.snapshot.bytes)) this.beginSegment();
     const nowMs = Math.floor(wallMs);
     const chunkTimeMs = isPlaced ? Math.min(readChunk(batch.subarray(1)).timeMs || nowMs, nowMs) : nowMs;
-    if (kind === EntryKind.chunk) this.timestampMs = Math.max(this.timestampMs, chunkTimeMs);
+    const earliestMs = this.timestampMs > nowMs + CLOCK_DIFFERENCE_MS ? 0 : this.timestampMs;
+    if (kind === EntryKind.chunk) this.timestampMs = Math.max(earliestMs, chunkTimeMs);
     this.timeMs = Math.max(this.timeMs, timeMs ?? Math.max(this.timestampMs, nowMs));
     this.hasMessageTime = timeMs !== null;
     const asked = isPlaced ? Number(lastIdOf(payload)) + 1 - readChunk(payload).records : 0;
@@ -197,11 +202,12 @@ export class StreamContent {
     const position = writer.nextPosition;
     const parts = Math.max(1, Math.ceil(payload.length / PART_BYTES));
     const isChunk = kind === EntryKind.chunk;
+    const offsetBytes = kind === EntryKind.offsets && this.countsOffsets ? ENTRY_HEAD_BYTES + payload.length : 0;
     const after: End = {
       position: position + parts - 1,
       nextOffset: isChunk ? offset + readChunk(payload).records : before.nextOffset,
       lastChunkId: isChunk ? offset : before.lastChunkId,
-      bytes: before.bytes + (isChunk ? payload.length : 0),
+      bytes: before.bytes + (isChunk ? payload.length : offsetBytes),
     };
     for (let part = 0; part < parts; part++) {
       const hasMore = part + 1 < parts;
@@ -248,7 +254,7 @@ export class StreamContent {
     const { firstOffset } = this.status();
     if (start.type === 'next') return { position: last + 1, offset: nextOffset };
     if (start.type === 'time' || start.type === 'age') {
-      const offset = await this.offsetAt(start.type === 'time' ? start.timeMs : wallMs - start.ageMs, last);
+      const offset = await this.offsetAt(start.type === 'time' ? start.timeMs : wallMs - start.ageMs, last, wallMs);
       return this.seek({ type: 'offset', offset: offset ?? nextOffset }, wallMs);
     }
     const asked = start.type === 'offset' ? start.offset : start.type === 'last' ? lastChunkId : 0;
@@ -291,14 +297,28 @@ export class StreamContent {
     return result;
   }
 
-  /** Returns the offset of the first chunk with at least this timestamp, or null. A binary search over the positions. */
-  private async offsetAt(timestampMs: number, last: number): Promise<number | null> {
+  /**
+   * Returns the offset of the first chunk with at least this timestamp, or null. A binary search over the positions.
+   * A timestamp in the future, or below that of an earlier chunk, came from a wrong clock. A later chunk decides then.
+   */
+  private async offsetAt(timestampMs: number, last: number, wallMs: number): Promise<number | null> {
+    const latestMs = Math.max(wallMs, this.timestampMs) + CLOCK_DIFFERENCE_MS;
+    const oldestMs = this.oldest?.timestampMs ?? 0;
+    let earliestMs = oldestMs > latestMs ? 0 : oldestMs;
+    const isWrong = (chunk: Oldest | null): boolean =>
+      chunk !== null && (chunk.timestampMs > latestMs || chunk.timestampMs < earliestMs);
     let offset: number | null = null;
     for (let low = this.first, high = last; low <= high; ) {
       const middle = Math.floor((low + high) / 2);
-      const chunk = await this.oldestFrom(middle, last);
-      if (chunk !== null && chunk.timestampMs < timestampMs) low = middle + 1;
-      else [high, offset] = [middle - 1, chunk?.offset ?? offset];
+      const found = await this.oldestFrom(middle, last);
+      let [at, chunk] = [middle, found];
+      for (let step = 1; isWrong(chunk) && at < high; step *= 2) {
+        at = Math.min(high, at + step);
+        chunk = await this.oldestFrom(at, last);
+      }
+      if (isWrong(chunk)) [high, offset] = [middle - 1, found!.offset];
+      else if (chunk !== null && chunk.timestampMs < timestampMs) [low, earliestMs] = [at + 1, chunk.timestampMs];
+      else [high, offset] = [at - 1, chunk?.offset ?? offset];
     }
     return offset;
   }
@@ -320,7 +340,7 @@ export class StreamContent {
     return { offset, timestampMs, timeMs, hasMessageTime, startBytes, endBytes: startBytes + payloadBytes(payload) };
   }
 
-  /** The size of the committed chunks that are retained. */
+  /** The size of the committed chunks that are retained, and of the stored offsets after the oldest one. */
   get bytes(): number {
     return Math.max(0, this.committed.bytes - (this.oldest?.startBytes ?? Infinity));
   }
@@ -355,11 +375,9 @@ export class StreamContent {
     const { oldest } = this;
     let { first } = this;
     if (oldest === null) first = Math.min(this.snapshot.position, last + 1);
-    else {
-      if (oldest.timeMs < timeMs) first = await this.reader.find(EntryKey.timeMs, timeMs, last);
-      if (oldest.endBytes < endBytes)
-        first = Math.max(first, await this.reader.find(EntryKey.endBytes, endBytes, last));
-    }
+    else if (oldest.timeMs < timeMs) first = await this.reader.find(EntryKey.timeMs, timeMs, last);
+    const isOverLimit = oldest === null ? this.bytesSinceSnapshot > (maxBytes ?? Infinity) : oldest.endBytes < endBytes;
+    if (isOverLimit) first = Math.max(first, await this.reader.find(EntryKey.endBytes, endBytes, last));
     if (first <= this.first) return;
     const { position: searched, nextOffset } = this.committed;
     const next = await this.oldestFrom(first, searched);

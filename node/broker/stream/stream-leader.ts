@@ -213,6 +213,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
       const batch = isLate ? this.content.tracking.forward(body, (name) => this.readers.groups.hasActive(name)) : body;
       const { clock, cluster, messageTime } = this.context;
       const timeMs = cluster.hasFeature('steady_expiry') ? messageTime.nowMs() : null;
+      this.content.countsOffsets ||= cluster.hasFeature('stream_offset_bytes');
       const count = isRepeated ? 0 : this.content.append(batch, publisherId, sequence, clock.wallMs(), timeMs);
       this.checkpoint();
       this.counters.publish += count;

@@ -187,6 +187,34 @@ describe('reading', () => {
     assert.deepEqual(await scene.all({ type: 'age', ageMs: 9_999 }), []);
   });
 
+  const YEAR_MS = 365 * 86_400_000;
+  for (const [errorMs, wrongCount] of [
+    [YEAR_MS, 1],
+    [YEAR_MS, 6],
+    [3_600_000, 3],
+    [-YEAR_MS, 1],
+    [-YEAR_MS, 6],
+  ] as const) {
+    test(`${wrongCount} chunks under a clock that is wrong by ${errorMs} ms spoil no other timestamp or replay`, async () => {
+      for (let firstWrong = 1; firstWrong + wrongCount < 12; firstWrong++) {
+        const leaders = new Leaders();
+        await leaders.elect(null);
+        const timeOf = (offset: number): number => 50 * YEAR_MS + offset * 60_000;
+        const isWrong = (offset: number): boolean => offset >= firstWrong && offset < firstWrong + wrongCount;
+        for (let offset = 0; offset < 12; offset++) {
+          leaders.append(batchOf('p', offset + 1, 'x'), timeOf(offset) + (isWrong(offset) ? errorMs : 0));
+          if (offset % 2 === 0) await leaders.elect(null);
+        }
+        for (let offset = 0; offset <= 12; offset++) {
+          const found = await leaders.run(leaders.content.seek({ type: 'time', timeMs: timeOf(offset) }, timeOf(12)));
+          // Nothing tells when the wrong chunks arrived, so a replay that begins next to them includes them.
+          const expected = isWrong(offset) || isWrong(offset - 1) ? firstWrong : offset;
+          assert.equal(found.offset, expected, `from the time of ${offset}, wrong from ${firstWrong}`);
+        }
+      }
+    });
+  }
+
   test('a filter skips chunks without its values', async () => {
     const scene = new Scene();
     await scene.append(scene.on(), '', ['a', 0, 'red'], ['b', 0, 'blue']);
@@ -314,6 +342,24 @@ describe('retention', () => {
       assert.equal(scene.on().readyCount, 2);
       await scene.pass(61);
       assert.equal(scene.on().readyCount, 0);
+    });
+  }
+
+  for (const texts of [[], ['old']]) {
+    test(`stored offsets count against the limit of a stream with ${texts.length} messages, and stay readable`, async () => {
+      const scene = new Scene([['x-max-length-bytes', { t: 'I', v: 10_000 }]]);
+      const stream = scene.on();
+      for (const text of texts) await scene.append(stream, '', [text]);
+      let diskBytesMax = 0;
+      for (let offset = 1n; offset <= 2000n; offset++) {
+        stream.storeOffset('reader', offset);
+        await scene.settle();
+        if (offset % 50n === 0n) await scene.pass(1);
+        if (offset === 100n) assert.equal(stream.readyCount, texts.length);
+        diskBytesMax = Math.max(diskBytesMax, stream.status().stream!.diskBytes);
+      }
+      assert.ok(diskBytesMax < 50_000, `${diskBytesMax} bytes`);
+      assert.equal(await scene.result(stream.queryOffset('reader')), 2000n);
     });
   }
 
