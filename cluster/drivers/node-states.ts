@@ -3,7 +3,8 @@
  *
  *   node-down   its process has ended, or no member has heard from it for the node time-out
  *   node-up     it is heard again
- *   end-life    its process has ended, or is silent for a minute: deletes the objects that belong to the process
+ *   end-life    its process has ended, or is silent for a minute: deletes the objects that belong to the process.
+ *               Until then, a node that is down is only silent (`isOnlySilent`)
  *
  * In: the signs of life that `Liveness` collects. Out: commands for the metadata log.
  *
@@ -11,6 +12,8 @@
  */
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
+import { hasFeature } from '../metadata/features.ts';
+import { isOnlySilent } from '../metadata/state.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 
@@ -81,8 +84,13 @@ export class NodeStates {
     for (const { nodeId, incarnation, isUp } of this.driver.view.rows('nodes')) {
       const signs = this.life.signsOf(nodeId);
       if (isUp === false || signs.isProposing || !signs.isPortClosed || signs.incarnation !== incarnation) continue;
-      if (!this.mayBeHeard(nodeId)) this.submit(signs, { type: 'node-down', nodeId, incarnation });
+      if (!this.mayBeHeard(nodeId)) this.submitDown(nodeId, incarnation, signs, true);
     }
+  }
+
+  private submitDown(nodeId: string, incarnation: number, signs: NodeSigns, hasEnded: boolean): void {
+    const ended = hasEnded && hasFeature(this.driver.view, 'silent_nodes') && { hasEnded };
+    this.submit(signs, { type: 'node-down', nodeId, incarnation, ...ended });
   }
 
   /** A member names a node in its answers until it finds the port of that node closed. */
@@ -95,11 +103,11 @@ export class NodeStates {
   private proposeOther({ nodeId, incarnation, isUp }: NodeDefinition, signs: NodeSigns, nowMs: number): void {
     if (isUp !== false) {
       const isDown = this.life.isSilent(nodeId, nowMs) || this.isRefused(nodeId, signs, nowMs);
-      if (isDown) this.submit(signs, { type: 'node-down', nodeId, incarnation });
+      if (isDown) this.submitDown(nodeId, incarnation, signs, this.hasEnded(nodeId, signs, nowMs));
     } else if (this.isBack(nodeId, signs, incarnation, nowMs)) {
       signs.endedIncarnation = 0;
       this.submit(signs, { type: 'node-up', nodeId, incarnation });
-    } else if (signs.endedIncarnation !== incarnation && this.hasEnded(nodeId, signs, nowMs)) {
+    } else if (this.lacksEnd(nodeId, incarnation, signs) && this.hasEnded(nodeId, signs, nowMs)) {
       signs.endedIncarnation = incarnation;
       this.submit(signs, { type: 'end-life', nodeId, incarnation });
     }
@@ -111,7 +119,14 @@ export class NodeStates {
     this.submit(signs, { type: 'node-up', nodeId, incarnation });
   }
 
+  /** Without the feature `silent_nodes`, the metadata does not show whether `end-life` was applied. */
+  private lacksEnd(nodeId: string, incarnation: number, signs: NodeSigns): boolean {
+    const { view } = this.driver;
+    return hasFeature(view, 'silent_nodes') ? isOnlySilent(view, nodeId) : signs.endedIncarnation !== incarnation;
+  }
+
   private hasEnded(nodeId: string, signs: NodeSigns, nowMs: number): boolean {
+    if (signs.isPortClosed && !this.mayBeHeard(nodeId) && this.life.isSilent(nodeId, nowMs)) return true;
     return this.life.isSilent(nodeId, nowMs, LIFE_SILENCE_MS) || this.isRefused(nodeId, signs, nowMs);
   }
 

@@ -1,6 +1,7 @@
 /**
  * Finds out whether a node still listens after its link was closed. A closed link alone does not show that the process
- * has ended, because firewalls and proxies also reset connections.
+ * has ended, because firewalls and proxies also reset connections. While the link stays down, the check is repeated,
+ * because a silent process may end later.
  *
  * In: the events of direct links. Out: `onPortClosed`. The checks are TCP connections without data. A refusal counts
  * only at an address that accepted a connection when the link began, since a node may be reachable in one direction only.
@@ -15,6 +16,9 @@ import type { PeerIdentity, PeerListener } from '../peer-network.ts';
 const CHECKS_MAX = 4;
 const CHECK_AGAIN_MS = 5;
 const CONNECT_TIMEOUT_MS = 500;
+/** Interval and number of the later checks. After a minute, a silent node counts as ended in any case. */
+const LATER_CHECK_MS = 1000;
+const LATER_CHECKS_MAX = 60;
 
 interface Port {
   readonly host: string;
@@ -33,9 +37,16 @@ export class PortWatch implements PeerListener {
   private readonly host: PortWatchHost;
   /** By node id: the check at the beginning of the latest link. */
   private readonly firstChecks = new Map<string, Promise<Answer>>();
+  private readonly laterCheckMs: number;
 
-  constructor(host: PortWatchHost) {
+  constructor(host: PortWatchHost, laterCheckMs = LATER_CHECK_MS) {
     this.host = host;
+    this.laterCheckMs = laterCheckMs;
+  }
+
+  /** Ends all checks. */
+  stop(): void {
+    this.firstChecks.clear();
   }
 
   /** Resolves when the port was checked. */
@@ -50,8 +61,14 @@ export class PortWatch implements PeerListener {
   async onLinkDown(nodeId: string, _link: number, isRefused: boolean): Promise<void> {
     const firstCheck = this.firstChecks.get(nodeId);
     const first = await firstCheck;
-    const isClosed = isRefused && first?.type === 'accepted' && (await isRefusing(first.port));
-    if (this.firstChecks.get(nodeId) !== firstCheck) return; // there is a new link
+    if (first?.type !== 'accepted') return;
+    const isWatched = (): boolean => this.firstChecks.get(nodeId) === firstCheck; // false after a new link
+    let isClosed = isRefused && (await isRefusing(first.port));
+    for (let count = 0; count < LATER_CHECKS_MAX && !isClosed && isWatched(); count++) {
+      await sleep(this.laterCheckMs, undefined, { ref: false });
+      isClosed = isWatched() && (await check(first.port)).type === 'refused';
+    }
+    if (!isWatched()) return;
     this.firstChecks.delete(nodeId);
     if (isClosed) this.host.onPortClosed(nodeId);
   }

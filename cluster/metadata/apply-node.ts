@@ -97,22 +97,26 @@ export function raiseFeatureLevel(state: MetadataState, level: number): CommandR
  * Applies the death of a node. The command is refused if it names an earlier incarnation, because that incarnation has
  * already ended.
  */
-export function nodeDown(state: MetadataState, nodeId: string, incarnation: number): Removal | CommandReply {
+export function nodeDown(
+  state: MetadataState,
+  { nodeId, incarnation, hasEnded = false }: Extract<Command, { type: 'node-down' }>,
+): Removal | CommandReply {
   const node = state.get('nodes', nodeId);
   if (node === null) return unknownNode(nodeId);
   if (node.incarnation !== incarnation) return otherLife(node, incarnation);
   if (node.isUp === false) return { type: 'ok' };
-  return markDown(state, node);
+  return markDown(state, node, hasEnded && hasFeature(state, 'silent_nodes'));
 }
 
 /**
  * Elects new leaders, and then marks the node as down. Listeners that see the node as down therefore find the new
  * leaders.
  */
-function* markDown(state: MetadataState, node: NodeDefinition): Removal {
+function* markDown(state: MetadataState, node: NodeDefinition, hasEnded: boolean): Removal {
   yield* electAfterNodeDown(state, node.nodeId);
   for (const queue of cleanSessionQueues(state, node.nodeId)) yield* removeQueue(state, queue);
-  state.put('nodes', { ...node, isUp: false });
+  if (hasEnded) yield* markEnded(state, node);
+  else state.put('nodes', { ...node, isUp: false });
 }
 
 /**
@@ -124,11 +128,12 @@ export function endLife(state: MetadataState, nodeId: string, incarnation: numbe
   if (node === null) return unknownNode(nodeId);
   if (node.incarnation !== incarnation) return otherLife(node, incarnation);
   if (node.isUp !== false) return { type: 'refused', reason: `node ${node.name} is not held for dead` };
-  return removeOwned(state, nodeId);
+  return markEnded(state, node);
 }
 
-function* removeOwned(state: MetadataState, nodeId: string): Removal {
-  for (const queue of [...state.queuesByOwner.list(nodeId)]) yield* removeQueue(state, queue);
+function* markEnded(state: MetadataState, node: NodeDefinition): Removal {
+  for (const queue of [...state.queuesByOwner.list(node.nodeId)]) yield* removeQueue(state, queue);
+  if (hasFeature(state, 'silent_nodes')) state.put('nodes', { ...node, isUp: false, hasEnded: true });
 }
 
 export function nodeUp(state: MetadataState, nodeId: string, incarnation: number): CommandReply {
@@ -136,7 +141,7 @@ export function nodeUp(state: MetadataState, nodeId: string, incarnation: number
   if (node === null) return unknownNode(nodeId);
   if (node.incarnation !== incarnation) return otherLife(node, incarnation);
   if (node.isUp !== false) return { type: 'ok' };
-  const { isUp: _isUp, ...row } = node;
+  const { isUp: _isUp, hasEnded: _hasEnded, ...row } = node;
   state.put('nodes', row);
   electAfterNodeUp(state, nodeId);
   return { type: 'ok' };

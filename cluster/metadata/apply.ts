@@ -93,7 +93,7 @@ export function begin(state: MetadataState, command: Command, index: number): Ap
     case 'register-node':
       return beginRemoval(state, registerNode(state, command, index));
     case 'node-down':
-      return beginRemoval(state, nodeDown(state, command.nodeId, command.incarnation));
+      return beginRemoval(state, nodeDown(state, command));
     case 'end-life':
       return beginRemoval(state, endLife(state, command.nodeId, command.incarnation));
     case 'end-mqtt-session':
@@ -150,7 +150,7 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
     case 'register-node':
       return removeAtOnce(registerNode(state, command, index));
     case 'node-down':
-      return removeAtOnce(nodeDown(state, command.nodeId, command.incarnation));
+      return removeAtOnce(nodeDown(state, command));
     case 'end-life':
       return removeAtOnce(endLife(state, command.nodeId, command.incarnation));
     case 'node-up':

@@ -138,10 +138,13 @@ const COMMANDS = {
     /** The level that the node supports. Absent: `FIRST_FEATURE_LEVEL`. */
     featureLevel: optional(int),
   },
-  /** Sent by the controller: this incarnation of the node is considered dead, or has been heard again. */
-  'node-down': { nodeId: text, incarnation: int },
+  /**
+   * Sent by the controller: this incarnation of the node is considered dead, or has been heard again. With `hasEnded`,
+   * which needs the feature `silent_nodes`, the command includes `end-life`.
+   */
+  'node-down': { nodeId: text, incarnation: int, hasEnded: optional(flag) },
   'node-up': { nodeId: text, incarnation: int },
-  /** Sent by the controller when the process is gone for good: deletes its exclusive and transient queues. */
+  /** Sent by the controller when the process has ended or was silent for a minute: deletes the queues that it owns. */
   'end-life': { nodeId: text, incarnation: int },
   /** Sent by a node whose maintenance mode ends: undoes `drain-node`. Needs the feature `revived_nodes`. */
   'revive-node': { nodeId: text, incarnation: int },

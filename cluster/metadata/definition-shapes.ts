@@ -32,6 +32,7 @@ export const NODE = recordOf<rows.NodeDefinition>({
   tags: optional(tags),
   drain: optional(recordOf<rows.NodeDrain>({ since: int, isLeaving: flag })),
   isUp: unchecked(),
+  hasEnded: unchecked(),
   joinedAt: unchecked(),
 });
 

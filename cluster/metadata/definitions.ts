@@ -270,6 +270,8 @@ export interface NodeDefinition {
   readonly tags?: NodeTags;
   /** False while the cluster considers the node dead. Set by apply. Absent: alive. */
   readonly isUp?: boolean;
+  /** Set by `apply` for a node that is down and not expected back soon, see `isOnlySilent`. Needs `silent_nodes`. */
+  readonly hasEnded?: true;
   /**
    * Set by `apply`, and kept until the node registers again. A registration contains this field if the node returns
    * only to leave the cluster.

@@ -9,6 +9,7 @@
 import type { MetadataView } from '../metadata-client.ts';
 import { BatchParts } from './batch-parts.ts';
 import { type Change, groupKey, type MetadataTables, type TableName } from './definitions.ts';
+import { hasFeature, type Tables as ReadTables } from './features.ts';
 import { isInternalQueue } from './internal-queue.ts';
 import { keyOfRow, TABLE_NAMES } from './keys.ts';
 import { Grouping, IndexedTable } from './table.ts';
@@ -193,4 +194,13 @@ function asChange<T extends TableName>(
 export function isUp(state: MetadataState, nodeId: string): boolean {
   const node = state.get('nodes', nodeId);
   return node !== null && node.isUp !== false;
+}
+
+/**
+ * Returns whether a node is down, but may only be paused or cut off: it has not closed its port or its links, and has
+ * been silent for less than a minute. Always false without the feature `silent_nodes`.
+ */
+export function isOnlySilent(tables: ReadTables, nodeId: string): boolean {
+  const node = tables.get('nodes', nodeId);
+  return node?.isUp === false && node.hasEnded !== true && hasFeature(tables, 'silent_nodes');
 }

@@ -68,6 +68,7 @@ export class ClusterNode {
   private readonly parts: ClusterNodeParts;
   private readonly files: LinkFiles;
   private readonly outsiders: OutsiderWarnings;
+  private readonly ports: PortWatch;
   private readonly searchOver = new AbortController();
   private stopChecks: (() => void) | null = null;
 
@@ -93,6 +94,11 @@ export class ClusterNode {
     };
     this.outsiders = new OutsiderWarnings(parts.warnings, own, parts.options.clock);
     network.subscribe(this.outsiders);
+    this.ports = new PortWatch({
+      addressOf: (nodeId) => links.addressOf(nodeId),
+      onPortClosed: (nodeId) => member.onPortClosed(nodeId),
+    });
+    links.subscribe(this.ports);
     this.replication = new NodeReplication({ ...parts, member, network });
     metadata.subscribe({
       onChanges: (changes) => {
@@ -178,12 +184,6 @@ export class ClusterNode {
     const { metadata, health } = member;
     const nameOf = (nodeId: string): string => nodeNameOf(metadata.view, nodeId);
     warnAboutSickness(health, warnings, new SystemTimers(), nameOf);
-    links.subscribe(
-      new PortWatch({
-        addressOf: (nodeId) => links.addressOf(nodeId),
-        onPortClosed: (nodeId) => member.onPortClosed(nodeId),
-      }),
-    );
     links.setStarts(metadata.starts);
     const showCluster = (): void => {
       const row = metadata.view.get('cluster', CLUSTER_KEY);
@@ -287,6 +287,7 @@ export class ClusterNode {
   async stop(): Promise<void> {
     this.searchOver.abort();
     this.stopChecks?.();
+    this.ports.stop();
     this.replication.stop();
     this.noteStoppedMember();
     await this.member.stop();

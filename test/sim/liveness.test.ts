@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
+import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { MetadataWorld } from './support/metadata-world.ts';
 import type { SimNode } from './support/sim-node.ts';
@@ -68,6 +69,41 @@ test('a silent member of a resting cluster is down after the node time-out', () 
   const times = timesToNotice(false, ([one], nodeId) => one!.metadata.view.get('nodes', nodeId)!.isUp === false);
   assert.ok(Math.min(...times) >= 1300 && Math.max(...times) <= 1600, `${times}`);
 });
+
+const ENDS: readonly [string, readonly ('pause' | 'resume' | 'kill' | number)[], readonly string[]][] = [
+  ['a killed node has ended as soon as it is down', ['kill', 30], ['ended']],
+  ['a paused node is only silent for 59 s', ['pause', 59_000], ['silent']],
+  ['a paused node has ended after a minute', ['pause', 62_000], ['silent', 'ended']],
+  ['a silent node that is killed has ended', ['pause', 10_000, 'kill', 1500], ['silent', 'ended']],
+  [
+    'a node that has returned can be silent again',
+    ['pause', 62_000, 'resume', 3000, 'pause', 4000],
+    ['silent', 'ended', 'up', 'silent'],
+  ],
+];
+
+for (const [title, steps, expected] of ENDS) {
+  test(title, () => {
+    for (const isController of [true, false]) {
+      const { world, nodes } = idleCluster(['disc', 'disc', 'disc']);
+      const victim = nodes.find((node) => (node === world.controller) === isController)!;
+      const { metadata } = world.partOf(nodes.find((node) => node !== victim)!)!.member;
+      const states: string[] = [];
+      metadata.subscribe({
+        onChanges: (changes) => {
+          if (!changes.some(({ table, key }) => table === 'nodes' && key === victim.nodeId)) return;
+          if (metadata.view.get('nodes', victim.nodeId)!.isUp !== false) states.push('up');
+          else states.push(isOnlySilent(metadata.view, victim.nodeId) ? 'silent' : 'ended');
+        },
+      });
+      for (const step of steps) {
+        if (typeof step === 'number') world.run(step);
+        else victim[step]();
+      }
+      assert.deepEqual(states, expected);
+    }
+  });
+}
 
 test('the members of a resting cluster give up a silent controller within the election time-out', () => {
   const times = timesToNotice(true, (others, nodeId) =>

@@ -26,11 +26,11 @@ const drain = { since: 1, isLeaving: true };
 const SAMPLES: { readonly [T in Command['type']]: Omit<Extract<Command, { type: T }>, 'type'> } = {
   'found-cluster': { clusterId: 'c', name: 'n', defaults: [] },
   'register-node': {
-    node: build.node({ startToken: 't', port: 1, tags: {}, drain, isUp: true, joinedAt: 1 }),
+    node: build.node({ startToken: 't', port: 1, tags: {}, drain, isUp: true, hasEnded: true, joinedAt: 1 }),
     starts: [{ incarnation: 1, token: 't' }],
     featureLevel: 1,
   },
-  'node-down': life,
+  'node-down': { ...life, hasEnded: true },
   'node-up': life,
   'end-life': life,
   'revive-node': life,
@@ -111,7 +111,7 @@ function accepting(replacement: unknown): string[] {
 }
 
 const UNCHECKED = [
-  ...['isUp', 'joinedAt'].map((name) => `register-node.node.${name}`),
+  ...['isUp', 'hasEnded', 'joinedAt'].map((name) => `register-node.node.${name}`),
   ...['id', 'leader', 'epoch', 'replication', 'isPaused'].map((name) => `declare-queue.queue.${name}`),
   'declare-binding.binding.order',
   'put-parameter.parameter.backend',
@@ -131,6 +131,7 @@ test('only the recorded fields may be absent', () => {
     ...['description', 'defaultQueueType', 'isProtected'].map((name) => `change-vhost.changes.${name}`),
     'register-node.starts',
     'register-node.featureLevel',
+    'node-down.hasEnded',
     'tag-node.tags',
     'tag-node.tags.zone',
     'remove-node.isReplaced',

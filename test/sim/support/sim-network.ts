@@ -193,6 +193,16 @@ export class SimNetwork {
       if (this.isBlocked(link.from(to))) continue; // its check of the port gets no answer
       to.post(this.delayMs * (2 + this.random.below(10)), () => to.onPortClosed(endpoint.nodeId));
     }
+    // Nodes that had lost their link before find the port closed at their next check.
+    const { machine, nodeId } = endpoint;
+    for (const other of this.endpoints) {
+      if (other.up.has(nodeId)) continue;
+      other.post(1000, () => {
+        const isOpen =
+          this.canReach(machine.name, other.machine.name) && this.canReach(other.machine.name, machine.name);
+        if (isOpen && !machine.isRunning) other.onPortClosed(nodeId);
+      });
+    }
   }
 
   block(from: string, to: string): void {
