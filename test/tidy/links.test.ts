@@ -18,6 +18,7 @@ const pages: readonly Page[] = [
   'README.md',
   'CHANGELOG.md',
   'bench/README.md',
+  'test/conformance/behaviours.md',
   ...readdirSync(join(repositoryRoot, 'docs'), { recursive: true })
     .map((name) => join('docs', String(name)).replaceAll('\\', '/'))
     .filter((name) => name.endsWith('.md')),

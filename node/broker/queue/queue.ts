@@ -14,7 +14,7 @@
  *     `QueueWriter` does that for publishes, and `LeaderAsker` for questions.
  *   - Deliveries and settles identify a message by (epoch, position).
  *
- * "Rule N" refers to docs/internals/replication.md, and "behaviour N" to docs/reference/behaviours.md.
+ * "Rule N" refers to docs/internals/replication.md, and "behaviour N" to test/conformance/behaviours.md.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
