@@ -75,10 +75,19 @@ export interface RouteQuestion {
 
 const ORDER: Readonly<Record<Severity, number>> = { problem: 0, warning: 1, note: 2 };
 
+/** Codes of findings about what could happen. They come after those about what is happening. */
+const POSSIBILITIES: ReadonlySet<string> = new Set(['zone-loss', 'zone-majority', 'no-retention']);
+
 /** Returns an explanation with the findings in order of severity. Null entries are ignored. */
 export function explanationOf(subject: string, findings: readonly (Finding | null)[]): Explanation {
   const found = findings.filter((finding) => finding !== null);
-  return { subject, findings: found.sort((a, b) => ORDER[a.severity] - ORDER[b.severity]) };
+  const ranks = new Map<Finding, number>();
+  for (const [i, finding] of found.entries()) {
+    // The finding `more` belongs to the one before it.
+    const { code } = finding.code === 'more' ? found[i - 1]! : finding;
+    ranks.set(finding, 2 * ORDER[finding.severity] + Number(POSSIBILITIES.has(code)));
+  }
+  return { subject, findings: found.sort((a, b) => ranks.get(a)! - ranks.get(b)!) };
 }
 
 function findingOf(severity: Severity) {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueDefinition, QueueReplication } from '../../../cluster/metadata/definitions.ts';
+import { explanationOf, note, problem, warning } from '../../../node/admin/explain/finding.ts';
 import { explainZoneMajority, explainZones } from '../../../node/admin/explain/queue/explain-zones.ts';
 import { node, queue } from '../../cluster/builders.ts';
 
@@ -53,4 +54,13 @@ test('a zone with half of the disc nodes is a finding about the cluster', () => 
   const named = (zones: string) => explainZoneMajority(nodesOf(zones))?.sentence.match(/'\w'/g)?.join();
   const found = ['aabbc', 'aaa', '---', 'a--', 'aab', 'aabb', 'aabc'].map(named);
   assert.deepEqual(found, [undefined, undefined, undefined, undefined, "'a'", "'a','b'", "'a'"]);
+});
+
+test('warnings about the present come before those about the loss of a zone', () => {
+  const warnings = ['zone-loss', 'more', 'paused', 'zone-majority', 'group-blocked', 'more'];
+  const found = [note('totals', ''), ...warnings.map((code) => warning(code, '')), problem('full', '')];
+  assert.deepEqual(
+    explanationOf('', found).findings.map(({ code }) => code),
+    ['full', 'paused', 'group-blocked', 'more', 'zone-loss', 'more', 'zone-majority', 'totals'],
+  );
 });
