@@ -3,7 +3,7 @@
  */
 import type { ReplicatedDefinition } from '../metadata/election.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
-import { UNKNOWN } from '../replication/replica.ts';
+import { type Replica, UNKNOWN } from '../replication/replica.ts';
 
 export interface ReplicaStatus {
   readonly nodeId: string;
@@ -30,13 +30,22 @@ export interface ReplicasStatus {
   readonly replicas: readonly ReplicaStatus[];
   /** True if an operator has stopped the fetching of missing messages. */
   readonly isSyncStopped: boolean;
+  /** The number of messages in the replica of this node. Absent if that replica is not in sync, and for a stream. */
+  readonly localCount?: number;
+}
+
+interface LocalCopy {
+  readonly nodeId: string;
+  readonly replica: Replica;
+  readonly leader: LeaderLog | null;
 }
 
 /**
  * Returns the status of a queue's replicas.
- * @param log the leader's log if this node leads, otherwise null
+ * @param copy the replica of this node, with the leader's log if this node leads
  */
-export function statusOf(queue: ReplicatedDefinition, log: LeaderLog | null, isSyncStopped: boolean): ReplicasStatus {
+export function statusOf(queue: ReplicatedDefinition, copy: LocalCopy | null, isSyncStopped: boolean): ReplicasStatus {
+  const log = copy?.leader ?? null;
   const { leader, epoch, replication } = queue;
   const { inSync, marked, minInSync, neededCount } = replication;
   const isShort = neededCount !== undefined || inSync.length - marked.length < Math.min(minInSync, inSync.length);
@@ -46,7 +55,9 @@ export function statusOf(queue: ReplicatedDefinition, log: LeaderLog | null, isS
     return { nodeId, isInSync, isMarked: marked.includes(nodeId), synced: isInSync ? 1 : syncedOf(nodeId, log), end };
   });
   const committed = log === null ? null : log.watermark + 1;
-  return { leader, epoch, minInSync, isShort, committed, replicas, isSyncStopped };
+  const status = { leader, epoch, minInSync, isShort, committed, replicas, isSyncStopped };
+  if (copy === null || queue.type === 'stream' || !inSync.includes(copy.nodeId)) return status;
+  return { ...status, localCount: copy.replica.log.lanes().reduce((sum, { count }) => sum + count, 0) };
 }
 
 function endOf(nodeId: string, log: LeaderLog | null): number | null {

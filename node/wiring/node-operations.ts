@@ -109,7 +109,8 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     clock,
     startCommand: config.values.clusterStartCommand,
   });
-  if (questions !== null) serveRows(questions, { rows, connections: broker.connections, topology: broker.topology });
+  if (questions !== null)
+    serveRows(questions, { rows, view: metadata.view, connections: broker.connections, topology: broker.topology });
   questions?.serveAbout('findings', (question) => explain.answer(question));
   questions?.serveAbout('statistics', (question) => statistics.answer(question));
   questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { amqpClient, valuesOf } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
-import { control, LocalCluster, publish } from './support/local-cluster.ts';
+import { bodies, clientOf, control, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
 
 const LEADERLESS = 'health/checks/quorum-queues-without-elected-leaders';
 
@@ -132,4 +132,35 @@ test('the HTTP API of a cluster', async (context) => {
     await api.request('DELETE', '/api/connections/username/guest', undefined, { 'x-reason': 'revoked' });
     assert.match(await client.closed, /revoked/);
   });
+});
+
+test('during a failover, every node knows the length of a queue, also one without a replica', async (context) => {
+  const [a, b, c] = await new LocalCluster(context).start();
+  assert.ok(a !== undefined && b !== undefined && c !== undefined);
+  const definition = { 'ha-mode': 'nodes', 'ha-params': [a.nodeName, b.nodeName] };
+  await control(a, 'set_policy', 'two', '^jobs$', JSON.stringify(definition));
+  const { channel } = await clientOf(context, a);
+  await channel.assertQueue('jobs', { durable: true });
+  await publish(channel, 'jobs', bodies(3));
+  const show = (node: LocalNode, columns: string) =>
+    new ApiClient(node.ports.management).ok('GET', `/api/queues/%2F/jobs?columns=${columns}`);
+  await eventually({ node: a.nodeName, synchronised_slave_nodes: [b.nodeName] }, () =>
+    show(c, 'node,synchronised_slave_nodes'),
+  );
+  await publish(channel, 'jobs', bodies(2));
+  const countsOn = async (node: LocalNode) => {
+    const { silent_nodes: _, ...counts } = await show(node, 'messages,messages_ready,messages_unacknowledged');
+    return counts;
+  };
+  const counts = () => Promise.all([b, c].map(countsOn));
+  const expected = { messages: 5, messages_ready: 5, messages_unacknowledged: 0 };
+  await counts();
+
+  process.kill(a.pid, 'SIGSTOP');
+  try {
+    do assert.deepEqual(await counts(), [expected, expected]);
+    while ((await show(c, 'node')).node === a.nodeName);
+  } finally {
+    process.kill(a.pid, 'SIGKILL');
+  }
 });

@@ -39,7 +39,7 @@ export class ClusterSurvey {
     return this.parts.metadata.view.get('nodes', leader || (replication?.replicas[0]?.nodeId ?? ''))?.name ?? '';
   }
 
-  /** Returns one row for each queue. If its leader does not answer, its `state` is `down` and its counts are null. */
+  /** Returns one row for each queue. If its leader does not answer, its `state` is `down`, and its counts are null or those of a replica. */
   async queues(queues: readonly QueueDefinition[], columns: readonly string[]): Promise<readonly Fields[]> {
     if (columns.length === 0) return queues.map(() => ({}));
     const remote = await this.askLeaders('queues', queues, columns);
@@ -87,11 +87,14 @@ export class ClusterSurvey {
           found.push(fieldsOf(columns, cells, { ...own }));
       }
     }
-    await this.askOthers(kind, columns, async (listing, member) => {
+    const read = async (listing: Listing, member: NodeDefinition): Promise<void> => {
       for await (const cells of listing.ofConnections(member.nodeId, connections)) {
         found.push(fieldsOf(columns, cells, { node: member.name }));
       }
-    });
+    };
+    await this.askOthers(kind, columns, (listing, others) =>
+      Promise.all(others.map((member) => read(listing, member))),
+    );
     return found;
   }
 
@@ -110,27 +113,24 @@ export class ClusterSurvey {
     queues: readonly QueueDefinition[],
     columns: readonly string[],
   ): Promise<RowsById> {
-    const found = new Map<number, readonly (readonly Cell[])[]>();
-    await this.askOthers(kind, columns, async (listing, { nodeId }) => {
-      for (const [id, rows] of await listing.ofQueues(queues.filter(({ leader }) => leader === nodeId))) {
-        found.set(id, rows);
-      }
-    });
-    return found;
+    const remote = queues.filter(({ leader }) => leader !== this.parts.nodeId);
+    return (await this.askOthers(kind, columns, (listing) => listing.ofQueues(remote, kind === 'queues'))) ?? new Map();
   }
 
-  /** Runs `ask` for all other members that have answered so far, in parallel. */
-  private async askOthers(
+  /** Runs `ask` with a listing that skips the members that have not answered. Returns null without a cluster. */
+  private async askOthers<T>(
     kind: string,
     columns: readonly string[],
-    ask: (listing: Listing, member: NodeDefinition) => Promise<void>,
-  ): Promise<void> {
+    ask: (listing: Listing, others: readonly NodeDefinition[]) => Promise<T>,
+  ): Promise<T | null> {
     const { metadata, questions, nodeId } = this.parts;
-    if (questions === null) return;
+    if (questions === null) return null;
     const listing = new Listing(metadata.view, questions, kind, columns);
-    const others = this.members.filter((member) => member.nodeId !== nodeId && !this.silentNodes.has(member.name));
-    await Promise.all(others.map((member) => ask(listing, member)));
+    const others = this.members.filter((member) => member.nodeId !== nodeId);
+    for (const member of others) if (this.silentNodes.has(member.name)) listing.skip(member.nodeId);
+    const result = await ask(listing, others);
     for (const member of others) if (listing.isSilent(member.nodeId)) this.silentNodes.add(member.name);
+    return result;
   }
 }
 

@@ -35,6 +35,8 @@ export interface QueueReplicas {
   /** Too few replicas are complete for a confirm, even if all nodes run. */
   readonly isShort: boolean;
   readonly isSyncStopped: boolean;
+  /** See `ReplicasStatus`. */
+  readonly localCount?: number | undefined;
 }
 
 export class ReplicaRows {
@@ -51,7 +53,7 @@ export class ReplicaRows {
   of(queue: QueueDefinition): QueueReplicas | null {
     const status = this.source.status(queue);
     if (status === null) return null;
-    const { minInSync, isShort, isSyncStopped, committed } = status;
+    const { minInSync, isShort, isSyncStopped, committed, localCount } = status;
     const rows = status.replicas.map(({ nodeId, isInSync, isMarked, synced, end }) => ({
       nodeName: nodeNameOf(this.view, nodeId),
       isLeader: nodeId === status.leader,
@@ -61,7 +63,7 @@ export class ReplicaRows {
       synced,
       lag: committed === null || end === null ? null : Math.max(0, committed - end),
     }));
-    return { rows, minInSync, isShort, isSyncStopped };
+    return { rows, minInSync, isShort, isSyncStopped, localCount };
   }
 }
 

@@ -35,23 +35,43 @@ export class Listing {
     return nodeNameOf(this.view, nodeId);
   }
 
-  /** Asks the leaders in parallel and returns the rows by queue id. Queues whose leader does not answer are missing. */
-  async ofQueues(definitions: readonly QueueDefinition[]): Promise<ReadonlyMap<number, readonly Cells[]>> {
-    const byNode = new Map<string, number[]>();
-    for (const { id, leader } of definitions) {
-      const ids = byNode.get(leader);
-      if (ids === undefined) byNode.set(leader, [id]);
-      else ids.push(id);
-    }
+  /** Treats a node as if it had not answered. */
+  skip(nodeId: string): void {
+    this.silent.add(nodeId);
+  }
+
+  /**
+   * Asks the leaders in parallel and returns the rows by queue id. Queues whose leader does not answer are missing.
+   * @param asksReplicas then another in-sync replica gives the row of such a queue, because it knows the length
+   */
+  async ofQueues(
+    definitions: readonly QueueDefinition[],
+    asksReplicas = false,
+  ): Promise<ReadonlyMap<number, readonly Cells[]>> {
     const rows = new Map<number, Cells[]>();
-    await Promise.all([...byNode].map(([nodeId, ids]) => this.askAbout(nodeId, ids, rows)));
+    const askEach = async (nodeOf: (queue: QueueDefinition) => string | undefined, question: Report): Promise<void> => {
+      const byNode = new Map<string, number[]>();
+      for (const queue of definitions) {
+        const nodeId = rows.has(queue.id) ? undefined : nodeOf(queue);
+        if (nodeId !== undefined) (byNode.get(nodeId) ?? byNode.set(nodeId, []).get(nodeId)!).push(queue.id);
+      }
+      await Promise.all([...byNode].map(([nodeId, ids]) => this.askAbout(nodeId, ids, question, rows)));
+    };
+    const canAnswer = (nodeId: string): boolean => this.peers.isLinked(nodeId) && !this.silent.has(nodeId);
+    await askEach(({ leader }) => leader, {});
+    if (asksReplicas) await askEach(({ replication }) => replication?.inSync.find(canAnswer), { isForReplica: true });
     return rows;
   }
 
-  private async askAbout(nodeId: string, ids: readonly number[], rows: Map<number, Cells[]>): Promise<void> {
+  private async askAbout(
+    nodeId: string,
+    ids: readonly number[],
+    question: Report,
+    rows: Map<number, Cells[]>,
+  ): Promise<void> {
     for (let at = 0; at < ids.length; ) {
       const rest = ids.slice(at);
-      const answer = await this.ask(nodeId, { about: this.about, columns: this.columns, ids: rest });
+      const answer = await this.ask(nodeId, { ...question, about: this.about, columns: this.columns, ids: rest });
       if (answer === null) return;
       const done = numberOf(answer['done']);
       const hasRowPerQueue = this.about === 'queues';

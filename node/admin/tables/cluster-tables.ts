@@ -65,7 +65,10 @@ export class ClusterTables implements TableOperations {
     const all = [...this.view.queuesOf(vhost)].filter(({ leader }) => this.isInScope(leader, scope));
     for (let at = 0; at < all.length; at += WINDOW) {
       const window = all.slice(at, at + WINDOW);
-      const answered = await listing.ofQueues(window.filter(({ leader }) => leader !== this.nodeId));
+      const answered = await listing.ofQueues(
+        window.filter(({ leader }) => leader !== this.nodeId),
+        isDownListed,
+      );
       for (const definition of window) {
         const { id, leader, name } = definition;
         if (leader === this.nodeId) {

@@ -30,6 +30,7 @@ import {
   type QueueStatus,
   type WorkStatus,
 } from '../../broker/queue/queue.ts';
+import { unknownStatus } from '../../broker/queue/queue-status.ts';
 import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
@@ -55,6 +56,13 @@ export interface ExchangeRow {
 
 const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
   row.status === null ? null : read(row.status);
+
+/** Returns a column with a number of messages. Without a serving leader, all messages of this node's replica count as ready. */
+const length = (read: (status: QueueStatus) => number) => (row: QueueRow) => {
+  if (row.status !== null && row.queue?.isLed !== false) return read(row.status);
+  const ready = row.replicas?.localCount;
+  return ready === undefined ? null : read({ ...unknownStatus(true), ready });
+};
 
 const ofStream = (read: (stream: StreamStatus) => number | null) => (row: QueueRow) =>
   row.status?.stream === undefined ? null : read(row.status.stream);
@@ -150,9 +158,9 @@ export const queueColumns: ColumnSet<QueueRow> = {
     exclusive_consumer_pid: () => null,
     exclusive_consumer_tag: (row) => row.status?.exclusiveConsumerTag ?? null,
     single_active_consumer_tag: (row) => row.status?.singleActiveConsumerTag ?? null,
-    messages_ready: count((status) => status.ready),
-    messages_unacknowledged: count((status) => status.unsettled),
-    messages: count(messageCountOf),
+    messages_ready: length((status) => status.ready),
+    messages_unacknowledged: length((status) => status.unsettled),
+    messages: length(messageCountOf),
     messages_delayed: count(({ work }) => work?.delayed ?? 0),
     messages_blocked: count(({ work }) => work?.blocked ?? 0),
     messages_ready_ram: count((status) => Math.min(status.inMemory, status.ready)),

@@ -6,14 +6,17 @@
  *   {about: 'connection', connection, columns, channelColumns} -> {connection: cells or null, channels: [cells, ...]}
  *
  * No state is kept between questions. An answer is limited to about 1 MiB. `done` is the number of requested queues
- * that the answer covers; only queues that this node leads have rows. Connections are sorted by their numbers. `after`
+ * that the answer covers; only queues that this node leads have rows, unless the question has `isForReplica`.
+ * Connections are sorted by their numbers. `after`
  * is the cursor for the next page, or null on the last page.
  */
+import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { ConnectionRegistry } from '../../broker/front-end.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { findConnection, selectConnections } from '../connection-operations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
-import type { Cell, LocalRows } from '../table.ts';
+import type { Cell, LocalRows, LocalTables } from '../table.ts';
 
 /** Once an answer exceeds this size, no further queue or connection is added. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
@@ -24,7 +27,8 @@ const ITEM_BYTES_MAX = 4 * 1024 * 1024;
 const CHANNELS_MAX = 2048;
 
 interface AnsweringNode {
-  readonly rows: LocalRows;
+  readonly rows: LocalTables;
+  readonly view: MetadataView;
   readonly connections: ConnectionRegistry;
   readonly topology: Pick<Topology, 'queuesById'>;
 }
@@ -48,6 +52,13 @@ function ofQueues(node: AnsweringNode, about: 'queues' | 'consumers', question: 
     const id = ids[done++]!;
     const queue = node.topology.queuesById.get(id)?.queue;
     if (queue?.isLed === true) rows.add(node.rows.ofQueue(about, queue, names), (cells) => [id, cells]);
+    else if (queue !== undefined && question['isForReplica'] === true) {
+      const { definition } = queue;
+      rows.add(node.rows.ofDownQueue(definition, names, nodeNameOf(node.view, definition.leader)), (cells) => [
+        id,
+        cells,
+      ]);
+    }
   }
   return `{"done":${done},"rows":${rows.text()},"isCut":${rows.isCut}}`;
 }
@@ -71,7 +82,7 @@ function ofConnections(node: AnsweringNode, about: 'connections' | 'channels', q
 
 /** Returns one connection with its first channels. */
 export function oneConnection(
-  { rows, connections }: Pick<AnsweringNode, 'rows' | 'connections'>,
+  { rows, connections }: { readonly rows: LocalRows; readonly connections: ConnectionRegistry },
   question: Report,
 ): { readonly connection: readonly Cell[] | null; readonly channels: readonly (readonly Cell[])[] } {
   const connection = findConnection(connections, String(question['connection']));
