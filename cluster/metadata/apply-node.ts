@@ -6,7 +6,7 @@
  * incarnation, at the same place of the log on every node:
  *
  * - Exclusive and transient queues are deleted, with their bindings and the auto-delete exchanges that lose
- *   their last one.
+ *   their last one. A transient queue with replicas on other nodes loses only this node's copy.
  * - Every queue that the node leads gets the next epoch or another leader, so that answers of the former
  *   incarnation are not taken for answers of the new one.
  * - If the node is the only member, transient exchanges are deleted, because they live as long as the cluster
@@ -23,7 +23,13 @@ import { type Removal, removeAtOnce } from './apply-removal.ts';
 import type { Command, CommandReply } from './commands.ts';
 import type { NodeDefinition } from './definitions.ts';
 import { isOlderCopy, olderCopyText } from './disk-starts.ts';
-import { electAfterNodeDown, electAfterNodeUp, electAfterRegister, removeNodeFromQueues } from './election.ts';
+import {
+  electAfterNodeDown,
+  electAfterNodeUp,
+  electAfterRegister,
+  endTransientCopies,
+  removeNodeFromQueues,
+} from './election.ts';
 import { FIRST_FEATURE_LEVEL, featureLevelOf, hasFeature, levelOf } from './features.ts';
 import { CLUSTER_KEY } from './keys.ts';
 import type { MetadataState } from './state.ts';
@@ -41,6 +47,7 @@ export function registerNode(state: MetadataState, command: RegisterNode, index:
   for (const queue of state.queuesByOwner.list(node.nodeId)) {
     if (queue.owner !== null && queue.owner.incarnation < node.incarnation) removeAtOnce(removeQueue(state, queue));
   }
+  if (before !== null) removeAtOnce(endTransientCopies(state, before));
   if (isAlone) {
     for (const exchange of state.transientExchanges.list('')) removeAtOnce(removeExchange(state, exchange));
   }
@@ -133,6 +140,7 @@ export function endLife(state: MetadataState, nodeId: string, incarnation: numbe
 
 function* markEnded(state: MetadataState, node: NodeDefinition): Removal {
   for (const queue of [...state.queuesByOwner.list(node.nodeId)]) yield* removeQueue(state, queue);
+  yield* endTransientCopies(state, node);
   if (hasFeature(state, 'silent_nodes')) state.put('nodes', { ...node, isUp: false, hasEnded: true });
 }
 

@@ -43,7 +43,8 @@ export function declareQueue(
   if (ended !== null) return { type: 'refused', reason: ended };
   const id = state.nextId(index);
   const { leader, replication } = placed(state, placement, nodeId);
-  state.put('queues', { ...queue, id, leader, epoch: 1, replication });
+  const owner = replication === null ? queue.owner : null;
+  state.put('queues', { ...queue, id, owner, leader, epoch: 1, replication });
   return { type: 'created', index: id };
 }
 

@@ -123,7 +123,8 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   };
   // A minimum that rises because of new replicas does not stop the queue while they catch up (rule 11).
   const isRaised = minInSync > before.minInSync && added.length === 0;
-  const after = { ...queue, replication: needing(state, replication, isRaised ? minInSync : before.neededCount) };
+  const needed = isRaised ? minInSync : before.neededCount;
+  const after = { ...queue, owner: null, replication: needing(state, replication, needed) };
   // The queue gets its first record. Its leader begins a new epoch, in which its log is the log of a replica.
   if (queue.replication === null) install(state, after, queue.leader);
   else if (isAbandoned(state, after)) install(state, after, NO_LEADER);

@@ -137,7 +137,7 @@ export interface QueueDefinition {
   readonly isAutoDelete: boolean;
   readonly arguments: FieldTable;
   readonly user: string;
-  /** Null for durable, non-exclusive queues. */
+  /** Null for durable queues, and for those with `replication`. */
   readonly owner: Owner | null;
   /**
    * Node id of the leader, '' while there is none (rule 37). The epoch increases whenever the leadership

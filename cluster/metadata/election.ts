@@ -12,7 +12,7 @@
  *
  * Queues with a single replica and without a record cannot be led by another node.
  *
- * Source: replication rules 10, 18, 19, 37, 38, 41. RabbitMQ promotes the oldest synchronised mirror and does
+ * Source: replication rules 10, 18, 19, 37, 38, 41, 53. RabbitMQ promotes the oldest synchronised mirror and does
  * not compare logs.
  */
 
@@ -20,7 +20,7 @@ import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
 import type { NodeDefinition, QueueDefinition, QueueReplication } from './definitions.ts';
 import { hasFeature } from './features.ts';
-import { withoutNode } from './missing-copies.ts';
+import { withoutMember, withoutNode } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
@@ -176,12 +176,28 @@ export function removeNodeFromQueues(state: MetadataState, node: NodeDefinition,
     }
   }
   for (const queue of replicatedOn(state, nodeId)) {
-    const after = { ...queue, replication: withoutNode(state, queue.replication, node, isReplaced) };
-    const leader = queue.leader === nodeId ? electLeader(state, after) : null;
-    if (leader !== null) install(state, after, leader);
-    else if (queue.leader === nodeId) vacate(state, after);
-    else put(state, after);
+    putWithout(state, { ...queue, replication: withoutNode(state, queue.replication, node, isReplaced) }, nodeId);
   }
+}
+
+/**
+ * Applies the end of a node's process to the replicated queues that are not durable (rule 53). Its replicas are empty
+ * from now on, so they leave the in-sync sets, however small these are. A queue without another replica is deleted.
+ */
+export function* endTransientCopies(state: MetadataState, node: NodeDefinition): Removal {
+  for (const queue of replicatedOn(state, node.nodeId)) {
+    const { isDurable, replication } = queue;
+    if (isDurable || !replication.inSync.includes(node.nodeId)) continue;
+    if (replication.replicas.length === 1) yield* removeQueue(state, queue);
+    else putWithout(state, { ...queue, replication: withoutMember(state, replication, node) }, node.nodeId);
+    yield;
+  }
+}
+
+/** Stores a record that has lost the member `nodeId`. If that was the leader, the queue gets another one or none. */
+function putWithout(state: MetadataState, queue: ReplicatedDefinition, nodeId: string): void {
+  if (queue.leader === nodeId) install(state, queue, electLeader(state, queue) ?? NO_LEADER);
+  else put(state, queue);
 }
 
 /**

@@ -32,23 +32,34 @@ export function needing(
 }
 
 /**
- * Returns the record without a node that was removed from the cluster. The queue needs as many members as it had.
+ * Returns the record without a node that was removed from the cluster.
  * @param isReplaced whether the node returns with an empty disk
  */
 export function withoutNode(
   tables: Tables,
   before: QueueReplication,
-  { nodeId, name, kind }: NodeDefinition,
+  node: NodeDefinition,
   isReplaced: boolean,
+): QueueReplication {
+  const replicas = before.replicas.filter((replica) => replica.nodeId !== node.nodeId);
+  const after = withoutMember(tables, { ...before, replicas }, node);
+  if (node.kind !== 'disc') return after;
+  const others = (before.lostDisks ?? []).filter((other) => other !== node.name);
+  return withLostDisks(after, isReplaced ? [...others, node.name] : others);
+}
+
+/** Returns the record without a member that has lost its messages. The queue needs as many members as it had. */
+export function withoutMember(
+  tables: Tables,
+  before: QueueReplication,
+  { nodeId, kind }: NodeDefinition,
 ): QueueReplication {
   const isOther = (member: string): boolean => member !== nodeId;
   const inSync = before.inSync.filter(isOther);
-  const replicas = before.replicas.filter((replica) => isOther(replica.nodeId));
-  const after = { ...before, replicas, inSync, marked: before.marked.filter(isOther) };
+  const after = { ...before, inSync, marked: before.marked.filter(isOther) };
   if (kind !== 'disc') return after;
   const had = discCount(tables, inSync) + before.inSync.length - inSync.length;
-  const lostDisks = [...(before.lostDisks ?? []).filter((other) => other !== name), ...(isReplaced ? [name] : [])];
-  return needing(tables, withLostDisks(after, lostDisks), Math.max(had, before.neededCount ?? 0));
+  return needing(tables, after, Math.max(had, before.neededCount ?? 0));
 }
 
 /** Returns the record after a change of its in-sync set. It lists only the copies that are still missing. */

@@ -18,6 +18,7 @@ import { findField } from '../../proto/amqp091/field-table.ts';
 import { singleReplicaRecord } from './apply-replication.ts';
 import type { MoveLeader, Placement, QueueRef, SetReplicas } from './commands.ts';
 import type { NodeDefinition, QueueDefinition, QueueReplication, ReplicaMove } from './definitions.ts';
+import { isSubscriptionQueue } from './subscription-queue.ts';
 import { crowdOf } from './zones.ts';
 
 /** The replicas that a policy or the type of a queue asks for. */
@@ -48,15 +49,17 @@ export type LeaderLocator = 'client-local' | 'balanced';
 
 const QUORUM_SIZE_DEFAULT = 3;
 
-/**
- * Returns the wanted replicas, or null for a single one. Exclusive queues, and queues that are deleted when
- * their node stops, are never replicated.
- */
+/** Returns whether a queue ends with one connection: it is exclusive, or belongs to an MQTT session that does. */
+export function isTiedToConnection(queue: Pick<QueueDefinition, 'name' | 'isExclusive' | 'owner'>): boolean {
+  return queue.isExclusive || (queue.owner !== null && isSubscriptionQueue(queue));
+}
+
+/** Returns the wanted replicas, or null for a single one. A queue that ends with a connection is never replicated. */
 export function replicationWish(
-  queue: Pick<QueueDefinition, 'type' | 'arguments' | 'isExclusive' | 'owner' | 'replication'>,
+  queue: Pick<QueueDefinition, 'name' | 'type' | 'arguments' | 'isExclusive' | 'owner' | 'replication'>,
   policy: Readonly<Record<string, unknown>> | null,
 ): ReplicationWish | null {
-  if (queue.isExclusive || queue.owner !== null) return null;
+  if (isTiedToConnection(queue)) return null;
   if (queue.type === 'quorum') return quorumWish(queue, policy);
   if (queue.type === 'stream') return streamWish(queue, policy);
   const mode = policy?.['ha-mode'];

@@ -7,6 +7,8 @@
  * The queues are handed over in groups, so that each queue is without a leader only for the time of one metadata
  * change. The total time is limited. If no member takes over a queue, this node leads it again in a new epoch. If this
  * node is stopping, an election chooses the next leader instead.
+ *
+ * A queue that is not durable goes on serving until one of its replicas is complete (replication rule 54).
  */
 import { type MoveLeader, together } from '../metadata/commands.ts';
 import type { ReplicationMetadata } from './options.ts';
@@ -37,6 +39,8 @@ interface UnderWay extends Going {
 export class HandOver {
   private readonly metadata: ReplicationMetadata;
   private readonly waiting: Going[];
+  /** Queues that wait for a complete replica. */
+  private early: readonly Going[];
   private readonly isStopping: boolean;
   private underWay: UnderWay[] = [];
   private readonly endMs: number;
@@ -56,6 +60,7 @@ export class HandOver {
   ) {
     this.metadata = metadata;
     this.waiting = queues.filter(({ copy }) => copy.mayHandOver);
+    this.early = queues.filter(({ copy }) => copy.awaitsMember);
     this.isStopping = isStopping;
     this.endMs = nowMs + ALL_MS;
     this.done = done;
@@ -65,13 +70,15 @@ export class HandOver {
   step(nowMs: number): void {
     if (this.isOver) return;
     this.underWay = this.underWay.filter(({ copy }) => copy.isHandingOver);
+    for (const going of this.early) if (going.copy.mayHandOver) this.waiting.push(going);
+    this.early = this.early.filter(({ copy }) => copy.awaitsMember);
     while (this.underWay.length < AT_ONCE && this.waiting.length > 0 && nowMs < this.endMs) {
       const going = this.waiting.pop()!;
       if (!going.copy.mayHandOver) continue;
       going.copy.beginHandOver();
       this.underWay.push({ ...going, sinceMs: nowMs, askAtMs: nowMs });
     }
-    const left = this.underWay.length + this.waiting.length;
+    const left = this.underWay.length + this.waiting.length + this.early.length;
     const isLate = nowMs >= this.endMs && (this.isStopping || this.underWay.length === 0);
     const isOver = isLate || this.isHopeless(nowMs);
     if (left > 0 && !isOver) {
@@ -87,7 +94,7 @@ export class HandOver {
    * is stopping.
    */
   private isHopeless(nowMs: number): boolean {
-    if (!this.isStopping || this.waiting.length > 0) return false;
+    if (!this.isStopping || this.waiting.length + this.early.length > 0) return false;
     return this.underWay.every(({ copy, sinceMs }) => nowMs - sinceMs >= PATIENCE_MS && !copy.hasMembers);
   }
 

@@ -42,11 +42,14 @@ export class LocalCopies {
     return this.unopened.length > 0;
   }
 
-  /** Finds the replicas that the metadata assigns to this node, and deletes the logs of all others. */
+  /**
+   * Finds the replicas that the metadata assigns to this node, and deletes the logs of all others. The replica of a
+   * queue that is not durable begins empty (rule 53).
+   */
   begin(): void {
     const { metadata, store } = this.options;
     this.unopened = [...metadata.view.rows('queues')].filter((queue) => this.isHere(queue));
-    store.keepOnly(new Set(this.unopened.map(({ id }) => id)));
+    store.keepOnly(new Set(this.unopened.filter(({ isDurable }) => isDurable).map(({ id }) => id)));
   }
 
   openSome(countMax: number): void {

@@ -3,8 +3,8 @@
  * are in sync, moves leaders, and removes surplus replicas. `metadata/placement` decides about each step.
  * Only the controller does this.
  *
- * A queue is checked after its record has changed. All queues are checked after a change of policies, nodes or
- * controller. That scan is spread over several ticks. There is at most one pending change per queue.
+ * A queue is checked after its record has changed. All queues are checked after a change of policies, nodes,
+ * features or controller. That scan is spread over several ticks. There is at most one pending change per queue.
  *
  * Queues with a planned move of a replica are also checked in turn, because they wait for other moves and healthy nodes.
  */
@@ -81,6 +81,7 @@ export class PlacementController implements MetadataListener {
         case 'policies':
         case 'operatorPolicies':
         case 'nodes':
+        case 'cluster':
           this.isWalkDue = true;
       }
     }
@@ -142,7 +143,7 @@ export class PlacementController implements MetadataListener {
     for (let count = 0; this.walk !== null && count < PER_TICK; count++) {
       const next = this.walk.next();
       if (next.done === true) this.walk = null;
-      else if (next.value.owner === null) this.waiting.add(rowKey(next.value.vhost, next.value.name));
+      else if (!next.value.isExclusive) this.waiting.add(rowKey(next.value.vhost, next.value.name));
     }
   }
 

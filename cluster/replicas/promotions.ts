@@ -12,19 +12,29 @@
  * The controller waits until no node has heard from any member for the whole node time-out. Only then have the members'
  * leases expired, so that no member can still confirm a message.
  *
- * Source: docs/internals/replication.md, rules 37 to 42.
+ * A queue that is not durable loses its members with their processes. Any replica that has a part of its log then
+ * leads. If there is none, the queue is deleted.
+ *
+ * Source: docs/internals/replication.md, rules 37 to 42, 53.
  */
 
 import { resourceText } from '../../proto/base/resource-text.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { type ReplicaReportRow, ReplicaReportsFrame } from '../../proto/peer/replica-reports.ts';
-import { type PromoteReplica, together } from '../metadata/commands.ts';
+import { type Command, type PromoteReplica, together } from '../metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { isReplicated, type ReplicatedDefinition } from '../metadata/election.ts';
 import { hasFeature } from '../metadata/features.ts';
 import { nodeNameOf } from '../metadata/node-names.ts';
 import type { FrameHandler } from '../peer-network.ts';
-import { bestReport, mostComplete, type ReplicaReport, reportOf, uncomparedMembers } from '../replication/promotion.ts';
+import {
+  bestReport,
+  hasLog,
+  mostComplete,
+  type ReplicaReport,
+  reportOf,
+  uncomparedMembers,
+} from '../replication/promotion.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
 
@@ -34,6 +44,8 @@ const REPORTS_MAX = 1000;
 const COMMANDS_PER_TICK = 4;
 /** Time that the controller waits for replicas that have not reported. */
 const PATIENCE_MS = 3000;
+
+type DeleteQueue = Extract<Command, { type: 'delete-queue' }>;
 
 interface Vacancy {
   readonly key: string;
@@ -126,28 +138,31 @@ export class Promotions implements FrameHandler {
     }
   }
 
-  /** Sends one command. @returns false if there is nothing to promote now */
+  /** Ends up to `REPORTS_MAX` vacancies. @returns false if none can be ended now */
   private promote(nowMs: number): boolean {
-    const commands: PromoteReplica[] = [];
+    const asked: Vacancy[] = [];
+    const promotions: PromoteReplica[] = [];
+    const deletions: DeleteQueue[] = [];
     for (const vacancy of this.vacancies.values()) {
-      if (commands.length === REPORTS_MAX) break;
-      const command = vacancy.isAsked ? null : this.promotionOf(vacancy, nowMs);
+      if (asked.length === REPORTS_MAX) break;
+      const command = vacancy.isAsked ? null : this.decisionOf(vacancy, nowMs);
       if (command === null) continue;
       vacancy.isAsked = true;
-      commands.push(command);
+      asked.push(vacancy);
+      if (command.type === 'delete-queue') deletions.push(command);
+      else promotions.push(command);
     }
-    if (commands.length === 0) return false;
     const over = (): void => {
-      for (const { queue } of commands) {
-        const vacancy = this.vacancies.get(queue.id);
-        if (vacancy !== undefined) vacancy.isAsked = false;
-      }
+      for (const vacancy of asked) vacancy.isAsked = false;
     };
-    this.options.metadata.submit(together(commands), false, { resolve: over, reject: over });
-    return true;
+    const { metadata } = this.options;
+    const waiter = { resolve: over, reject: over };
+    if (promotions.length > 0) metadata.submit(together(promotions), false, waiter);
+    if (deletions.length > 0) metadata.submit({ type: 'batch', commands: deletions }, false, waiter);
+    return asked.length > 0;
   }
 
-  private promotionOf(vacancy: Vacancy, nowMs: number): PromoteReplica | null {
+  private decisionOf(vacancy: Vacancy, nowMs: number): PromoteReplica | DeleteQueue | null {
     const { view } = this.options.metadata;
     const queue = view.get('queues', vacancy.key);
     if (queue === null || !isReplicated(queue) || queue.epoch !== vacancy.epoch) return null;
@@ -156,10 +171,13 @@ export class Promotions implements FrameHandler {
     );
     const areLate = nowMs - vacancy.sinceMs >= PATIENCE_MS;
     const best = this.bestMember(queue, reports, areLate) ?? this.bestOfAll(queue, reports, areLate, nowMs);
-    if (best === null) return null;
     const { vhost, name, id, epoch, replication } = queue;
-    const { nodeId: to, incarnation, isSyncOpen } = best;
     const ref = { vhost, name, id };
+    if (best === null) {
+      const isOver = !queue.isDurable && replication.inSync.length === 0;
+      return isOver && (areLate || this.haveAllReported(queue, reports)) ? { type: 'delete-queue', ...ref } : null;
+    }
+    const { nodeId: to, incarnation, isSyncOpen } = best;
     const uncompared = uncomparedMembers(replication.inSync, reports);
     const command = {
       type: 'promote-replica',
@@ -206,7 +224,7 @@ export class Promotions implements FrameHandler {
     if (promoteOnFailure !== 'always' && inSync.length > 0) return null;
     if (!inSync.every((nodeId) => liveness.isSilent(nodeId, nowMs))) return null;
     if (!this.haveAllReported(queue, reports) && !areLate) return null;
-    const best = bestReport(reports, queue.epoch);
+    const best = bestReport(queue.isDurable ? reports : reports.filter(hasLog), queue.epoch);
     if (best === null) return null;
     const node = nodeNameOf(metadata.view, best.nodeId);
     const { vhost, name } = queue;

@@ -270,6 +270,16 @@ export class QueueCopy implements LeaderOutput {
     return this.leader !== null && !this.isHandingOver && this.hasMembers;
   }
 
+  /**
+   * True if a stop would lose the only complete copy of a queue that is not durable, while a replica that could take over
+   * is catching up (rule 54).
+   */
+  get awaitsMember(): boolean {
+    const { queue, host } = this;
+    if (queue.isDurable || this.leader === null || this.isHandingOver || this.hasMembers) return false;
+    return queue.replication.replicas.some(({ nodeId }) => nodeId !== host.nodeId && host.mayLead(nodeId));
+  }
+
   /** Returns true if another member could lead. */
   get hasMembers(): boolean {
     return this.members().length > 0;

@@ -1,7 +1,8 @@
 /**
  * Decides when replicas fetch missing messages. They do so unless the policy says `manual`. Even then they fetch if the
  * queue has too few copies to confirm, if a node with a replica is leaving the cluster, if they replace a replica that
- * moves, or if an operator orders it.
+ * moves, or if an operator orders it. Replicas of a queue that is not durable always fetch, because each restart empties
+ * one of them.
  *
  * The commands `sync_queue` and `cancel_sync_queue` send an order to all nodes. Nodes with a replica that lacks
  * messages carry it out. Every node remembers cancelled queues, to show them to operators, until it restarts.
@@ -27,7 +28,7 @@ export function fetchModeOf(
   view: Pick<MetadataView, 'get'>,
 ): FetchMode {
   const batchSize = policy?.['ha-sync-batch-size'];
-  const isWished = queue.type !== 'classic' || policy?.['ha-sync-mode'] !== 'manual';
+  const isWished = queue.type !== 'classic' || !queue.isDurable || policy?.['ha-sync-mode'] !== 'manual';
   const isShort = queue.replication?.neededCount !== undefined;
   const isMoved = queue.replication?.move?.to === nodeId;
   return {

@@ -23,6 +23,11 @@ export function reportOf(replica: Replica, nodeId: string, incarnation: number, 
   return { nodeId, incarnation, epoch, isSyncOpen, lastEpoch: replica.history.lastEpoch, last };
 }
 
+/** Returns false for a replica that has received nothing. If its queue is not durable, it is never promoted (rule 53). */
+export function hasLog({ last }: ReplicaReport): boolean {
+  return last >= 0;
+}
+
 /**
  * Returns the best report. It prefers a replica without an open sync, then the later epoch, then the longer log. In a
  * tie, the first report wins.

@@ -54,6 +54,7 @@ const table: readonly (readonly [rule: RuleName, configuration: string])[] = [
   ['secondReport', 'lie'],
   ['dispute', 'lie-one'],
   ['uncompared', 'lie-one'],
+  ['endCopy', 'memory'],
 ];
 
 for (const [rule, configuration] of sampleOf(table, 8)) {

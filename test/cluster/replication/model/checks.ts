@@ -22,6 +22,7 @@ export function checkState(world: World): void {
   const { facts } = world.truth;
   for (const nodeId of head.inSync) {
     const node = world.nodes.get(nodeId);
+    if (node !== undefined && world.options.isInMemory === true) checkMemory(world, node);
     if (node === undefined || isIncomplete(head, node)) continue;
     const { checked, durable } = node;
     const { revision } = durable;
@@ -78,6 +79,15 @@ function checkMember(world: World, node: ModelNode, state: SimReplicaState): voi
     const position = truth.isPersistent.get(id) === true ? ids.get(id) : undefined;
     if (position === undefined || state.operations.some((operation) => settles(operation, position))) continue;
     throw new Violation(`the committed settle of ${id} is not on the disk of ${node.id}`);
+  }
+}
+
+/** Rule 53: a member that has kept running has every confirmed message of a queue that is not durable. */
+function checkMemory({ truth, register: { head } }: World, { id: nodeId, incarnation, log }: ModelNode): void {
+  if (log === null || head.nodes.get(nodeId)?.incarnation !== incarnation || head.marked.includes(nodeId)) return;
+  const ids = idsOf(log.now);
+  for (const id of truth.confirmed) {
+    if (!ids.has(id) && !truth.isSettling(id)) throw new Violation(`confirmed ${id} is not in the memory of ${nodeId}`);
   }
 }
 

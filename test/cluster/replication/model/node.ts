@@ -78,6 +78,7 @@ export class ModelNode {
     // A leader can be ahead of its watermark if it was the only replica a moment ago.
     const isAhead = replica !== null && replica.applied > replica.watermark;
     if (leader !== null && (leader.isAlone || isAhead)) this.world.truth.onLeftAlone(this.disk);
+    if (this.world.options.isInMemory === true) this.disk = new SimReplicaState();
     if (!this.world.rules.has('diffMark')) this.disk.wanted = null;
     this.isAlive = false;
     this.replica = null;

@@ -13,6 +13,8 @@ export interface WorldOptions {
   readonly tailBytesMax: number;
   readonly publishes: number;
   readonly transientShare: number;
+  /** True for a queue that is not durable (rule 53). Its `transientShare` must be 1. */
+  readonly isInMemory?: boolean;
   readonly faults: readonly Fault[];
   readonly faultsMax: number;
   /** Whether one node is lost permanently at the end of the walk. This must lose no message. */

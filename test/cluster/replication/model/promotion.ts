@@ -4,6 +4,7 @@
  */
 import {
   bestReport,
+  hasLog,
   mostComplete,
   type ReplicaReport,
   reportOf,
@@ -54,6 +55,8 @@ function bestMember({ register, rules, options }: World, reports: readonly Repli
 /** Returns the best of all replicas. Used with `ha-promote-on-failure: always` if no in-sync member is alive. */
 function bestOfAll({ register, options }: World, reports: readonly ReplicaReport[]): ReplicaReport | null {
   const { inSync, epoch, nodes } = register.head;
+  // If no replica has a log, the queue is deleted. An empty replica stands for the queue that a client declares next.
+  if (inSync.length === 0) return bestReport(reports.filter(hasLog), epoch) ?? bestReport(reports, epoch);
   const isMemberUp = inSync.some((nodeId) => nodes.get(nodeId)?.isUp === true);
   return options.isAlways && !isMemberUp ? bestReport(reports, epoch) : null;
 }

@@ -2,7 +2,7 @@
  * The metadata log of the model, with one record of one queue. Commands are applied immediately and in order.
  * Nodes see each state later, one after the other.
  *
- * The checks are those of cluster/metadata (rules 10 to 12, 14, 15, 17 to 19, 37). A walk can disable each of
+ * The checks are those of cluster/metadata (rules 10 to 12, 14, 15, 17 to 19, 37, 53). A walk can disable each of
  * them.
  */
 import type { InSyncChange } from '../../../../cluster/replication/in-sync-set.ts';
@@ -33,6 +33,7 @@ export interface Metadata {
 export type Command =
   | { readonly type: 'alter'; readonly from: string; readonly change: InSyncChange }
   | { readonly type: 'down'; readonly nodeId: string; readonly incarnation: number }
+  | { readonly type: 'end'; readonly nodeId: string }
   | { readonly type: 'up'; readonly nodeId: string; readonly incarnation: number }
   | {
       readonly type: 'register';
@@ -53,6 +54,7 @@ export type Command =
 export interface RegisterOptions {
   readonly minInSync: number;
   readonly isAlways: boolean;
+  readonly isInMemory?: boolean;
 }
 
 type Draft = { -readonly [K in keyof Metadata]: Metadata[K] };
@@ -102,6 +104,8 @@ export class Register {
         return this.alter(draft, command.change);
       case 'down':
         return this.down(draft, command.nodeId, command.incarnation);
+      case 'end':
+        return draft.nodes.get(command.nodeId)?.isUp === false && this.endCopy(draft, command.nodeId);
       case 'up': {
         const row = draft.nodes.get(command.nodeId);
         if (row === undefined || row.incarnation !== command.incarnation || row.isUp) return false;
@@ -190,6 +194,7 @@ export class Register {
     const known = draft.nodes.get(nodeId);
     if (known !== undefined && incarnation <= known.incarnation) return false;
     if (replaces !== null) this.replace(draft, replaces, nodeId);
+    this.endCopy(draft, nodeId);
     setNode(draft, nodeId, { incarnation, isUp: true });
     if (draft.inSync.includes(nodeId)) {
       if (this.rules.has('regMark')) {
@@ -202,6 +207,16 @@ export class Register {
     }
     if (draft.leader === nodeId && this.rules.has('regEpoch')) this.installIfAny(draft);
     else this.electIfNone(draft);
+    return true;
+  }
+
+  /** Rule 53: the replica of a queue that is not durable leaves the set when its process has ended. */
+  private endCopy(draft: Draft, nodeId: string): boolean {
+    if (this.options.isInMemory !== true || !this.rules.has('endCopy') || !draft.inSync.includes(nodeId)) return false;
+    draft.inSync = draft.inSync.filter((member) => member !== nodeId);
+    draft.isShort = draft.inSync.length < this.options.minInSync && this.options.minInSync > 1;
+    draft.version++;
+    if (draft.leader === nodeId) this.install(draft, this.elect(draft) ?? '');
     return true;
   }
 

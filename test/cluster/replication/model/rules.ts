@@ -60,6 +60,7 @@ export const ruleNames = [
   'secondReport', // 42
   'dispute', // 43
   'uncompared', // 43
+  'endCopy', // 53
 ] as const;
 export type RuleName = (typeof ruleNames)[number];
 

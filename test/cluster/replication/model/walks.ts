@@ -19,6 +19,7 @@ const base: Configuration = {
   faultsMax: 4,
   isOneLost: false,
 };
+const inMemory: Configuration = { ...base, transientShare: 1, isInMemory: true };
 const everything: readonly Fault[] = ['kill', 'power', 'cut', 'wrong-down', 'drop', 'lag'];
 
 export const configurations: ReadonlyMap<string, Configuration> = new Map<string, Configuration>([
@@ -44,6 +45,11 @@ export const configurations: ReadonlyMap<string, Configuration> = new Map<string
   [
     'sick-one',
     { ...base, faults: ['sick', 'sick', 'sick', ...everything], minInSync: 1, transientShare: 0.3, faultsMax: 10 },
+  ],
+  ['memory', { ...inMemory, faults: everything, faultsMax: 6 }],
+  [
+    'memory-one',
+    { ...inMemory, faults: ['kill', 'cut', 'wrong-down', 'lag'], minInSync: 1, tailBytesMax: 0, faultsMax: 8 },
   ],
 ]);
 

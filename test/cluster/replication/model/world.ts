@@ -285,6 +285,7 @@ export class World {
       }
       case 'wrong-down':
         this.execute({ type: 'down', nodeId: node.id, incarnation: node.incarnation });
+        if (this.options.isInMemory && this.random.chance(0.5)) this.execute({ type: 'end', nodeId: node.id });
         return true;
       case 'wipe': {
         // A walk loses at most one disk, and never the last disk that has all messages.
