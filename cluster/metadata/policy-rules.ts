@@ -74,7 +74,7 @@ const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'];
 /** The names of leader locators. RabbitMQ accepts only some of them for each key; here all keys accept all names. */
 const LOCATORS = ['client-local', 'balanced', 'random', 'min-masters', 'least-leaders'];
 
-const KEYS: PolicyKeys = new Map<string, Check>([
+export const KEYS: PolicyKeys = new Map<string, Check>([
   ['alternate-exchange', text('alternate exchange name')],
   ['consumer-disconnected-timeout', notNegative('consumer disconnected timeout')],
   ['consumer-timeout', notNegative('consumer timeout')],
@@ -127,7 +127,7 @@ const KEYS: PolicyKeys = new Map<string, Check>([
 ]);
 
 /** Keys that operator policies may have: limits, and the placement of replicas. */
-const OPERATOR_KEYS: ReadonlySet<string> = new Set([
+export const OPERATOR_KEYS: ReadonlySet<string> = new Set([
   'expires',
   'message-ttl',
   'max-length',

@@ -33,6 +33,7 @@ await writeDoc(
   'configurationDoc',
   pluginSettings,
 );
+await writeDoc('docs/reference/queue-arguments.md', 'node/wiring/queue-arguments-doc.js', 'queueArgumentsDoc');
 const { startNode } = await import('../../dist/node/index.js');
 await writeDoc('docs/reference/commands.md', 'node/wiring/commands-doc.js', 'commandsDoc', startNode);
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { queueArgumentsDoc } from '../../node/wiring/queue-arguments-doc.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 function read(path: string): string {
@@ -35,6 +36,10 @@ test('the guide to plugins shows the files of its package, and quotes the plugin
   assert.ok(blocks.length >= 5, `${blocks.length} parts`);
   for (const code of blocks)
     assert.ok(unindented(read('examples/plugins/sensors.mjs')).includes(unindented(code)), code);
+});
+
+test('the table of queue arguments and policy keys is what the build generates', () => {
+  assert.equal(read('docs/reference/queue-arguments.md'), queueArgumentsDoc());
 });
 
 test('the chart is what bench/chart.mjs draws from bench/README.md', () => {
