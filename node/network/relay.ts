@@ -56,14 +56,17 @@ interface Entrance {
 export interface AmqpGreeting extends Entrance {
   readonly protocol: 'amqp';
   readonly version: ProtocolVersion;
-  readonly startOk: ConnectionStartOk;
+  /** Without the response, which the other broker could read differently. */
+  readonly startOk: Pick<ConnectionStartOk, 'clientProperties' | 'locale'>;
   readonly limits: Limits;
   readonly early: EarlyLogin;
 }
 
 export interface MqttGreeting extends Entrance {
   readonly protocol: 'mqtt';
-  readonly connect: Connect;
+  readonly connect: Omit<Connect, 'username' | 'password'>;
+  /** True if a user name cannot name a vhost (mqtt.ignore_colons_in_username). */
+  readonly isColonIgnored: boolean;
   /** Returns the vhost of a client that names none. */
   vhostOfPort(port: number): string;
 }
@@ -71,7 +74,8 @@ export interface MqttGreeting extends Entrance {
 export interface StompGreeting extends Entrance {
   readonly protocol: 'stomp';
   readonly version: StompVersion;
-  readonly headers: ReadonlyMap<string, string>;
+  /** The value of the header `heart-beat`. */
+  readonly heartbeat: string;
   /** The first frame of a client that has sent no CONNECT, or null. */
   readonly firstFrame: Buffer | null;
   /** True if a WebSocket gets frames in UTF-8 as text. */

@@ -11,6 +11,7 @@ for (const [Ends, frames] of [
     latin1('\x08\0\0\0\0\0\0\xce', `\x03\0\x01\0\0\x01\x02${'\xce'.repeat(259)}`, '\x01\0\0\0\0\0\x01a\xce'),
   ],
   [MqttFrameEnds, latin1('\xd0\0', `\x30\x82\x01${'\x80'.repeat(130)}`, '\x40\x02\0\x01', '\xd0\0')],
+  [MqttFrameEnds, latin1('\xc0\x80\x80\x80\x80\0', `\x40\x82${'\x80'.repeat(200)}\0\0\x01`, '\xd0\0')],
   [
     StompFrameEnds,
     latin1(
@@ -23,7 +24,7 @@ for (const [Ends, frames] of [
     ),
   ],
 ] as const) {
-  test(`${Ends.name} finds the same ends in chunks of every size`, () => {
+  test(`${Ends.name} finds the same ${frames.length} ends in chunks of every size`, () => {
     const stream = Buffer.concat(frames);
     const expected = frames.map((_, index) => Buffer.concat(frames.slice(0, index + 1)).length);
     for (let size = 1; size <= stream.length; size++) {

@@ -14,8 +14,8 @@ import type { EarlyLogin, Greeting, Limits, Newcomer, Relay } from '../../../net
 import type { Metric } from '../../../plugin-api/index.ts';
 import type { ServedNode } from '../../../plugin-host/built-in.ts';
 import type { Door, RelayedClient, Targets } from '../relays.ts';
-import { AmqpDialect, lowerLimits, type PasswordCredentials, probe } from './amqp.ts';
-import type { Dialect } from './dialect.ts';
+import { AmqpDialect, lowerLimits, probe } from './amqp.ts';
+import type { Dialect, PasswordCredentials } from './dialect.ts';
 import { MqttDialect } from './mqtt.ts';
 import { RelayedConnection } from './relayed-connection.ts';
 import { StompDialect } from './stomp.ts';
@@ -158,11 +158,12 @@ export class Admission implements Relay {
     const dialect = this.dialectOf(greeting, credentials, targets);
     let entering: Promise<Entry> | null = null;
     const enter = (): Promise<Entry> => (entering ??= this.enter(socket, targets, greeting.protocol, dialect));
+    const isAcceptedThere = async () => dialect.isUserAmbiguous !== true && enter().then(() => true);
     const target = greeting.protocol === 'mqtt' ? { vhost, clientId: greeting.connect.clientId } : { vhost };
     const { login, problem: loginProblem } =
       greeting.protocol === 'amqp'
         ? greeting.early
-        : await this.askBoth(context, socket, credentials, target, () => enter().then(() => true));
+        : await this.askBoth(context, socket, credentials, target, isAcceptedThere);
     const problem = loginProblem ?? (await this.vhostProblem(login, vhost));
     const { upstream, welcome } = await enter();
     if (client.isEnded || this.doors().get(vhost)?.state !== 'relayed' || !this.node.frontEnds.isListening) {

@@ -1,21 +1,19 @@
 /** Repeats the handshake of an AMQP 0-9-1 client on the old broker. Source: AMQP 0-9-1 §2.2.4. */
 import { AmqpError, ReplyCode, replyText } from '../../../../proto/amqp091/errors.ts';
+import { encodeTable } from '../../../../proto/amqp091/field-table-codec.ts';
 import { FRAME_HEADER_BYTES, FrameType } from '../../../../proto/amqp091/frame-parser.ts';
 import { decodeMethod } from '../../../../proto/amqp091/method-codec.ts';
 import type { ConnectionClose, ConnectionStartOk, Method } from '../../../../proto/amqp091/methods.generated.ts';
 import { fieldTable, plainTable } from '../../../../proto/amqp091/plain-table.ts';
 import { connectionFrame, type ProtocolVersion, receivedMethodId } from '../../../../proto/amqp091/versions.ts';
 import { errorText } from '../../../../proto/base/error-text.ts';
-import type { Credentials } from '../../../network/login.ts';
 import type { AmqpGreeting, Limits } from '../../../network/relay.ts';
-import type { Dialect } from './dialect.ts';
+import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';
 import { AmqpFrameEnds } from './frame-ends.ts';
 import { Unreachable, type Upstream } from './upstream.ts';
 
 const HEADERS = { '0-9-1': 'AMQP\x00\x00\x09\x01', '0-8': 'AMQP\x01\x01\x08\x00' } as const;
 const PROBE_PROPERTIES = fieldTable({ product: 'Warren', capabilities: { authentication_failure_close: true } });
-
-export type PasswordCredentials = Extract<Credentials, { password: string }>;
 
 /** Returns the lower of each limit. 0 means no limit. */
 export function lowerLimits(a: Limits, b: Limits): Limits {
@@ -25,8 +23,7 @@ export function lowerLimits(a: Limits, b: Limits): Limits {
 
 /** Logs in without opening a vhost. Returns the limits of the old broker, or null if it refuses the login. */
 export async function probe(upstream: Upstream, credentials: PasswordCredentials): Promise<Limits | null> {
-  const startOk = { clientProperties: PROBE_PROPERTIES, locale: 'en_US', ...plainLogin(credentials) };
-  const answer = await logIn(upstream, '0-9-1', { name: 'connection.start-ok', ...startOk }, credentials);
+  const answer = await logIn(upstream, '0-9-1', { clientProperties: PROBE_PROPERTIES, locale: 'en_US' }, credentials);
   upstream.socket.destroy();
   return answer.name === 'connection.tune' ? answer : null;
 }
@@ -92,18 +89,28 @@ export class AmqpDialect implements Dialect {
 async function logIn(
   upstream: Upstream,
   version: ProtocolVersion,
-  startOk: ConnectionStartOk,
+  { clientProperties, locale }: AmqpGreeting['startOk'],
   credentials: PasswordCredentials,
 ) {
   upstream.send(Buffer.from(HEADERS[version], 'latin1'));
   const start = await expect(upstream, version, 'connection.start');
   if (start.name === 'connection.close') return start;
-  const isOffered = start.mechanisms.split(' ').includes(startOk.mechanism);
-  upstream.send(connectionFrame(version, isOffered ? startOk : { ...startOk, ...plainLogin(credentials) })!);
+  const login = saslLogin(credentials, start.mechanisms.split(' '));
+  upstream.send(connectionFrame(version, { name: 'connection.start-ok', clientProperties, locale, ...login })!);
   return expect(upstream, version, 'connection.tune');
 }
 
-function plainLogin({ user, password }: PasswordCredentials): Pick<ConnectionStartOk, 'mechanism' | 'response'> {
+/** Uses the client's mechanism if it is offered, and otherwise PLAIN. @throws LoginRefused */
+function saslLogin(
+  credentials: PasswordCredentials,
+  offered: readonly string[],
+): Pick<ConnectionStartOk, 'mechanism' | 'response'> {
+  const { mechanism, user, password } = credentials;
+  if (mechanism === 'AMQPLAIN' && offered.includes(mechanism)) {
+    const table = encodeTable(fieldTable({ LOGIN: user, PASSWORD: password }));
+    return { mechanism, response: table.subarray(4) }; // without its length
+  }
+  if ((user + password).includes('\0')) throw unrelayable(credentials, 'PLAIN cannot carry NUL');
   return { mechanism: 'PLAIN', response: Buffer.from(`\0${user}\0${password}`) };
 }
 

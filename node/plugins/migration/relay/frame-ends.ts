@@ -60,11 +60,12 @@ export class AmqpFrameEnds extends SizedFrameEnds {
   }
 }
 
+/** As in RabbitMQ, a length may have more than four bytes. Otherwise, such a length could hide a packet from the relay. */
 export class MqttFrameEnds extends SizedFrameEnds {
   protected readHeader(byte: number): boolean {
     if (this.headerBytes === 0) return false;
-    this.restBytes += (byte & 0x7f) * 128 ** (this.headerBytes - 1);
-    return byte < 0x80 || this.headerBytes === 4;
+    if ((byte & 0x7f) !== 0) this.restBytes += (byte & 0x7f) * 128 ** (this.headerBytes - 1); // 0 * Infinity is NaN
+    return byte < 0x80;
   }
 }
 

@@ -3,16 +3,17 @@ import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { FIELD_BYTES_MAX, varintBytes, writeVarint } from '../../../../proto/mqtt/fields.ts';
 import { disconnectPacket } from '../../../../proto/mqtt/packet-writer.ts';
-import { type Connect, PacketType } from '../../../../proto/mqtt/packets.ts';
+import { PacketType } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties } from '../../../../proto/mqtt/properties.ts';
 import { SHUTDOWN_TEXT } from '../../../broker/front-end.ts';
 import type { MqttGreeting } from '../../../network/relay.ts';
-import type { PasswordCredentials } from './amqp.ts';
-import type { Dialect } from './dialect.ts';
+import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';
 import { MqttFrameEnds } from './frame-ends.ts';
 import { Unreachable, type Upstream } from './upstream.ts';
 
 const VERSIONS = { 3: ['3-1', 'mqtt310'], 4: ['3-1-1', 'mqtt311'], 5: ['5-0', 'mqtt50'] } as const;
+/** The flags of CONNECT for a user name and a password. */
+const LOGIN_FLAGS = 0xc0;
 /** By the return code of CONNACK before MQTT 5. */
 const REASON_CODES = [
   ReasonCode.success,
@@ -27,6 +28,8 @@ export class MqttDialect implements Dialect {
   readonly label: string;
   readonly clientName: string | null;
   readonly status: Dialect['status'];
+  readonly isUserAmbiguous: boolean;
+  private readonly input = new MqttFrameEnds();
   private readonly greeting: MqttGreeting;
   private readonly credentials: PasswordCredentials;
 
@@ -36,6 +39,7 @@ export class MqttDialect implements Dialect {
     this.greeting = greeting;
     this.credentials = credentials;
     this.label = label;
+    this.isUserAmbiguous = credentials.user.includes(':');
     this.clientName = clientId || null;
     const clientProperties = { client_id: clientId };
     this.status = { protocol: `MQTT ${name}`, clientProperties, heartbeatSeconds: keepAliveSeconds };
@@ -45,12 +49,22 @@ export class MqttDialect implements Dialect {
     return new MqttFrameEnds();
   }
 
-  async greet(upstream: Upstream): Promise<readonly Buffer[]> {
-    const connect = this.connectFor(upstream.socket.peerPort);
-    if (Buffer.byteLength(connect.username ?? '') > FIELD_BYTES_MAX) {
-      throw new MqttError(ReasonCode.badUsernameOrPassword, 'the user name is too long');
+  /** RabbitMQ 3.10 accepts a second CONNECT, with another user. */
+  findLogin(chunk: Buffer): number {
+    const { input } = this;
+    for (let at = 0; at >= 0 && at < chunk.length; at = input.next(chunk, at)) {
+      if (input.isBetweenFrames && chunk[at]! >> 4 === PacketType.connect) return at;
     }
-    upstream.send(connectPacket(connect));
+    return -1;
+  }
+
+  async greet(upstream: Upstream): Promise<readonly Buffer[]> {
+    const username = this.usernameFor(upstream.socket.peerPort);
+    const { password } = this.credentials;
+    if ([username, password].some((text) => Buffer.byteLength(text) > FIELD_BYTES_MAX)) {
+      throw unrelayable(this.credentials, `its user name or password has more than ${FIELD_BYTES_MAX} bytes`);
+    }
+    upstream.send(connectPacket(this.greeting.connect, username, password));
     const connack = await upstream.read(this.frameEnds());
     const lengthEnd = connack.findIndex((byte, index) => index > 0 && byte < 0x80);
     const code = connack[lengthEnd + 2];
@@ -66,17 +80,18 @@ export class MqttDialect implements Dialect {
     return version === 5 ? disconnectPacket(code, { reasonString }, properties.maximumPacketSize) : null;
   }
 
-  /** Adds the vhost to the user name if the port of the old broker stands for another one. */
-  private connectFor(port: number): Connect {
-    const { connect, vhost, vhostOfPort } = this.greeting;
-    if (vhostOfPort(port) === vhost) return connect;
-    const { user, password } = this.credentials;
-    return { ...connect, username: `${vhost}:${user}`, password: connect.password ?? Buffer.from(password) };
+  /** Returns `vhost:user`. If colons are ignored, the port of the old broker has to stand for the vhost. */
+  private usernameFor(port: number): string {
+    const { vhost, vhostOfPort, isColonIgnored } = this.greeting;
+    const { user } = this.credentials;
+    if (isColonIgnored && vhostOfPort(port) === vhost) return user;
+    if (this.isUserAmbiguous) throw unrelayable(this.credentials, 'a user name with a colon cannot name its vhost');
+    return `${vhost}:${user}`;
   }
 }
 
-function connectPacket(connect: Connect): Buffer {
-  const { version, will, username, password } = connect;
+function connectPacket(connect: MqttGreeting['connect'], username: string, password: string): Buffer {
+  const { version, will } = connect;
   const writer = new ByteWriter(256);
   const field = (value: string | Buffer): void => {
     writer.u16(Buffer.byteLength(value));
@@ -86,10 +101,9 @@ function connectPacket(connect: Connect): Buffer {
     if (version === 5) writer.raw(withLength(encodeMqttProperties(values)));
   };
   const willFlags = will === null ? 0 : 0x04 | (will.qos << 3) | (will.isRetain ? 0x20 : 0);
-  const loginFlags = (username === null ? 0 : 0x80) | (password === null ? 0 : 0x40);
   field(version === 3 ? 'MQIsdp' : 'MQTT');
   writer.u8(version | (connect.isBridge ? 0x80 : 0));
-  writer.u8(loginFlags | willFlags | (connect.isCleanStart ? 0x02 : 0));
+  writer.u8(LOGIN_FLAGS | willFlags | (connect.isCleanStart ? 0x02 : 0));
   writer.u16(connect.keepAliveSeconds);
   properties(connect.properties);
   field(connect.clientId);
@@ -98,8 +112,8 @@ function connectPacket(connect: Connect): Buffer {
     field(will.topic);
     field(will.payload);
   }
-  if (username !== null) field(username);
-  if (password !== null) field(password);
+  field(username);
+  field(password);
   return Buffer.concat([Buffer.of(PacketType.connect << 4), withLength(writer.finish())]);
 }
 

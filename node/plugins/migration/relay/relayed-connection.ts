@@ -180,8 +180,11 @@ export class RelayedConnection implements ClientConnection {
   private onClientData(chunk: Buffer): void {
     const { frames } = this.client;
     if (this.state === 'open') {
-      if (this.parts.dialect.closing !== undefined) frames.skip(chunk);
-      this.forward(chunk);
+      const { dialect } = this.parts;
+      if (dialect.closing !== undefined) frames.skip(chunk);
+      const loginAt = dialect.findLogin?.(chunk) ?? -1;
+      if (loginAt < 0) this.forward(chunk);
+      else this.endAtLogin(chunk.subarray(0, loginAt));
     } else if (this.state === 'cutting') {
       const end = frames.next(chunk, 0);
       this.forward(end < 0 ? chunk : chunk.subarray(0, end));
@@ -237,6 +240,13 @@ export class RelayedConnection implements ClientConnection {
   }
 
   // Ending.
+
+  /** @param before the input before a login that Warren has not checked */
+  private endAtLogin(before: Buffer): void {
+    this.parts.node.log.warning(`${this.identity.connectionName}: the relayed client has sent a second login`);
+    if (before.length > 0) this.forward(before);
+    this.onClientEnd();
+  }
 
   private cutAtFrameEnd(): void {
     if (this.client.frames.isBetweenFrames) this.stopInput(this.parts.dialect.closing?.request ?? null);

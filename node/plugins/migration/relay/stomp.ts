@@ -4,8 +4,7 @@ import { STOMP_VERSIONS } from '../../../../proto/stomp/frame-head.ts';
 import { FrameParser } from '../../../../proto/stomp/frame-parser.ts';
 import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts';
 import type { StompGreeting } from '../../../network/relay.ts';
-import type { PasswordCredentials } from './amqp.ts';
-import type { Dialect } from './dialect.ts';
+import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';
 import { StompFrameEnds } from './frame-ends.ts';
 import { Unreachable, type Upstream } from './upstream.ts';
 
@@ -29,13 +28,19 @@ export class StompDialect implements Dialect {
   }
 
   async greet(upstream: Upstream): Promise<readonly Buffer[]> {
-    const { vhost, firstFrame } = this.greeting;
-    const { mechanism, user, password } = this.credentials;
-    const headers = new Map(this.greeting.headers).set('host', vhost);
-    headers.delete('content-length');
-    // They may come from the HTTP request. An anonymous client gets the default user of the old broker.
-    if (mechanism === 'PLAIN') headers.set('login', user).set('passcode', password);
-    upstream.send(Buffer.from(frameText('CONNECT', [...headers], '', '1.2')));
+    const { vhost, version, heartbeat, firstFrame } = this.greeting;
+    const { user, password } = this.credentials;
+    if ([vhost, user, password].some((text) => text.includes('\0') || (version === '1.0' && text.startsWith(' ')))) {
+      throw unrelayable(this.credentials, 'STOMP cannot carry NUL, and version 1.0 no leading space');
+    }
+    const headers = {
+      'accept-version': version,
+      'heart-beat': heartbeat,
+      host: vhost,
+      login: user,
+      passcode: password,
+    };
+    upstream.send(Buffer.from(frameText('CONNECT', Object.entries(headers), '', '1.2')));
     const frame = await upstream.read(this.frameEnds());
     const error = errorIn(frame);
     if (error !== null) throw error;

@@ -120,7 +120,8 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
   private greetingOf(connect: Connect, credentials: ReturnType<typeof loginOf>): MqttGreeting {
     const { context } = this;
     const { vhost } = credentials;
-    return { protocol: 'mqtt', vhost, credentials, connect, vhostOfPort: (port) => vhostOfPort(context, port) };
+    const said = { vhost, credentials, connect, isColonIgnored: context.settings.isColonIgnored };
+    return { protocol: 'mqtt', ...said, vhostOfPort: (port) => vhostOfPort(context, port) };
   }
 
   handOver(): LeftInput {

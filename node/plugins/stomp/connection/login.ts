@@ -23,6 +23,8 @@ const HEARTBEAT_MS_MAX = 24 * 3600 * 1000;
 export interface Terms {
   readonly version: StompVersion;
   readonly sessionId: string;
+  /** The heart-beat intervals that the client has asked for, as in its header. */
+  readonly heartbeat: string;
   /** The heart-beat intervals of the broker and of the client; 0 for none. */
   readonly sendMs: number;
   readonly receiveMs: number;
@@ -40,7 +42,7 @@ export function termsOf(headers: Headers): Terms {
   if (wanted === undefined)
     throw invalidHeader('heart-beat', heartbeat, 'two numbers of milliseconds, such as 10000,0');
   const sessionId = `session-${randomBytes(16).toString('base64url')}`;
-  return { version, sessionId, sendMs: intervalOf(Number(wanted)), receiveMs: intervalOf(Number(offered)) };
+  return { version, sessionId, heartbeat, sendMs: intervalOf(Number(wanted)), receiveMs: intervalOf(Number(offered)) };
 }
 
 export async function vhostOf(context: StompContext, headers: Headers): Promise<string> {
