@@ -151,7 +151,7 @@ export const clusterSettings = {
     type: boolean,
     default: true,
     environment: 'WARREN_AUTO_ENABLE_FEATURES',
-    doc: 'Whether new feature flags are enabled as soon as all nodes are upgraded. If it is false on any node, they wait for `enable_feature_flag`, and the upgrade can be [rolled back](../operating/runbook.md#upgrade) until then. A new cluster enables all flags.',
+    doc: 'Whether new feature flags are enabled as soon as all nodes are upgraded. If it is false on any node, they wait for `enable_feature_flag`, and the upgrade can be [rolled back](../operating/upgrading.md) until then. A new cluster enables all flags.',
   }),
   clusterPort: scalar({
     key: 'cluster.port',
