@@ -111,7 +111,8 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
       (fields.isAutoAck ? 1 : 0) |
         (fields.isExclusive ? 2 : 0) |
         (fields.isFlowOpen ? 4 : 0) |
-        (fields.hasCredit ? 8 : 0),
+        (fields.hasCredit ? 8 : 0) |
+        (fields.isComplete ? 16 : 0),
     );
     out.f64(fields.priority);
     out.u32(fields.prefetch);
@@ -121,8 +122,8 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
     writeHeld(out, fields.held);
   }
 
-  onAttach(queueId: number, holder: number, held: readonly HeldMessage[]): void {
-    const out = this.record(RequestType.attach);
+  onAttach(queueId: number, holder: number, held: readonly HeldMessage[], isComplete = false): void {
+    const out = this.record(isComplete ? RequestType.attachAll : RequestType.attach);
     out.u64(queueId);
     out.u64(holder);
     writeHeld(out, held);

@@ -11,6 +11,7 @@
  *   modify     the fields of a settle, and a Modification: [flags u8][bytes u32] annotations, then those of
  *              [deliveryTimeMs u64][deliveryCount u32] that its flags name. These two need `work_queues`
  *   mark       a number among the deliveries to a holder, which the other node returns. Needs `delivery_windows`
+ *   attachAll  `attach` with `isComplete`. Needs `kept_deliveries`
  *   copy       a publish of the link's last published message to another queue, without the content
  *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
  *
@@ -53,6 +54,7 @@ export const RequestType = {
   modify: 15,
   ask: 16,
   mark: 17,
+  attachAll: 18,
 } as const;
 
 export const AnswerType = {
@@ -132,6 +134,8 @@ export interface SubscribeFields {
   readonly description: string;
   /** Messages that this holder's client has, but that the leader may consider ready (rules 33, 35). */
   readonly held: readonly HeldMessage[];
+  /** The client has seen none of the holder's other messages. Needs the feature `kept_deliveries`. */
+  readonly isComplete: boolean;
 }
 
 /** Implemented by the leader's node, and by the writer of the frames that carry the calls there. */
@@ -144,8 +148,8 @@ export interface QueueRequestHandler {
    */
   onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void;
   onSubscribe(fields: SubscribeFields): void;
-  /** Reports messages that are held without a subscription (basic.get). */
-  onAttach(queueId: number, holder: number, held: readonly HeldMessage[]): void;
+  /** Reports messages that are held without a subscription (basic.get). The arguments are as in `SubscribeFields`. */
+  onAttach(queueId: number, holder: number, held: readonly HeldMessage[], isComplete?: boolean): void;
   onCancel(request: number, queueId: number, holder: number): void;
   onFlow(queueId: number, holder: number, isOpen: boolean): void;
   /** `limit` counts the deliveries since the holder's last record `subscribe`. */

@@ -98,7 +98,8 @@ export class Dispatcher implements BudgetWaiter {
     if (isRedelivered) this.counters.redeliver++;
     if (isAutoAck) this.counters.getNoAck++;
     else this.counters.get++;
-    if (!isAutoAck) this.hold(this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0), item);
+    const isHeld = !isAutoAck || sink.settlesOnArrival === true;
+    if (isHeld) this.hold(this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0), item, isAutoAck);
     sink.onQueueReply(this.queue, token, {
       type: 'got',
       epoch,
@@ -109,7 +110,7 @@ export class Dispatcher implements BudgetWaiter {
       failedCount: item.failedCount,
       ready,
     });
-    if (isAutoAck) this.contents.finish(item);
+    if (!isHeld) this.contents.finish(item);
     return true;
   }
 
@@ -202,21 +203,22 @@ export class Dispatcher implements BudgetWaiter {
     this.contents.flow.drain(message.memoryBytes);
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;
-    if (isAutoAck) {
-      this.counters.deliverNoAck++;
+    if (isAutoAck) this.counters.deliverNoAck++;
+    else this.counters.deliver++;
+    if (isAutoAck && consumer.sink.settlesOnArrival !== true) {
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
       this.contents.finish(item);
     } else {
-      this.counters.deliver++;
-      this.hold(this.unsettled.holder(holder)!, item);
+      this.hold(this.unsettled.holder(holder)!, item, isAutoAck);
       if (consumer.credit === 1) consumer.hadCreditAtMs = this.handOverMs;
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
     }
   }
 
-  hold(holder: Holder, item: QueuedMessage): void {
+  hold(holder: Holder, item: QueuedMessage, isAutoAck: boolean): void {
+    if (isAutoAck) holder.keptCount++;
     if (!this.isDispatching || this.handOverMs === 0) this.handOverMs = Math.ceil(this.context.clock.monotonicMs());
     if (holder.timeoutMs > 0) this.upkeep.watchTimeout(this.handOverMs + holder.timeoutMs);
     this.unsettled.add(holder, item, this.handOverMs);

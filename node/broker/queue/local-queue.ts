@@ -169,7 +169,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   claim(holder: HolderId, item: QueuedMessage): void {
     const held = this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0);
     this.contents.claim(item);
-    this.dispatcher.hold(held, item);
+    this.dispatcher.hold(held, item, held.consumer?.request.isAutoAck === true);
     if (held.consumer !== null) this.scheduler.onClaim(held.consumer);
   }
 
@@ -240,6 +240,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const subscription = new QueueConsumer(request, consumer, implicitPrefetch);
     subscription.hadCreditAtMs = this.context.clock.monotonicMs();
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, ackTimeoutOf(request, this.settings));
+    else if (consumer.settlesOnArrival !== undefined) this.unsettled.open(request.holder, subscription, 0);
     this.scheduler.add(subscription);
     this.touch();
     sink.onQueueReply(this, token, { type: 'subscribed' });
@@ -308,15 +309,17 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     } else if (held.sink !== null && held.items.size === 0) {
       this.unsettled.close(held); // its subscription has ended
     }
+    if (held.keptCount > 0) held.keptCount--;
+    else if (outcome === SettleOutcome.accept) this.counters.ack++;
     if (outcome === SettleOutcome.accept) {
-      this.counters.ack++;
       this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected', change?.annotations);
     } else {
       const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
-      if (held.sink === null) item.isRedelivered = true; // also after an operator's get
-      if (outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
+      const isLost = outcome === SettleOutcome.lost;
+      if (held.sink === null && !isLost) item.isRedelivered = true; // also after an operator's get
+      if (isLost || outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
       else this.contents.returner.giveBack(item, consumer?.request ?? null, cause, change);
       this.contents.eviction.limitReturned();
     }

@@ -57,7 +57,7 @@ export interface SubscribeRequest {
   /** Cancels the consumer when the leader changes. Otherwise, the subscription continues with the new leader. */
   readonly isCancelledOnFailover: boolean;
   readonly consumerTag: string;
-  /** Messages are settled when they are delivered. */
+  /** Messages are settled when they are delivered, or when they have reached the consumer's node (rule 60). */
   readonly isAutoAck: boolean;
   readonly isExclusive: boolean;
   /** Consumers with a higher priority are served first, as long as they can take messages. Default 0. */
@@ -84,6 +84,10 @@ export interface ConsumerDescription {
 export type CancelReason = 'queue-deleted' | 'failover' | 'unavailable';
 
 export interface ConsumerSink {
+  /** Only a sink for the clients of a node has it. If true, that node settles deliveries with `isAutoAck` (rule 60). */
+  readonly settlesOnArrival?: boolean;
+  /** True if the client takes no more deliveries, although the queue may not know it yet. */
+  readonly isEnded?: boolean;
   /**
    * Receives one message. Its content is valid as long as the sink keeps the Message object.
    * @param deliveryCount how often the message was requeued; 0 if the queue does not show x-delivery-count
@@ -112,10 +116,11 @@ export interface ConsumerSink {
 
 /**
  * accept: remove the message. requeue: make it ready again. reject: dead-letter or drop it. restore: make it ready at its
- * original position, also in a quorum queue. Only the leader's node uses `restore`, for a delivery that did not arrive.
- * unsent: like `restore`, but no consumer has seen the message, so the delivery does not count.
+ * original position, also in a quorum queue. Only the leader's node uses `restore`, for a delivery that the client no
+ * longer has. unsent: like `restore`, but no consumer has seen the message, so the delivery does not count. lost: like
+ * `unsent`, for a delivery that did not reach the client's node. Only the leader's node uses it.
  */
-export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3, unsent: 4 } as const;
+export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3, unsent: 4, lost: 5 } as const;
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome];
 
 /** Makes a requeue a failure. A requeue without it is a plain return. */
@@ -164,6 +169,8 @@ export type QueueReply =
   | { readonly type: 'gone' };
 
 export interface QueueReplySink {
+  /** For `get`, see `ConsumerSink`. */
+  readonly settlesOnArrival?: boolean;
   /** True if the caller has lost its link and will ask again. Its waiting requests are then dropped. */
   readonly isAway?: boolean;
   /** True if no client waits for the answer. A barrier then does not end the delay of a replicated commit. */

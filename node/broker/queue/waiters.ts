@@ -71,7 +71,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   serveGets(): void {
     for (let get = this.gets.peek(); get !== null; get = this.gets.peek()) {
       if (!this.queue.tryGet(get.holder, get.isAutoAck, get.sink, get.token)) return;
-      this.gets.shift();
+      if (this.gets.peek() === get) this.gets.shift(); // the answer may have released the holder
     }
   }
 

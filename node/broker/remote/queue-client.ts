@@ -274,11 +274,8 @@ export class QueueClient implements LiveQueue {
     if (this.isGone(sink, token)) return;
     const { session } = this;
     if (!this.canAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token)) || session === null) return;
-    const known = this.holders.open(holder);
-    const asker = this.asker(sink, token, (reply) => {
-      if (reply.type === 'got' && !isAutoAck) known.hold(reply.epoch, reply.position, reply.deliveryCount);
-      else if (known.held.size === 0 && known.request === null) this.holders.drop(holder);
-    });
+    this.holders.open(holder);
+    const asker = this.asker(sink, token, (reply) => this.holders.onGetAnswer(holder, isAutoAck, reply));
     session.requests.onGet(this.leader.ask(this, asker), this.id, holder, isAutoAck);
   }
 
@@ -288,8 +285,7 @@ export class QueueClient implements LiveQueue {
 
   release(holder: HolderId): void {
     this.parked.drop(holder);
-    if (!this.holders.drop(holder)) return;
-    this.session?.requests.onRelease(this.id, holder);
+    this.holders.release(holder);
   }
 
   // Questions

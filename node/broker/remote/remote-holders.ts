@@ -3,15 +3,19 @@
  * messages that they hold and the settles that the leader has not confirmed.
  *
  * This state outlives a link and a leader: `repeat` sends the whole state again (replication rules 33 to 35).
+ * Deliveries without acknowledgement from another node are settled when they arrive (rule 60).
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
-import { type CancelReason, type HolderId, type Modification, SettleOutcome } from '../queue/queue.ts';
+import { type CancelReason, type HolderId, type Modification, type QueueReply, SettleOutcome } from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';
 import { RemoteSettles } from './remote-settles.ts';
+
+/** Above this number of unanswered settles, consumers without acknowledgements use up their windows and wait. */
+export const UNANSWERED_SETTLES_MAX = 100_000;
 
 export class RemoteHolders {
   private readonly queue: QueueClient;
@@ -39,6 +43,7 @@ export class RemoteHolders {
       return;
     }
     holder.mark = 0; // the leader begins a new window
+    holder.settlesOnArrival = request.isAutoAck && session.publishHere === undefined;
     session.requests.onSubscribe({
       request: this.queue.leader.ask(this.queue, asker),
       queueId: this.queue.id,
@@ -53,7 +58,12 @@ export class RemoteHolders {
       consumerTag: request.consumerTag,
       description: JSON.stringify(request.description),
       held: holder.list(this.settles.of(id)),
+      isComplete: this.isComplete(holder),
     });
+  }
+
+  private isComplete(holder: RemoteHolder): boolean {
+    return !holder.mayHaveRequeued && this.queue.hasFeature('kept_deliveries');
   }
 
   setFlow(holder: HolderId, isOpen: boolean): void {
@@ -68,8 +78,9 @@ export class RemoteHolders {
   onMark(id: HolderId, mark: number): void {
     const holder = this.holders.get(id);
     if (holder === undefined) return;
-    holder.mark = holder.isFlowOpen ? 0 : mark;
-    if (holder.isFlowOpen) this.queue.session?.requests.onMark(id, mark);
+    const isOpen = holder.isFlowOpen && !(holder.settlesOnArrival && this.settles.count > UNANSWERED_SETTLES_MAX);
+    holder.mark = isOpen ? 0 : mark;
+    if (isOpen) this.queue.session?.requests.onMark(id, mark);
   }
 
   /** Handles a delivery from the leader. */
@@ -80,7 +91,30 @@ export class RemoteHolders {
       return;
     const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
     if (!request.isAutoAck) holder.hold(epoch, position, deliveryCount);
+    else if (holder.settlesOnArrival) {
+      const isUnwanted = sink.isEnded === true && this.queue.hasFeature('kept_deliveries');
+      this.send(id, epoch, position, isUnwanted ? SettleOutcome.unsent : SettleOutcome.accept);
+      if (isUnwanted) return;
+    }
     sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+  }
+
+  /** Handles the answer to a `get`, before the client sees it. */
+  onGetAnswer(id: HolderId, isAutoAck: boolean, reply: QueueReply): void {
+    const holder = this.holders.get(id);
+    // If the answer was lost, `repeat` tells the leader that its message did not arrive.
+    if (holder === undefined || reply.type === 'moved') return;
+    if (reply.type === 'got') {
+      if (!isAutoAck) holder.hold(reply.epoch, reply.position, reply.deliveryCount);
+      else if (this.queue.session?.publishHere === undefined) {
+        this.send(id, reply.epoch, reply.position, SettleOutcome.accept);
+      }
+    }
+    if (holder.isIdle) this.release(id);
+  }
+
+  private send(id: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
+    this.settles.add(id, epoch, position, outcome, this.queue.session?.requests ?? null);
   }
 
   onConsumerCancelled(id: HolderId, reason: CancelReason): void {
@@ -117,7 +151,9 @@ export class RemoteHolders {
   }
 
   onSettled(through: number): void {
+    const wasFull = this.settles.count > UNANSWERED_SETTLES_MAX;
     this.settles.answer(through);
+    if (wasFull) for (const [id, { mark }] of this.holders) if (mark !== 0) this.onMark(id, mark);
   }
 
   open(id: HolderId): RemoteHolder {
@@ -133,6 +169,10 @@ export class RemoteHolders {
   drop(id: HolderId): boolean {
     this.queue.leader.removeHolder(id);
     return this.holders.delete(id);
+  }
+
+  release(id: HolderId): void {
+    if (this.drop(id)) this.queue.session?.requests.onRelease(this.queue.id, id);
   }
 
   endAll(reason: CancelReason): void {
@@ -153,19 +193,22 @@ export class RemoteHolders {
 
   /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
   repeat(requests: QueueRequestHandler): void {
-    this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
+    const requeuing = this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
     for (const [id, holder] of this.holders) {
+      holder.mayHaveRequeued ||= requeuing.has(id);
       holder.sink?.onResubscribing?.(id);
-      if (holder.request === null) requests.onAttach(this.queue.id, id, holder.list(this.settles.of(id)));
-      else this.sendSubscribe(id, holder, this.resubscriber(id));
+      if (holder.request !== null) this.sendSubscribe(id, holder, this.resubscriber(id, holder));
+      else requests.onAttach(this.queue.id, id, holder.list(this.settles.of(id)), this.isComplete(holder));
     }
     this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));
+    for (const [id, { isIdle }] of this.holders) if (isIdle) this.release(id);
   }
 
-  private resubscriber(id: HolderId): RemoteAsker {
+  private resubscriber(id: HolderId, holder: RemoteHolder): RemoteAsker {
     return {
       onAnswer: (reply) => {
         if (reply.type === 'subscribed') {
+          holder.mayHaveRequeued = false;
           this.holders.get(id)?.sink?.onResubscribed?.(id);
           return;
         }

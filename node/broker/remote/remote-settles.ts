@@ -125,17 +125,21 @@ export class RemoteSettles {
    * anyway, and may already have delivered them again. A requeue with a change stays, unless its holder has received the
    * message again, which shows that the leader has applied it.
    * @param heldEpoch returns the epoch of a holder's unsettled delivery, if there is one at this position
+   * @returns the holders of the dropped requeues
    */
-  forgetReturned(heldEpoch: (holder: HolderId, position: number) => number | undefined): void {
+  forgetReturned(heldEpoch: (holder: HolderId, position: number) => number | undefined): Set<HolderId> {
     const applied = this.applied(heldEpoch);
+    const holders = new Set<HolderId>();
     for (let left = this.runs.length; left > 0; left--) {
       const run = this.runs.shift()!;
       const isReturn = run.outcome === SettleOutcome.requeue || run.outcome === SettleOutcome.unsent;
       if (isReturn && (run.change === undefined || applied.has(run))) {
         this.count -= run.count;
         this.annotationsBytes -= run.change?.annotations?.length ?? 0;
+        if (run.outcome === SettleOutcome.requeue) holders.add(run.holder);
       } else this.runs.push(run);
     }
+    return holders;
   }
 
   /** Returns the runs with a change whose messages were delivered again: they are held, or were settled later. */

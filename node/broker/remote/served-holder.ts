@@ -22,6 +22,8 @@ import type { QueueLane, QueueSession } from './queue-session.ts';
 export interface ServedClients extends SharedWindow {
   readonly session: QueueSession | null;
   readonly readsMarks: boolean;
+  /** Whether deliveries without acknowledgement are kept until the node settles them (rule 60). */
+  readonly settlesOnArrival: boolean;
   reply(queueId: number, request: number, reply: QueueReply): void;
   /** Pauses all consumers of the node whose lane is full. */
   updateFlow(): void;
@@ -35,7 +37,10 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   readonly localId: HolderId;
   readonly queue: LiveQueue;
   isSubscribed = false;
+  /** Whether the subscription, or the last `get`, needs no acknowledgements. */
   isAutoAck = false;
+  /** Whether the holder has ever had a subscription. Otherwise it belongs to basic.get. */
+  private isConsumer = false;
   /** Whether the client can accept more deliveries. */
   isFlowOpen = true;
   /** Whether the client's node has reported this holder on the current link. */
@@ -58,6 +63,14 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     this.queue = queue;
   }
 
+  get settlesOnArrival(): boolean {
+    return this.clients.settlesOnArrival;
+  }
+
+  private get holdsDeliveries(): boolean {
+    return !this.isAutoAck || this.clients.settlesOnArrival;
+  }
+
   updateFlow(): void {
     const { session } = this.clients;
     const isWanted = this.isAttached && this.isFlowOpen && this.window.isOpen;
@@ -70,6 +83,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   /** Records that a subscription has begun. The queue treats a new subscription as open for deliveries. */
   began(): void {
     this.isSubscribed = true;
+    this.isConsumer = true;
     this.deliveredCount = 0;
     this.creditBase = 0;
     this.isQueueOpen = true;
@@ -109,7 +123,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     failedCount = 0,
   ): void {
     this.deliveredCount++;
-    if (!this.isAutoAck) this.held.set(position, epoch);
+    if (this.holdsDeliveries) this.held.set(position, epoch);
     const { session } = this.clients;
     if (session === null) return; // the message is requeued when the next link reports that the client lacks it
     const lane = session.laneOf(this.queue.id, message.bodyBytes);
@@ -145,7 +159,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   onQueueReply(_queue: Queue, request: number, reply: QueueReply): void {
     if (reply.type === 'subscribed') this.began();
     if (reply.type === 'cancelled') this.isSubscribed = false;
-    if (reply.type === 'got' && !this.isAutoAck) this.held.set(reply.position, reply.epoch);
+    if (reply.type === 'got' && this.holdsDeliveries) this.held.set(reply.position, reply.epoch);
     this.clients.reply(this.queue.id, request, reply);
   }
 
@@ -165,9 +179,14 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     for (const { epoch, position } of held) this.held.set(position, epoch);
   }
 
-  /** Requeues the messages that the client does not have. */
-  keepOnly(held: readonly HeldMessage[]): void {
-    this.giveBack(this.forgetOthers(held));
+  /** Requeues the messages that the client does not have. @param isComplete it has seen none of them */
+  keepOnly(held: readonly HeldMessage[], isComplete: boolean): void {
+    this.giveBack(this.forgetOthers(held), isComplete ? SettleOutcome.lost : SettleOutcome.restore);
+  }
+
+  /** Called when the client's node releases the holder. That node has settled all deliveries that it passed on. */
+  returnKept(): void {
+    if (this.isConsumer && this.isAutoAck) this.keepOnly([], true);
   }
 
   /** Forgets and returns the messages that are not in `held`. */
@@ -179,8 +198,8 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     return others;
   }
 
-  giveBack(others: readonly HeldMessage[]): void {
-    for (const { epoch, position } of others) this.queue.settle(this.localId, epoch, position, SettleOutcome.restore);
+  giveBack(others: readonly HeldMessage[], outcome: SettleOutcome): void {
+    for (const { epoch, position } of others) this.queue.settle(this.localId, epoch, position, outcome);
   }
 }
 

@@ -30,10 +30,11 @@ import {
   PublishOutcome,
   type Queue,
   type QueueReply,
-  type QueueReplySink,
   SettleOutcome,
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
+import { LinkAsker } from './link-asker.ts';
+import { Loopback } from './loopback.ts';
 import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
 import type { QueueSession } from './queue-session.ts';
 import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
@@ -60,24 +61,6 @@ export interface ServedPeerContext {
   hasFeature(name: FeatureName): boolean;
 }
 
-/**
- * The sink for the requests of one link. Pending requests are dropped when the link ends, because the other node
- * repeats them on the next link. If they were kept, an old purge could run after its repetition was answered, and
- * remove newer messages.
- */
-class LinkAsker implements QueueReplySink {
-  isAway = false;
-  private readonly peer: ServedPeer;
-
-  constructor(peer: ServedPeer) {
-    this.peer = peer;
-  }
-
-  onQueueReply(queue: Queue, request: number, reply: QueueReply): void {
-    if (!this.isAway) this.peer.reply(queue.id, request, reply);
-  }
-}
-
 export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
@@ -90,6 +73,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   private readonly publishers = new Map<number, ServedPublisher>();
   private readonly holders = new ServedHolders();
   private readonly settles = new Map<number, SettleAnswers>();
+  private isKeeping = false;
   private asker = new LinkAsker(this);
   private readonly currentSession = (): QueueSession | null => this.session;
 
@@ -105,6 +89,13 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   get readsMarks(): boolean {
     return this.context()?.hasFeature('delivery_windows') === true;
+  }
+
+  /** Hot path. Calls within this node cannot be lost, and a feature stays enabled. */
+  get settlesOnArrival(): boolean {
+    if (this.session instanceof Loopback) return false;
+    this.isKeeping ||= this.context()?.hasFeature('kept_deliveries') === true;
+    return this.isKeeping;
   }
 
   /** Starts to use a new link. The node then reports its holders again, see `QueueQuestion.resumed`. */
@@ -233,7 +224,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     holder.isFlowOpen = fields.isFlowOpen;
     holder.isAutoAck = fields.isAutoAck;
     holder.window.release(); // marks may have been lost with a link
-    this.compareHeld(holder, fields.held);
+    this.compareHeld(holder, fields.held, fields.isComplete);
     if (holder.isSubscribed) {
       if (fields.hasCredit) holder.resetCredit();
       holder.updateFlow();
@@ -243,7 +234,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     queue.subscribe(subscribeRequestOf(fields, holder.localId), holder, holder, fields.request);
   }
 
-  onAttach(queueId: number, holderId: number, held: readonly HeldMessage[]): void {
+  onAttach(queueId: number, holderId: number, held: readonly HeldMessage[], isComplete = false): void {
     const queue = this.find(queueId);
     let holder = this.holders.get(holderId);
     if (holder === undefined && typeof queue !== 'string' && this.ledOf(queueId)?.isOpen === false) {
@@ -252,20 +243,20 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
     holder.isAttached = true;
     holder.endSubscription(); // the client has no subscription, or its node would have sent `subscribe`
-    this.compareHeld(holder, held);
+    this.compareHeld(holder, held, isComplete);
   }
 
   /** Makes the holder's messages in the queue match those that its client has. */
-  private compareHeld(holder: ServedHolder, named: readonly HeldMessage[]): void {
+  private compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
     const led = this.ledOf(holder.queue.id);
     const held = led?.withoutLost(named) ?? named;
-    if (led === null || led.isOpen) holder.keepOnly(held);
-    else if (holder.isAutoAck || led.claim(holder.localId, held)) holder.claimed(held);
+    if (led === null || led.isOpen) holder.keepOnly(held, isComplete);
+    else if (led.claim(holder.localId, held)) holder.claimed(held);
     else {
       // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
       // requeued only after that.
       const others = holder.forgetOthers(held);
-      led.whenOpen(() => holder.giveBack(others));
+      led.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
     }
   }
 
@@ -365,6 +356,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   onRelease(queueId: number, holderId: number): void {
     if (this.mustWait(queueId, () => this.onRelease(queueId, holderId))) return;
     const holder = this.holders.get(holderId);
+    holder?.returnKept();
     if (holder !== undefined) this.drop(holder, false);
     this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe
   }

@@ -137,6 +137,7 @@ test('every request is read as it was written, with consecutive publishes to one
               isExclusive: !r[2],
               isFlowOpen: r[2],
               hasCredit: !r[2],
+              isComplete: r[2],
               priority: -3,
               prefetch: 7,
               ackTimeoutMs: 8,
@@ -149,8 +150,8 @@ test('every request is read as it was written, with consecutive publishes to one
             break;
           }
           case 'attach':
-            writer.onAttach(r[1], r[2], r[3]);
-            expected.push(['onAttach', r[1], r[2], r[3]]);
+            writer.onAttach(r[1], r[2], r[3], r[2] % 2 === 0);
+            expected.push(['onAttach', r[1], r[2], r[3], r[2] % 2 === 0]);
             break;
           case 'cancel':
             writer.onCancel(r[1], r[2], r[3]);

@@ -131,7 +131,7 @@ export class Ledger {
   readonly copies: Copy[] = [];
   /** No links are cut: clients that keep their connection see no message twice. */
   isCalm = false;
-  /** There are no faults: consumers without acknowledgements lose nothing either. */
+  /** There are no faults. */
   isPeaceful = false;
   /**
    * Leaders are replaced while they run. So a publish that is in transit may be delivered by its former leader after the

@@ -73,6 +73,13 @@ export abstract class Taker {
     return copy;
   }
 
+  protected acceptAtOnce(copy: Copy): void {
+    this.world.tally('delivery without acknowledgement');
+    copy.settled = 'by its delivery';
+    copy.settledAtMs = this.world.nowMs;
+    copy.wasAccepted = true;
+  }
+
   protected settleLater(
     copy: Copy,
     connection: SimConnection,
@@ -130,7 +137,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     const consumer = new Consumer(connection, connection.session, this, queue, {
       isCancelledOnFailover: this.random.oneIn(10),
       consumerTag: 't',
-      isAutoAck: isPeaceful ? this.random.oneIn(2) : this.plan.isLossy && this.random.oneIn(3),
+      isAutoAck: this.random.oneIn(isPeaceful ? 2 : 3),
       prefetch: this.random.pick([0, 1, 3, 20]),
       ackTimeoutMs: 0,
     });
@@ -165,16 +172,9 @@ export class SimConsumer extends Taker implements ConsumerOwner {
   private change(connection: SimConnection, consumer: Consumer): void {
     if (this.consumer !== consumer || consumer.state !== 'active') return;
     consumer.markCancelled();
-    if (!this.mustCancel(consumer) && this.random.oneIn(2)) this.release(connection, consumer);
+    if (this.random.oneIn(2)) this.release(connection, consumer);
     else this.cancel(connection, consumer);
     if (!this.isStopped) connection.later(this.random.below(500), () => this.begin(connection));
-  }
-
-  /**
-   * Returns whether the consumer must cancel, because closing its channel could lose auto-ack deliveries in transit.
-   */
-  private mustCancel(consumer: Consumer): boolean {
-    return this.world.ledger.isPeaceful && consumer.isAutoAck;
   }
 
   private cancel(connection: SimConnection, consumer: Consumer): void {
@@ -200,8 +200,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     const copy = this.take(message, place, isRedelivered, connection, consumer.holder);
     if (copy === null) return;
     if (consumer.isAutoAck) {
-      copy.settled = 'by its delivery';
-      copy.wasAccepted = true;
+      this.acceptAtOnce(copy);
       return;
     }
     const { holder } = consumer;
@@ -231,8 +230,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     if (connection === null) return;
     for (const consumer of this.consumers) {
       consumer.markCancelled();
-      if (this.mustCancel(consumer)) this.cancel(connection, consumer);
-      else this.release(connection, consumer);
+      this.release(connection, consumer);
     }
     connection.isOpen = false;
   }
@@ -266,9 +264,10 @@ export class SimGetter extends Taker {
     if (holding === undefined) this.holders.set(queue.id, (holding = { queue, holder: connection.nextHolderId }));
     const own = holding;
     const { holder } = holding;
+    const isAutoAck = this.random.oneIn(3);
     const how = (now: Queue, sink: QueueReplySink, token: number): void => {
       own.queue = now; // if the channel closes meanwhile, it releases its messages in this queue
-      now.get(holder, false, sink, token);
+      now.get(holder, isAutoAck, sink, token);
     };
     connection.ask(queue, how, (reply) => {
       this.world.tally(`get: ${reply.type}`);
@@ -276,7 +275,8 @@ export class SimGetter extends Taker {
         const { epoch, position, message, isRedelivered } = reply;
         const place = { epoch, position };
         const copy = this.take(message, place, isRedelivered, connection, holder);
-        if (copy !== null)
+        if (copy !== null && isAutoAck) this.acceptAtOnce(copy);
+        else if (copy !== null)
           this.settleLater(copy, connection, holder, place, (outcome) =>
             own.queue.settle(holder, epoch, position, outcome),
           );
