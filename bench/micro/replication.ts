@@ -85,6 +85,8 @@ const role: QueueRole = {
     marked: [],
     uncompared: [],
     minInSync: 2,
+    awaited: [],
+    leaving: [],
     isShort: false,
     isUncleanAllowed: false,
   },

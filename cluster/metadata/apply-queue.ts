@@ -19,7 +19,7 @@ import { hasFeature, needsFeature } from './features.ts';
 import { isInternalQueue } from './internal-queue.ts';
 import { needing } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
-import { isUp } from './state.ts';
+import { isOnlySilent, isUp } from './state.ts';
 
 export function declareQueue(
   state: MetadataState,
@@ -50,7 +50,7 @@ export function declareQueue(
 
 /**
  * Returns the leader and the first record of a new queue. The queue is empty, so every replica on a live node
- * is in sync.
+ * is in sync. If that is only the leader, one on a silent node is in sync too, and confirms wait for it (rule 55).
  */
 function placed(
   state: MetadataState,
@@ -64,7 +64,9 @@ function placed(
   const replicas = placement.replicas
     .filter((id, i, all) => state.get('nodes', id) !== null && all.indexOf(id) === i)
     .map((id) => ({ nodeId: id, assignment: 1 }));
-  const replication = { version: 1, replicas, inSync: members, marked: [], minInSync, promoteOnFailure };
+  const silent = members.length > 1 ? undefined : placement.replicas.find((id) => isOnlySilent(state, id));
+  const inSync = silent === undefined ? members : [...members, silent];
+  const replication = { version: 1, replicas, inSync, marked: [], minInSync, promoteOnFailure };
   return { leader: members[0]!, replication: needing(state, replication, minInSync) };
 }
 

@@ -12,7 +12,7 @@
  *
  * A new replica goes to the zone with the fewest replicas of its queue, and there to the node with the fewest replicas.
  *
- * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14.
+ * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14, 56.
  */
 import { findField } from '../../proto/amqp091/field-table.ts';
 import { singleReplicaRecord } from './apply-replication.ts';
@@ -41,6 +41,8 @@ export interface PlacementNode extends NodeDefinition {
   readonly leaders: number;
   /** True if the node has been down for so long that its replicas are moved to other nodes. */
   readonly isLost: boolean;
+  /** True if the queue in question has waited long enough for this silent or sick node (rule 56). */
+  readonly isUnfit?: boolean;
   /** `failing`: its disk is full or stalled. Absent: the node is healthy. */
   readonly sickness?: 'slow' | 'failing' | undefined;
 }
@@ -250,7 +252,11 @@ function targetOf(
   const isLeft = isLeaving(nodeOf(nodes, leader)) || leader === move?.from;
   const first = isLeft ? heirOf(id, staying, [arriving, complete, present]) : leader;
   if (first === null) return null;
-  const wished = wish === null ? [first] : wishedReplicas(wish, staying, first, [arriving, complete, present, parting]);
+  const among = (some: readonly PlacementNode[]): string[] =>
+    wish === null ? [first] : wishedReplicas(wish, some, first, [arriving, complete, present, parting]);
+  const usual = among(staying);
+  const fit = fitNodes(record, wish, staying);
+  const wished = fit === null ? usual : [...new Set([...among(fit), ...usual])].slice(0, usual.length);
   // A move is never urgent, so it also waits for replicas that are down or have restarted.
   const isFull = wished.every((nodeId) =>
     move === null
@@ -258,6 +264,22 @@ function targetOf(
       : isComplete(record, nodes, nodeId),
   );
   return { wished, isFull };
+}
+
+/**
+ * Returns the nodes to prefer if the second copy of a queue is on an unfit node, otherwise null: the other members, and
+ * healthy nodes. The unfit node keeps its replica if these are too few (rule 56).
+ */
+function fitNodes(
+  { inSync, replicas }: QueueReplication,
+  wish: ReplicationWish | null,
+  nodes: readonly PlacementNode[],
+): PlacementNode[] | null {
+  if (wish?.mode !== 'exactly') return null;
+  const holders = wish.count === 2 ? replicas.map(({ nodeId }) => nodeId) : inSync;
+  if (wish.count !== 2 && inSync.length > 2) return null;
+  if (!nodes.some(({ nodeId, isUnfit }) => isUnfit === true && holders.includes(nodeId))) return null;
+  return nodes.filter((node) => node.isUnfit !== true && (inSync.includes(node.nodeId) || mayReceive(node)));
 }
 
 function isComplete({ inSync, marked }: QueueReplication, nodes: readonly PlacementNode[], nodeId: string): boolean {

@@ -102,7 +102,7 @@ export class HandOver {
     const commands: MoveLeader[] = [];
     for (const going of this.underWay) {
       if (going.askAtMs > nowMs) continue;
-      const to = this.successorOf(going, nowMs - going.sinceMs >= PATIENCE_MS);
+      const to = this.successorOf(going, nowMs);
       if (to === null) continue;
       going.askAtMs = nowMs + AGAIN_MS;
       const { vhost, name, id, epoch, replication } = going.copy.queue;
@@ -113,8 +113,10 @@ export class HandOver {
     this.metadata.submit(together(commands), false, { resolve: over, reject: over });
   }
 
-  private successorOf({ copy, to }: Going, isLate: boolean): string | null {
+  private successorOf({ copy, to, sinceMs }: UnderWay, nowMs: number): string | null {
+    const isLate = nowMs - sinceMs >= PATIENCE_MS;
     const successor = copy.successor(to, isLate);
-    return successor === null && isLate && !this.isStopping ? copy.queue.leader : successor;
+    if (successor !== null || !isLate || this.isStopping) return successor;
+    return copy.isTakingBack && nowMs < this.endMs ? null : copy.queue.leader;
   }
 }

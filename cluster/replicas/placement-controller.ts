@@ -17,6 +17,7 @@ import type { MetadataListener } from '../metadata-client.ts';
 import type { PlannedMove } from './leader-balance.ts';
 import type { ReplicationMetadata, ReplicationOptions } from './options.ts';
 import type { QueuePlacement } from './queue-placement.ts';
+import { SecondCopies } from './second-copies.ts';
 import { SickLeaders } from './sick-leaders.ts';
 
 /** Maximum number of queues that are checked in one tick of 50 ms. */
@@ -42,6 +43,7 @@ export class PlacementController implements MetadataListener {
   private readonly clock: Clock;
   private readonly askToMove: (moves: readonly PlannedMove[]) => void;
   private readonly sickLeaders: SickLeaders;
+  readonly secondCopies: SecondCopies;
   /** Keys of queues to check. */
   private readonly waiting = new Set<string>();
   /** Iterates over all queues. Null if no such check is in progress. */
@@ -66,6 +68,10 @@ export class PlacementController implements MetadataListener {
     this.clock = options.clock;
     this.askToMove = askToMove;
     this.sickLeaders = new SickLeaders(options, askToMove);
+    this.secondCopies = new SecondCopies(options);
+    this.secondCopies.subscribe(() => {
+      this.isWalkDue = true;
+    });
     this.placement.isLost = (nodeId) => this.lost.has(nodeId);
     this.placement.severityOf = (nodeId) => options.health.severityOf(nodeId);
   }
@@ -76,6 +82,7 @@ export class PlacementController implements MetadataListener {
       switch (change.table) {
         case 'queues':
           this.moving.delete(change.key);
+          if (change.before !== null && change.after !== null) this.secondCopies.onQueue(change.before, change.after);
           if (change.after !== null && this.wasController) this.waiting.add(change.key);
           break;
         case 'policies':
@@ -93,6 +100,7 @@ export class PlacementController implements MetadataListener {
 
   /** Call this every 50 ms. */
   tick(): void {
+    this.secondCopies.tick(this.clock.monotonicMs());
     const { isController } = this.metadata;
     if (isController && !this.wasController) this.isWalkDue = true;
     this.wasController = isController;
@@ -185,7 +193,8 @@ export class PlacementController implements MetadataListener {
 
   private stepOf(key: string, queue: QueueDefinition, nodes: PlacementNode[]): SetReplicas | MoveLeader | null {
     const { placement, beginning } = this;
-    const step = placement.nextStep(queue, nodes, placement.begunMoveCount + beginning.size < REPLICA_MOVES_MAX);
+    const mayBeginMove = placement.begunMoveCount + beginning.size < REPLICA_MOVES_MAX;
+    const step = placement.nextStep(queue, this.secondCopies.withUnfit(queue, nodes), mayBeginMove);
     const to = queue.replication?.move?.to;
     if (to === undefined) return step;
     this.planned.add(key);

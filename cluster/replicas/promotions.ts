@@ -10,7 +10,7 @@
  * If no member is left, another replica may lead, and messages may be lost. This requires that the policy
  * allows it (`ha-promote-on-failure: always`), or that an operator has removed the members from the cluster.
  * The controller waits until no node has heard from any member for the whole node time-out. Only then have the members'
- * leases expired, so that no member can still confirm a message.
+ * leases expired, so that no member can still confirm a message. It also waits for members that are only silent.
  *
  * A queue that is not durable loses its members with their processes. Any replica that has a part of its log then
  * leads. If there is none, the queue is deleted.
@@ -26,6 +26,7 @@ import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { isReplicated, type ReplicatedDefinition } from '../metadata/election.ts';
 import { hasFeature } from '../metadata/features.ts';
 import { nodeNameOf } from '../metadata/node-names.ts';
+import { isOnlySilent } from '../metadata/state.ts';
 import type { FrameHandler } from '../peer-network.ts';
 import {
   bestReport,
@@ -37,6 +38,7 @@ import {
 } from '../replication/promotion.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
+import { needsTwo } from './second-copies.ts';
 
 const REPORT_EVERY_MS = 500;
 const REPORTS_MAX = 1000;
@@ -223,6 +225,7 @@ export class Promotions implements FrameHandler {
     // An empty set means that all members were removed from the cluster. There is none to wait for.
     if (promoteOnFailure !== 'always' && inSync.length > 0) return null;
     if (!inSync.every((nodeId) => liveness.isSilent(nodeId, nowMs))) return null;
+    if (inSync.some((nodeId) => isOnlySilent(metadata.view, nodeId)) && needsTwo(queue, this.options)) return null;
     if (!this.haveAllReported(queue, reports) && !areLate) return null;
     const best = bestReport(queue.isDurable ? reports : reports.filter(hasLog), queue.epoch);
     if (best === null) return null;

@@ -37,6 +37,8 @@ export interface CopyHost {
   roleOf(copy: QueueCopy): QueueRole;
   /** Returns whether that node can take over a leadership: it is linked, not about to stop, and no worse a leader. */
   mayLead(nodeId: string): boolean;
+  /** Returns whether that node, or this one, is drained or about to stop. */
+  isLeaving(nodeId: string): boolean;
   severityOf(nodeId: string): Severity;
   fetchModeOf(queue: QueueDefinition): FetchMode;
   /**
@@ -280,9 +282,18 @@ export class QueueCopy implements LeaderOutput {
     return queue.replication.replicas.some(({ nodeId }) => nodeId !== host.nodeId && host.mayLead(nodeId));
   }
 
-  /** Returns true if another member could lead. */
+  /** Returns true if another member could lead, or a replica that is about to become one. */
   get hasMembers(): boolean {
-    return this.members().length > 0;
+    return this.members().length > 0 || this.isTakingBack;
+  }
+
+  /** True if this node is about to stop, and takes back a replica that is out of sync only because it is slow (rule 48). */
+  get isTakingBack(): boolean {
+    const { host, leader, queue } = this;
+    if (leader === null || !host.isLeaving(host.nodeId)) return false;
+    return queue.replication.replicas.some(
+      ({ nodeId }) => host.severityOf(nodeId) === Severity.slow && leader.isFollowedBy(nodeId) && host.mayLead(nodeId),
+    );
   }
 
   /**

@@ -14,6 +14,7 @@ export function roleOf(
   view: MetadataView,
   changedAt: number,
   metadataIndex: number,
+  { awaited, leaving }: Pick<QueueRole, 'awaited' | 'leaving'>,
 ): QueueRole {
   const { epoch, leader, replication } = queue;
   const { version, inSync, marked, uncompared = [], minInSync, promoteOnFailure } = replication;
@@ -31,6 +32,8 @@ export function roleOf(
     marked,
     uncompared,
     minInSync,
+    awaited,
+    leaving,
     isShort: replication.neededCount !== undefined,
     isUncleanAllowed,
     changedAt,

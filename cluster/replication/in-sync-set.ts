@@ -5,10 +5,13 @@
  * The required set contains the members of the applied in-sync set, and the members of every proposed set that may
  * still be accepted, whether it is in transit, lost or unanswered (rule 6). A proposal stops counting when this node
  * applies a newer version of the record. Proposals are checked when they are applied (rules 10 to 12). This class never
- * proposes to shrink the set below its minimum size.
+ * proposes to shrink the set below its minimum size, or to give up the second copy for a mirror that may return (rule 55).
  */
 import type { LeaderOutput } from './leader-output.ts';
 import { type QueueRole, type ReplicaRole, Severity } from './role.ts';
+
+/** Longest time for which a leader waits for its last mirror before it confirms alone (rule 55). */
+export const ALONE_AFTER_MS = 60_000;
 
 /** The contents of an AlterInSync command. */
 export interface InSyncChange {
@@ -42,6 +45,8 @@ export class InSyncSet {
   private isProposalOpen = false;
   /** Members of the required set, except this node. */
   required: readonly string[] = [];
+  /** True if nothing could be committed for `ALONE_AFTER_MS`. No mirror is awaited then. */
+  isStuck = false;
 
   constructor(self: string, role: QueueRole, nodes: Pick<LeaderOutput, 'severityOf'>) {
     this.self = self;
@@ -127,12 +132,25 @@ export class InSyncSet {
     return this.role.marked.includes(nodeId) && !marked.includes(nodeId);
   }
 
-  /** Removes lost members one by one, as long as the set keeps its minimum size (rule 11). */
+  /** A marked member is not awaited, because its process has ended since it was complete. */
+  private isAwaited(nodeId: string): boolean {
+    return !this.isStuck && this.role.awaited.includes(nodeId) && !this.role.marked.includes(nodeId);
+  }
+
+  /** Returns whether `rest` has a second copy that is as good as that of `member`. */
+  private hasSecondCopy(rest: readonly ReplicaRole[], member: ReplicaRole): boolean {
+    return rest.some(
+      ({ nodeId, isDisc }) => nodeId !== this.self && this.isAwaited(nodeId) && (isDisc || !member.isDisc),
+    );
+  }
+
+  /** Removes lost members one by one, as long as the set keeps its minimum size and its second copy (rules 11, 55). */
   private shrink(members: readonly ReplicaRole[], healthOf: (nodeId: string) => ReplicaHealth): readonly ReplicaRole[] {
     let kept = members;
     for (const member of members) {
       if (member.nodeId === this.self || healthOf(member.nodeId) !== ReplicaHealth.lost) continue;
       const rest = kept.filter((other) => other !== member);
+      if (this.isAwaited(member.nodeId) && !this.hasSecondCopy(rest, member)) continue;
       if (!member.isDisc || rest.filter((other) => other.isDisc).length >= Math.max(1, this.role.minInSync))
         kept = rest;
     }
@@ -142,6 +160,7 @@ export class InSyncSet {
   /**
    * Removes the followers on sick nodes that the set can do without (rule 48). A member leaves only in favour of
    * healthier ones, and a replica enters only if the members that are no sicker are too few. So equals never swap.
+   * A node that is about to stop does not count against a slow one, which is then ready to take over.
    */
   private withoutSick(
     members: readonly ReplicaRole[],
@@ -156,7 +175,10 @@ export class InSyncSet {
       const isBetter = (other: ReplicaRole): boolean =>
         nodes.severityOf(other.nodeId) < severity ||
         (nodes.severityOf(other.nodeId) === severity && !this.isMember(nodeId) && this.isMember(other.nodeId));
-      return members.filter((other) => isReliable(other) && isBetter(other)).length < Math.max(1, role.minInSync);
+      const isGoing = (other: ReplicaRole): boolean =>
+        severity === Severity.slow && role.leaving.includes(other.nodeId);
+      const better = members.filter((other) => isReliable(other) && isBetter(other) && !isGoing(other));
+      return better.length < Math.max(this.isAwaited(nodeId) ? 2 : 1, role.minInSync);
     });
   }
 

@@ -15,7 +15,7 @@
  *   joins       Pass joins through WaitingJoins first, because this node may not know yet that it leads.
  *   flush       Call it at the end of each turn in which `wake` was called.
  *
- * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49.
+ * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49, 55.
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
@@ -27,7 +27,7 @@ import { BodySender, FETCH_RANGES_MAX } from './body-sender.ts';
 import { provenCommitted } from './diff-sync.ts';
 import type { FollowerSession } from './follower-session.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
-import { InSyncSet, type ReplicaHealth } from './in-sync-set.ts';
+import { ALONE_AFTER_MS, InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { LeaderOptions, LeaderOutput } from './leader-output.ts';
 import { type LogReader, LogReads } from './log-reads.ts';
 import { PUBLISHER_ID_MAX } from './publisher-table.ts';
@@ -60,6 +60,8 @@ export class LeaderLog implements ReplicaOwner {
   isWatermarkDue = false;
   /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
+  /** Since when operations wait without any commit. Infinity if none wait. */
+  private stuckSinceMs = Infinity;
   private readonly reads: LogReads;
   private readonly bodies: BodySender;
   /** End of the log at the last `advance`. */
@@ -394,9 +396,10 @@ export class LeaderLog implements ReplicaOwner {
     if (this.isStopped) return;
     this.advanceWatermark();
     this.retryDeferredJoins();
+    const { last, watermark } = this.replica;
+    if (watermark < last) this.stuckSinceMs = Math.min(this.stuckSinceMs, nowMs);
     this.review();
     this.followers.withholdFromFull(nowMs);
-    const { last, watermark } = this.replica;
     if (watermark >= this.lastSeen) this.flowedMs = nowMs;
     this.bodies.advance(nowMs, last - Math.max(this.lastSeen, this.startLast));
     this.lastSeen = last;
@@ -433,6 +436,11 @@ export class LeaderLog implements ReplicaOwner {
     return isMember && watermark === last && session?.stored === last && session.sentWatermark === last;
   }
 
+  /** Returns whether a replica lacks only the latest operations, so that it is complete soon after the last one. */
+  isFollowedBy(nodeId: string): boolean {
+    return (this.followers.get(nodeId)?.stored ?? UNKNOWN) !== UNKNOWN && this.healthOf(nodeId) !== ReplicaHealth.lost;
+  }
+
   /** Returns the position up to which a follower is known to have everything. UNKNOWN without a session. */
   reachOf(nodeId: string): number {
     const session = this.followers.get(nodeId);
@@ -452,6 +460,7 @@ export class LeaderLog implements ReplicaOwner {
     watermark = Math.max(watermark, Math.min(this.proven, replica.stored));
     if (watermark <= replica.watermark) return;
     if (!this.mayConfirm) return;
+    this.stuckSinceMs = Infinity;
     replica.commit(watermark);
     this.output.onCommitted(watermark);
     this.output.wake();
@@ -459,6 +468,7 @@ export class LeaderLog implements ReplicaOwner {
 
   private review(): void {
     if (this.isStopped) return;
+    this.set.isStuck = this.nowMs - this.stuckSinceMs >= ALONE_AFTER_MS;
     const change = this.set.review(this.healthOf);
     if (change === null) return;
     this.output.propose(change);

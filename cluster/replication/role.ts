@@ -29,6 +29,10 @@ export interface QueueRole {
   readonly uncompared: readonly string[];
   /** Minimum number of disc members that stay when the set shrinks (rule 11). */
   readonly minInSync: number;
+  /** Replicas that leave the set only if two members stay, although `minInSync` is 1 (rule 55). */
+  readonly awaited: readonly string[];
+  /** Replicas on nodes that are drained or about to stop (rule 48). */
+  readonly leaving: readonly string[];
   /** True if the set has too few members. Nothing new is committed until it has grown (rule 11). */
   readonly isShort: boolean;
   /** `ha-promote-on-failure: always`: a replica that is not in sync may lead if no member seems to be alive. */

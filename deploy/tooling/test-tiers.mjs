@@ -87,6 +87,7 @@ export const nightlyTests = [
   'clustered/damaged-replicas',
   'clustered/down-queues',
   'clustered/lost-writes',
+  'clustered/second-copy',
   'clustered/stream-loss',
   'plugins/http-publish/kill',
 
@@ -166,6 +167,7 @@ export const longTests = [
   'sim/joining',
   'sim/metadata',
   'sim/older-copies',
+  'sim/second-copy',
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
   'cli/tools/every-command',

@@ -1,17 +1,25 @@
 /**
- * Raises up to four warnings about replicas that need an operator, updated once a second. One names queues that have
+ * Raises up to five warnings about replicas that need an operator, updated once a second. One names queues that have
  * no leader because too few logs can be compared. The second names replicas on this node with confirmed messages that
  * their leaders lack. The third names queues that new replicas cannot join, and the fourth replicas with damaged records.
+ * The fifth names queues that this node leads, and that confirm with one copy although they have several replicas.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { membersOf } from '../../cluster/metadata/members.ts';
+import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Dispute } from '../../cluster/replicas/disputes.ts';
 import { queueNames } from '../base/words.ts';
 import type { Warnings } from './warnings.ts';
 
+/** Number of updates in a row in which a queue must have a single copy. A new replica is usually complete sooner. */
+const SINGLE_UPDATES_MIN = 3;
+
 export class ReplicaWarnings {
   private readonly warnings: Warnings;
   private readonly view: MetadataView;
+  /** By queue id: the number of updates since it has a single copy. */
+  private singleUpdates = new Map<number, number>();
 
   constructor(warnings: Warnings, view: MetadataView) {
     this.warnings = warnings;
@@ -29,6 +37,19 @@ export class ReplicaWarnings {
 
   showDamaged(queues: readonly QueueDefinition[]): void {
     this.put('damaged replicas', queues.length === 0 ? null : damagedText(queues));
+  }
+
+  showSingle(queues: readonly QueueDefinition[]): void {
+    this.singleUpdates = new Map(queues.map(({ id }) => [id, (this.singleUpdates.get(id) ?? 0) + 1]));
+    const lasting = queues.filter(({ id }) => this.singleUpdates.get(id)! >= SINGLE_UPDATES_MIN);
+    this.put('queues with one copy', lasting.length === 0 ? null : this.singleText(lasting));
+  }
+
+  private singleText(queues: readonly QueueDefinition[]): string {
+    const absent = new Set(queues.flatMap((queue) => membersOf(queue).filter((nodeId) => nodeId !== queue.leader)));
+    const nodes = [...absent].map((nodeId) => nodeNameOf(this.view, nodeId)).sort();
+    const remedy = `start or repair ${nodes.join(', ')}, or run sync_queue if the policy has ha-sync-mode: manual`;
+    return `only the copy on this node counts for ${queueNames(queues)}: its loss would lose confirmed messages; ${remedy}`;
   }
 
   private put(name: string, text: string | null): void {

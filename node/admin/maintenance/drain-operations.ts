@@ -1,10 +1,10 @@
 /**
  * Drains a node before it stops or leaves the cluster.
  *
- * Before a stop, the node waits until its queues have enough other replicas in sync. In a rolling restart, the previous
- * node may still be catching up, and its queues would otherwise become unavailable. The node then marks itself as
- * drained in the metadata and hands over its leaderships (`HandOver`). The drain fails if the node still has the last
- * complete copy of a replicated queue, because its disk may be replaced next.
+ * Before a stop, the node marks itself as drained in the metadata, so that leaders take back replicas on probation. It
+ * waits until its queues have enough other replicas in sync. In a rolling restart, the previous node may still be catching
+ * up, and its queues would otherwise become unavailable. The node then hands over its leaderships (`HandOver`). The drain
+ * fails if the node still has the last complete copy of a replicated queue, because its disk may be replaced next.
  *
  * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
  * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
@@ -84,8 +84,8 @@ export class DrainOperations {
       return null;
     }
     if (whyNot !== null) log.warn(`this node stays a member of the cluster: ${whyNot}`);
-    if (!isLeaving) await this.untilOthersSuffice(untilMs, peers.replicas);
     await within(AGREEMENT_MS, this.mark(false));
+    if (!isLeaving) await this.untilOthersSuffice(untilMs, peers.replicas);
     await within(Math.max(0, untilMs - this.nowMs()), peers.handOver());
     return whyNot ?? this.whyNotStop();
   }

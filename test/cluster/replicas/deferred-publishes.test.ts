@@ -71,6 +71,8 @@ class OneCopy {
         inSync: ['a'],
         marked: [],
         minInSync: 1,
+        awaited: [],
+        leaving: [],
         isShort: false,
         isUncleanAllowed: false,
       }),

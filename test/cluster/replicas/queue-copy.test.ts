@@ -29,6 +29,8 @@ function leading(
       inSync: ['a'],
       marked: [],
       minInSync: 1,
+      awaited: [],
+      leaving: [],
       isShort: false,
       isUncleanAllowed: false,
       changedAt: 1,

@@ -55,6 +55,8 @@ class Bench implements LeaderOutput, Flushable {
       marked: [],
       uncompared: [],
       minInSync: 1,
+      awaited: [],
+      leaving: [],
       isShort: false,
       isUncleanAllowed: false,
       changedAt: 1,

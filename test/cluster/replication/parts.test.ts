@@ -250,6 +250,8 @@ const role: QueueRole = {
   marked: ['b'],
   uncompared: [],
   minInSync: 2,
+  awaited: [],
+  leaving: [],
   isShort: false,
   isUncleanAllowed: false,
   changedAt: 1,

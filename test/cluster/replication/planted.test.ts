@@ -55,6 +55,7 @@ const table: readonly (readonly [rule: RuleName, configuration: string])[] = [
   ['dispute', 'lie-one'],
   ['uncompared', 'lie-one'],
   ['endCopy', 'memory'],
+  ['secondCopy', 'two'],
 ];
 
 for (const [rule, configuration] of sampleOf(table, 8)) {

@@ -77,7 +77,16 @@ function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueS
   const evidence = all.map(describeReplica);
   const missing = all.filter(({ isRunning }) => !isRunning).map(({ nodeName }) => nodeName);
   const filling = all.filter(({ isInSync, isRunning }) => !isInSync && isRunning).map(({ nodeName }) => nodeName);
+  const isSingle = all.length > 1 && all.filter(({ isInSync }) => isInSync).length === 1;
   return [
+    !isSingle || numbers === null || numbers.state === 'minority'
+      ? null
+      : warning(
+          'one-copy',
+          'Only the copy of the leader counts: the queue confirms messages that no other replica has.',
+          evidence,
+          'Do not stop the leader until another replica has all messages.',
+        ),
     missing.length === 0 || numbers === null
       ? null
       : warning(

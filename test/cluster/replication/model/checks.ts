@@ -36,12 +36,16 @@ export function checkState(world: World): void {
   if (leader?.leader?.epoch === head.epoch) checkLeader(world, leader);
 }
 
-/** Rule 11: a message is confirmed only if `minInSync` disks have stored it. Disks that were lost since then count. */
+/**
+ * Rule 11: a message is confirmed only if `minInSync` disks have stored it. Disks that were lost since then count.
+ * Rule 55: it needs two disks as long as no process has ended.
+ */
 export function checkCopies({ truth, nodes, wiped, options, hasLied }: World, id: number): void {
   if (truth.confirmed.has(id) || truth.isSettling(id) || truth.isPersistent.get(id) !== true) return;
   if (hasLied || options.isOneLost || options.faults.includes('drop')) return; // these keep no trace of a copy
   const count = [...nodes.values(), ...wiped].filter(({ durable }) => idsOnDisk(durable).has(id)).length;
-  if (count < options.minInSync) throw new Violation(`${id} is confirmed with ${count} copies`);
+  const needed = options.needsTwo === true && truth.crashes === 0 ? 2 : options.minInSync;
+  if (count < needed) throw new Violation(`${id} is confirmed with ${count} copies`);
 }
 
 /** Returns whether the node's disk has lost writes, and no leader has found its log complete since then. */

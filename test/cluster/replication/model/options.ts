@@ -7,6 +7,8 @@ export interface WorldOptions {
   readonly seed: number;
   readonly steps: number;
   readonly minInSync: number;
+  /** True if a `minInSync` of 1 is the default of a queue with two copies, and not the choice of a policy (rule 55). */
+  readonly needsTwo?: boolean;
   /** Whether ha-promote-on-failure is `always`. */
   readonly isAlways: boolean;
   /** With a small value, a follower needs a diff sync even after a short absence. */

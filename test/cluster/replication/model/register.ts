@@ -12,6 +12,8 @@ import type { Rules } from './rules.ts';
 export interface NodeRow {
   readonly incarnation: number;
   readonly isUp: boolean;
+  /** True while the node is down, but its process is not known to have ended. */
+  readonly isSilent?: boolean;
 }
 
 export interface Metadata {
@@ -32,7 +34,7 @@ export interface Metadata {
 
 export type Command =
   | { readonly type: 'alter'; readonly from: string; readonly change: InSyncChange }
-  | { readonly type: 'down'; readonly nodeId: string; readonly incarnation: number }
+  | { readonly type: 'down' | 'silent'; readonly nodeId: string; readonly incarnation: number }
   | { readonly type: 'end'; readonly nodeId: string }
   | { readonly type: 'up'; readonly nodeId: string; readonly incarnation: number }
   | {
@@ -55,6 +57,7 @@ export interface RegisterOptions {
   readonly minInSync: number;
   readonly isAlways: boolean;
   readonly isInMemory?: boolean;
+  readonly needsTwo?: boolean;
 }
 
 type Draft = { -readonly [K in keyof Metadata]: Metadata[K] };
@@ -103,13 +106,14 @@ export class Register {
       case 'alter':
         return this.alter(draft, command.change);
       case 'down':
-        return this.down(draft, command.nodeId, command.incarnation);
+      case 'silent':
+        return this.down(draft, command.nodeId, command.incarnation, command.type === 'silent');
       case 'end':
         return draft.nodes.get(command.nodeId)?.isUp === false && this.endCopy(draft, command.nodeId);
       case 'up': {
         const row = draft.nodes.get(command.nodeId);
         if (row === undefined || row.incarnation !== command.incarnation || row.isUp) return false;
-        setNode(draft, command.nodeId, { ...row, isUp: true });
+        setNode(draft, command.nodeId, { ...row, isUp: true, isSilent: false });
         if (draft.inSync.includes(command.nodeId) && draft.leader !== command.nodeId) this.electIfNone(draft);
         return true;
       }
@@ -164,10 +168,10 @@ export class Register {
     return true;
   }
 
-  private down(draft: Draft, nodeId: string, incarnation: number): boolean {
+  private down(draft: Draft, nodeId: string, incarnation: number, isSilent: boolean): boolean {
     const row = draft.nodes.get(nodeId);
     if (row === undefined || row.incarnation !== incarnation || !row.isUp) return false;
-    setNode(draft, nodeId, { ...row, isUp: false });
+    setNode(draft, nodeId, { ...row, isUp: false, isSilent });
     const next = draft.leader === nodeId ? this.elect(draft) : null;
     if (draft.leader !== nodeId || next !== null) this.leaveSet(draft, nodeId);
     if (draft.leader !== nodeId) return true;
@@ -283,12 +287,13 @@ function setNode(draft: Draft, nodeId: string, row: NodeRow): void {
   draft.nodes = nodes;
 }
 
-export function roleOf(metadata: Metadata, { minInSync, isAlways }: RegisterOptions): QueueRole {
+export function roleOf(metadata: Metadata, { minInSync, isAlways, needsTwo }: RegisterOptions): QueueRole {
   const { epoch, leader, version, inSync, marked, uncompared, isShort, changedAt, index } = metadata;
   const replicas = metadata.replicas.map(({ nodeId, assignment }) => {
     const incarnation = metadata.nodes.get(nodeId)?.incarnation ?? 0;
     return { nodeId, assignment, incarnation, isDisc: true };
   });
-  const record = { epoch, leader, version, replicas, inSync, marked, uncompared, isShort };
+  const awaited = [...metadata.nodes].filter(([, row]) => needsTwo && (row.isUp || row.isSilent)).map(([id]) => id);
+  const record = { epoch, leader, version, replicas, inSync, marked, uncompared, isShort, awaited, leaving: [] };
   return { ...record, minInSync, isUncleanAllowed: isAlways, changedAt, metadataIndex: index };
 }

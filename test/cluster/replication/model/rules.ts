@@ -61,6 +61,7 @@ export const ruleNames = [
   'dispute', // 43
   'uncompared', // 43
   'endCopy', // 53
+  'secondCopy', // 55
 ] as const;
 export type RuleName = (typeof ruleNames)[number];
 
@@ -87,6 +88,7 @@ export class Rules {
 
   /** Disables checks that would hide a broken rule: rule 16 for 'asg', and the leader's own check for 'floor'. */
   onRole(role: QueueRole): QueueRole {
+    if (this.broken === 'secondCopy') return { ...role, awaited: [] };
     if (this.broken === 'asg') return { ...role, changedAt: 0 };
     return this.broken === 'floor' ? { ...role, minInSync: 1 } : role;
   }

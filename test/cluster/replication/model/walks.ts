@@ -20,6 +20,7 @@ const base: Configuration = {
   isOneLost: false,
 };
 const inMemory: Configuration = { ...base, transientShare: 1, isInMemory: true };
+const two: Configuration = { ...base, minInSync: 1, needsTwo: true, faultsMax: 10, steps: 600 };
 const everything: readonly Fault[] = ['kill', 'power', 'cut', 'wrong-down', 'drop', 'lag'];
 
 export const configurations: ReadonlyMap<string, Configuration> = new Map<string, Configuration>([
@@ -51,6 +52,8 @@ export const configurations: ReadonlyMap<string, Configuration> = new Map<string
     'memory-one',
     { ...inMemory, faults: ['kill', 'cut', 'wrong-down', 'lag'], minInSync: 1, tailBytesMax: 0, faultsMax: 8 },
   ],
+  ['two', { ...two, faults: ['sick', 'cut', 'wrong-down', 'lag'] }],
+  ['two-crash', { ...two, faults: ['sick', ...everything], transientShare: 0.3, tailBytesMax: 0 }],
 ]);
 
 export interface Failure {

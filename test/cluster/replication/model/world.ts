@@ -284,7 +284,7 @@ export class World {
         return true;
       }
       case 'wrong-down':
-        this.execute({ type: 'down', nodeId: node.id, incarnation: node.incarnation });
+        this.execute({ type: 'silent', nodeId: node.id, incarnation: node.incarnation });
         if (this.options.isInMemory && this.random.chance(0.5)) this.execute({ type: 'end', nodeId: node.id });
         return true;
       case 'wipe': {
