@@ -1,0 +1,60 @@
+/**
+ * The comparison tolerates luck and timing, and still finds the faults that it exists for.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { compare } from './comparison.ts';
+import { events } from './events.ts';
+import { type Measure, NOTHING, type Outcome } from './ledger.ts';
+import { queueCases } from './queues.ts';
+
+const ONE_COPY = 'one@1.durable.plain.persistent@3.acks@3';
+const NO_ACKS = 'all-synced@2.durable.plain.persistent@3.no-acks@1';
+const TWO_COPIES = 'exactly-always@2.durable.plain.persistent@3.none';
+const IN_MEMORY = 'all-always@1.not-durable.plain.transient@3.none';
+const QUORUM = 'quorum@1.durable.plain.persistent@3.none';
+const BOTH_SIDES = 'quorum@1.durable.plain.persistent@3.slow@1@3';
+
+type Case = readonly [
+  claim: string,
+  event: string,
+  queue: string,
+  warren: Partial<Outcome>,
+  rabbit: Partial<Outcome>,
+  worse: readonly Measure[],
+];
+
+const cases: readonly Case[] = [
+  ['a better outcome passes', 'kill', ONE_COPY, {}, { lost: 9, nacked: 9, confirmWait: 30 }, []],
+  ['one repeated message after a kill is luck', 'kill', ONE_COPY, { repeated: 1 }, {}, []],
+  ['one stored message that is lost is never luck', 'pause-then-kill', TWO_COPIES, { lost: 1 }, {}, ['lost']],
+  ['a mirrored queue in memory loses nothing', 'kill', IN_MEMORY, { lost: 1, vanished: 1 }, {}, ['lost', 'vanished']],
+  ['a delivery without an ack may end with its node', 'kill', NO_ACKS, { lost: 1 }, {}, []],
+  ['it must not be lost in a pause', 'pause-3s', NO_ACKS, { lost: 1 }, {}, ['lost']],
+  ['a pause refuses and cancels nothing', 'pause-3s', ONE_COPY, { nacked: 1, cancelled: 1 }, {}, ['nacked', 'cancelled']],
+  ['a queue without consumers marks nothing', 'kill', QUORUM, { marked: 1 }, {}, ['marked']],
+  ['a crash may mark what consumers could have had', 'kill', BOTH_SIDES, { marked: 2 }, {}, []],
+  ['it must not mark the backlog', 'kill', BOTH_SIDES, { marked: 20 }, { marked: 1 }, ['marked']],
+  ['a replaced leader must not deliver', 'partition-75s', BOTH_SIDES, { repeated: 20 }, { repeated: 1 }, ['repeated']],
+  ['a repeated delivery needs its mark', 'kill', BOTH_SIDES, { unmarked: 1 }, {}, ['unmarked']],
+  ['order is never a matter of luck', 'kill', QUORUM, { reordered: 1 }, {}, ['reordered']],
+  ['a count that depends on timing may double', 'kill', ONE_COPY, { nacked: 20 }, { nacked: 10 }, []],
+  ['it must not grow further', 'kill', ONE_COPY, { nacked: 30 }, { nacked: 10 }, ['nacked']],
+  ['a wait may be a few seconds longer', 'stop', QUORUM, { confirmWait: 7 }, { confirmWait: 1 }, []],
+  ['it must not last until a node is back', 'stop', QUORUM, { confirmWait: 15 }, { confirmWait: 1 }, ['confirmWait']],
+  ['a cancel is better than a closed channel', 'stop', ONE_COPY, { cancelled: 1 }, { consumerClosed: 1 }, []],
+  ['a closed channel is worse than a cancel', 'stop', ONE_COPY, { consumerClosed: 1 }, { cancelled: 1 }, ['consumerClosed']],
+  ['late and marked is better than lost', 'partition-75s', NO_ACKS, { deliveryWait: 75, marked: 70 }, { lost: 70 }, []],
+];
+
+for (const [claim, eventName, queueName, warren, rabbit, worse] of cases) {
+  test(claim, () => {
+    const event = events.find(({ name }) => name === eventName)!;
+    const queue = queueCases.find(({ name }) => name === queueName)!;
+    const excesses = compare({ event, queue }, { ...NOTHING, ...warren }, { ...NOTHING, ...rabbit });
+    assert.deepEqual(
+      excesses.filter(({ difference }) => difference === null).map(({ measure }) => measure),
+      worse,
+    );
+  });
+}

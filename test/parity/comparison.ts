@@ -1,0 +1,85 @@
+/**
+ * Decides whether Warren's outcome in a cell is worse than RabbitMQ's. A cell is one queue in one event.
+ *
+ * A kind of outcome that RabbitMQ does not have is worse, however small. The exceptions are the few messages that are
+ * in transit when a process or a connection ends, because RabbitMQ may have been lucky in each of its runs.
+ * Where RabbitMQ has that kind too, the count depends on timing, and Warren may have twice as many.
+ */
+import { PREFETCH, PUBLISH_MS } from './application.ts';
+import type { Event } from './events.ts';
+import { MEASURES, type Measure, type Outcome } from './ledger.ts';
+import type { QueueCase } from './queues.ts';
+
+export interface Cell {
+  readonly event: Pick<Event, 'name' | 'interrupts'>;
+  readonly queue: QueueCase;
+}
+
+export interface Excess {
+  readonly measure: Measure;
+  readonly warren: number;
+  readonly rabbit: number;
+  /** The subject of its row in differences.md, or null if it is a fault. */
+  readonly difference: string | null;
+}
+
+/** The messages that a client may have in transit: those of two seconds. */
+const IN_TRANSIT = 2;
+/** The noise of waits in seconds: a failover, a client's pause before it connects again, and a busy machine. */
+const WAIT_NOISE = 6;
+
+interface Difference {
+  /** The first column of its row in docs/getting-started/differences.md. */
+  readonly subject: string;
+  covers(cell: Cell, measure: Measure, value: number): boolean;
+}
+
+/** Where Warren is worse on purpose. */
+export const differences: readonly Difference[] = [];
+
+/** Returns the measures in which Warren is worse. */
+export function compare(cell: Cell, warren: Outcome, rabbit: Outcome): readonly Excess[] {
+  return MEASURES.filter((measure) => warren[measure] > limitOf(cell, measure, rabbit)).map((measure) => ({
+    measure,
+    warren: warren[measure],
+    rabbit: rabbit[measure],
+    difference: differences.find(({ covers }) => covers(cell, measure, warren[measure]))?.subject ?? null,
+  }));
+}
+
+function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): number {
+  // A message that is late, refused, marked or repeated is better than one that is lost.
+  const lost = rabbit.lost > IN_TRANSIT ? rabbit.lost : 0;
+  const luck = event.interrupts ? luckOf(queue, measure) : 0;
+  switch (measure) {
+    case 'confirmWait':
+    case 'deliveryWait':
+      return 1.25 * (rabbit[measure] + (lost * PUBLISH_MS) / 1000) + WAIT_NOISE;
+    case 'nacked':
+    case 'marked':
+    case 'repeated':
+      return 2 * rabbit[measure] + lost + luck;
+    case 'cancelled': // a consumer that keeps its channel is better off than one that loses it
+      return 2 * (rabbit.cancelled + rabbit.consumerClosed);
+    default:
+      return 2 * rabbit[measure] + luck;
+  }
+}
+
+/** Returns the count that the end of a process can cause in any broker. */
+function luckOf({ consumers, feature, copies, life, messages }: QueueCase, measure: Measure): number {
+  const isStored = messages === 'persistent' && (life === 'durable' || life === 'expires');
+  const hasDeadLetters = feature === 'dead-letters';
+  switch (measure) {
+    case 'lost':
+      return consumers === 'no-acks' || hasDeadLetters || (copies === 'one' && !isStored) ? IN_TRANSIT : 0;
+    case 'repeated':
+      return IN_TRANSIT;
+    case 'unmarked':
+      return hasDeadLetters ? IN_TRANSIT : 0;
+    case 'marked':
+      return consumers === 'none' ? 0 : PREFETCH;
+    default:
+      return 0;
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * Notes what the clients of one queue do and see, and derives the outcome from that. It knows neither the broker nor
+ * the event. Messages are numbered from 0. Each publish of a message is a copy, numbered from 1.
+ */
+
+/** The results of a cell. Waits are in seconds, and all others are counts. Less is better. */
+export const MEASURES = [
+  /** Confirmed messages that no consumer got. */
+  'lost',
+  /** Deliveries of a message after its first one, also of copies that the publisher sent again. */
+  'repeated',
+  /** Repeated deliveries of one copy without `redelivered`. */
+  'unmarked',
+  /** Messages that a consumer got after a later one, although they were published once and not redelivered. */
+  'reordered',
+  /** Copies with `redelivered` that no consumer had got before. */
+  'marked',
+  /** Messages that got a nack or were returned. */
+  'nacked',
+  /** Consumers that the broker cancelled. */
+  'cancelled',
+  /** Working channels of the publisher that were closed, alone or with their connection. */
+  'publisherClosed',
+  /** The same for consumers. */
+  'consumerClosed',
+  /** 1 if a queue or a binding was deleted, even if a client has declared it again. */
+  'vanished',
+  /** The longest time from the creation of a message to its confirm. */
+  'confirmWait',
+  /** The longest time from the creation of a message to its delivery, if the consumers keep up. */
+  'deliveryWait',
+] as const;
+
+export type Measure = (typeof MEASURES)[number];
+export type Outcome = Readonly<Record<Measure, number>>;
+export const NOTHING = Object.fromEntries(MEASURES.map((measure) => [measure, 0])) as Outcome;
+
+export interface Delivery {
+  readonly id: number;
+  readonly copy: number;
+  readonly isRedelivered: boolean;
+  /** Deliveries with the same value must be in order: those to one consumer, with one priority. */
+  readonly sequence: string;
+  readonly atMs: number;
+}
+
+interface Message {
+  readonly createdMs: number;
+  confirmedMs: number | null;
+  copyCount: number;
+  isNacked: boolean;
+  readonly deliveries: Delivery[];
+}
+
+export type Incident = 'cancelled' | 'publisherClosed' | 'consumerClosed' | 'vanished';
+
+export class Ledger {
+  private readonly messages: Message[] = [];
+  private readonly deliveries: Delivery[] = [];
+  private readonly incidents: Incident[] = [];
+
+  /** Returns the id of the new message. */
+  created(nowMs: number): number {
+    return (
+      this.messages.push({ createdMs: nowMs, confirmedMs: null, copyCount: 0, isNacked: false, deliveries: [] }) - 1
+    );
+  }
+
+  /** Returns the number of the new copy. */
+  published(id: number): number {
+    return ++this.messages[id]!.copyCount;
+  }
+
+  confirmed(id: number, nowMs: number): void {
+    this.messages[id]!.confirmedMs ??= nowMs;
+  }
+
+  nacked(id: number): void {
+    this.messages[id]!.isNacked = true;
+  }
+
+  delivered(delivery: Delivery): void {
+    this.messages[delivery.id]!.deliveries.push(delivery);
+    this.deliveries.push(delivery);
+  }
+
+  happened(incident: Incident): void {
+    this.incidents.push(incident);
+  }
+
+  get isAllConfirmed(): boolean {
+    return this.messages.every(({ confirmedMs }) => confirmedMs !== null);
+  }
+
+  get isLastDelivered(): boolean {
+    return this.messages.at(-1)?.deliveries.length !== 0;
+  }
+
+  /** @param keepsUp whether consumers were meant to get each message at once */
+  outcome(nowMs: number, keepsUp: boolean): Outcome {
+    const { messages } = this;
+    const copies = messages.flatMap(({ deliveries, copyCount }) =>
+      Array.from({ length: copyCount }, (_, i) => deliveries.filter(({ copy }) => copy === i + 1)),
+    );
+    // The first delivery of a copy can arrive last, if it was held up in a node that paused.
+    const unmarkedCounts = copies.map((deliveries) => deliveries.filter((one) => !one.isRedelivered).length);
+    const count = (incident: Incident): number => this.incidents.filter((one) => one === incident).length;
+    const longest = (endOf: (message: Message) => number): number =>
+      Math.round(Math.max(0, ...messages.map((message) => endOf(message) - message.createdMs)) / 1000);
+    return {
+      lost: messages.filter(({ confirmedMs, deliveries }) => confirmedMs !== null && deliveries.length === 0).length,
+      repeated: beyondFirst(messages.map(({ deliveries }) => deliveries.length)),
+      unmarked: beyondFirst(unmarkedCounts),
+      reordered: this.reorderedCount(),
+      marked: copies.filter((deliveries, i) => deliveries.length > 0 && unmarkedCounts[i] === 0).length,
+      nacked: messages.filter(({ isNacked }) => isNacked).length,
+      cancelled: count('cancelled'),
+      publisherClosed: count('publisherClosed'),
+      consumerClosed: count('consumerClosed'),
+      vanished: Math.min(1, count('vanished')),
+      confirmWait: longest(({ confirmedMs }) => confirmedMs ?? nowMs),
+      deliveryWait: keepsUp ? longest(({ deliveries, createdMs }) => deliveries[0]?.atMs ?? createdMs) : 0,
+    };
+  }
+
+  private reorderedCount(): number {
+    const highestIds = new Map<string, number>();
+    let count = 0;
+    for (const { id, isRedelivered, sequence } of this.deliveries) {
+      const { copyCount, deliveries } = this.messages[id]!;
+      if (isRedelivered || copyCount > 1 || deliveries.length > 1) continue;
+      if (id < (highestIds.get(sequence) ?? 0)) count++;
+      else highestIds.set(sequence, id);
+    }
+    return count;
+  }
+}
+
+function beyondFirst(counts: readonly number[]): number {
+  return counts.reduce((sum, count) => sum + Math.max(0, count - 1), 0);
+}
