@@ -31,7 +31,14 @@ const cases: readonly Case[] = [
   ['a mirrored queue in memory loses nothing', 'kill', IN_MEMORY, { lost: 1, vanished: 1 }, {}, ['lost', 'vanished']],
   ['a delivery without an ack may end with its node', 'kill', NO_ACKS, { lost: 1 }, {}, []],
   ['it must not be lost in a pause', 'pause-3s', NO_ACKS, { lost: 1 }, {}, ['lost']],
-  ['a pause refuses and cancels nothing', 'pause-3s', ONE_COPY, { nacked: 1, cancelled: 1 }, {}, ['nacked', 'cancelled']],
+  [
+    'a pause refuses and cancels nothing',
+    'pause-3s',
+    ONE_COPY,
+    { nacked: 1, cancelled: 1 },
+    {},
+    ['nacked', 'cancelled'],
+  ],
   ['a queue without consumers marks nothing', 'kill', QUORUM, { marked: 1 }, {}, ['marked']],
   ['a crash may mark what consumers could have had', 'kill', BOTH_SIDES, { marked: 2 }, {}, []],
   ['it must not mark the backlog', 'kill', BOTH_SIDES, { marked: 20 }, { marked: 1 }, ['marked']],
@@ -43,7 +50,14 @@ const cases: readonly Case[] = [
   ['a wait may be a few seconds longer', 'stop', QUORUM, { confirmWait: 7 }, { confirmWait: 1 }, []],
   ['it must not last until a node is back', 'stop', QUORUM, { confirmWait: 15 }, { confirmWait: 1 }, ['confirmWait']],
   ['a cancel is better than a closed channel', 'stop', ONE_COPY, { cancelled: 1 }, { consumerClosed: 1 }, []],
-  ['a closed channel is worse than a cancel', 'stop', ONE_COPY, { consumerClosed: 1 }, { cancelled: 1 }, ['consumerClosed']],
+  [
+    'a closed channel is worse than a cancel',
+    'stop',
+    ONE_COPY,
+    { consumerClosed: 1 },
+    { cancelled: 1 },
+    ['consumerClosed'],
+  ],
   ['late and marked is better than lost', 'partition-75s', NO_ACKS, { deliveryWait: 75, marked: 70 }, { lost: 70 }, []],
 ];
 
