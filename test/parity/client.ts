@@ -35,8 +35,9 @@ export class Client {
   private async run(urls: readonly string[], firstIndex: number): Promise<never> {
     for (let index = firstIndex; ; await delay(RETRY_MS)) {
       const socket = new AbortController();
+      const socketOptions = { noDelay: true, signal: socket.signal };
       try {
-        const connection = await inTime(ANSWER_MS, 'no login', connect(urls[index]!, { signal: socket.signal }));
+        const connection = await inTime(ANSWER_MS, 'no login', connect(urls[index]!, socketOptions));
         connection.on('error', (error) => this.role.log(String(error)));
         await this.work(connection, index + 1);
         await inTime(ANSWER_MS, 'no close-ok', connection.close());

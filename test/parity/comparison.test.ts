@@ -29,6 +29,7 @@ const cases: readonly Case[] = [
   ['one repeated message after a kill is luck', 'kill', ONE_COPY, { repeated: 1 }, {}, []],
   ['one stored message that is lost is never luck', 'pause-then-kill', TWO_COPIES, { lost: 1 }, {}, ['lost']],
   ['a mirrored queue in memory loses nothing', 'kill', IN_MEMORY, { lost: 1, vanished: 1 }, {}, ['lost', 'vanished']],
+  ['a queue that must end may take a message along', 'stop', IN_MEMORY, { lost: 2, vanished: 1 }, { vanished: 1 }, []],
   ['a delivery without an ack may end with its node', 'kill', NO_ACKS, { lost: 1 }, {}, []],
   ['it must not be lost in a pause', 'pause-3s', NO_ACKS, { lost: 1 }, {}, ['lost']],
   [

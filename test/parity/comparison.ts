@@ -50,7 +50,7 @@ export function compare(cell: Cell, warren: Outcome, rabbit: Outcome): readonly 
 function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): number {
   // A message that is late, refused, marked or repeated is better than one that is lost.
   const lost = rabbit.lost > IN_TRANSIT ? rabbit.lost : 0;
-  const luck = event.interrupts ? luckOf(queue, measure) : 0;
+  const luck = event.interrupts ? luckOf(queue, measure, rabbit) : 0;
   switch (measure) {
     case 'confirmWait':
     case 'deliveryWait':
@@ -67,7 +67,9 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): num
 }
 
 /** Returns the count that the end of a process can cause in any broker. */
-function luckOf({ consumers, feature, copies, life, messages }: QueueCase, measure: Measure): number {
+function luckOf({ consumers, feature, copies, life, messages }: QueueCase, measure: Measure, rabbit: Outcome): number {
+  // Until its clients have declared a deleted queue again, the publisher may or may not send to it.
+  if (rabbit.vanished > 0 && (measure === 'lost' || measure === 'nacked')) return 2 * IN_TRANSIT;
   const isStored = messages === 'persistent' && (life === 'durable' || life === 'expires');
   const hasDeadLetters = feature === 'dead-letters';
   switch (measure) {

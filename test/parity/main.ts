@@ -5,8 +5,9 @@
  * RabbitMQ's outcomes are recorded in a file, and Warren's are compared with them (comparison.ts).
  */
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -61,7 +62,6 @@ const logsFolder = resolve(options.keep ?? temporaryFolder('parity'));
 const interruption = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interruption.abort());
 const totals = { passed: 0, failed: 0 };
-mkdirSync(logsFolder, { recursive: true });
 await (options.record ? record() : check());
 console.log(`${totals.passed} passed, ${totals.failed} failed`);
 process.exitCode = totals.failed === 0 && !interruption.signal.aborted ? 0 : 1;
@@ -125,7 +125,8 @@ async function runAll(
 }
 
 async function runCluster(event: Event, broker: string): Promise<Outcomes> {
-  const folder = mkdtempSync(join(logsFolder, `${event.name}-`));
+  const folder = join(logsFolder, `${event.name}-${randomBytes(3).toString('hex')}`);
+  mkdirSync(folder, { recursive: true });
   // In a process group of its own, the cluster gets Ctrl-C only once, and can remove its namespaces.
   const child = spawn('unshare', ['--net', process.execPath, CLUSTER_MAIN, event.name, broker, folder], {
     stdio: ['ignore', 'inherit', 'inherit'],
