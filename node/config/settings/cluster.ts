@@ -117,7 +117,7 @@ export const clusterSettings = {
     type: integer(100, 60_000),
     default: 2000,
     unit: 'milliseconds',
-    doc: "Longest time that a queue's leader waits for an answer from a replica. After that, the replica is out of sync, and confirms do not wait for it until it has caught up.",
+    doc: "Longest time that a queue's leader waits for an answer from a replica. After that, the replica is out of sync, and confirms do not wait for it until it has caught up. The last mirror of a queue gets up to a minute.",
   }),
   clusterDiskStallMaxMs: scalar({
     key: 'cluster.disk_stall_max',

@@ -56,6 +56,7 @@ const table: readonly (readonly [rule: RuleName, configuration: string])[] = [
   ['uncompared', 'lie-one'],
   ['endCopy', 'memory'],
   ['secondCopy', 'two'],
+  ['awaitSilent', 'two-always'],
 ];
 
 for (const [rule, configuration] of sampleOf(table, 8)) {

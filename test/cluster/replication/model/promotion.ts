@@ -53,11 +53,13 @@ function bestMember({ register, rules, options }: World, reports: readonly Repli
 }
 
 /** Returns the best of all replicas. Used with `ha-promote-on-failure: always` if no in-sync member is alive. */
-function bestOfAll({ register, options }: World, reports: readonly ReplicaReport[]): ReplicaReport | null {
+function bestOfAll({ register, rules, options }: World, reports: readonly ReplicaReport[]): ReplicaReport | null {
   const { inSync, epoch, nodes } = register.head;
   // If no replica has a log, the queue is deleted. An empty replica stands for the queue that a client declares next.
   if (inSync.length === 0) return bestReport(reports.filter(hasLog), epoch) ?? bestReport(reports, epoch);
   const isMemberUp = inSync.some((nodeId) => nodes.get(nodeId)?.isUp === true);
+  const isAwaited = options.needsTwo === true && inSync.some((nodeId) => nodes.get(nodeId)?.isSilent === true);
+  if (isAwaited && rules.has('awaitSilent')) return null;
   return options.isAlways && !isMemberUp ? bestReport(reports, epoch) : null;
 }
 
@@ -70,6 +72,7 @@ export function noteLosses(world: World, command: Extract<Command, { type: 'prom
   const promoted = world.nodes.get(command.nodeId)!;
   const [onDisk, live] = [idsOf(promoted.durable), idsOf(promoted.log!.now)];
   truth.resume(live);
+  if (!isMember && options.needsTwo === true && truth.crashes === 0) throw new Violation('a pause has lost messages');
   if (!isMember) truth.forget(onDisk, live);
   else if (hasLied && options.minInSync === 1 && command.uncompared.length > 0) truth.suspend(onDisk, live);
 }

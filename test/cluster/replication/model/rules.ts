@@ -62,6 +62,7 @@ export const ruleNames = [
   'uncompared', // 43
   'endCopy', // 53
   'secondCopy', // 55
+  'awaitSilent', // 37, 55
 ] as const;
 export type RuleName = (typeof ruleNames)[number];
 

@@ -53,6 +53,7 @@ export const configurations: ReadonlyMap<string, Configuration> = new Map<string
     { ...inMemory, faults: ['kill', 'cut', 'wrong-down', 'lag'], minInSync: 1, tailBytesMax: 0, faultsMax: 8 },
   ],
   ['two', { ...two, faults: ['sick', 'cut', 'wrong-down', 'lag'] }],
+  ['two-always', { ...two, faults: ['wrong-down', 'wrong-down', 'cut', 'lag'], isAlways: true }],
   ['two-crash', { ...two, faults: ['sick', ...everything], transientShare: 0.3, tailBytesMax: 0 }],
 ]);
 
