@@ -112,6 +112,7 @@ const leader = new LeaderLog(
     severityOf: () => 0,
     propose: () => {},
     isLeaseValid: () => true,
+    isWitnessed: () => true,
     onCommitted: (watermark) => {
       committed = watermark;
     },

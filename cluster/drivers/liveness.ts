@@ -34,12 +34,19 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
-import type { Membership } from '../raft/raft-log.ts';
 import type { Health } from './health.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 import { NodeStates } from './node-states.ts';
 import { REST_TICKS, TICK_MS } from './pace.ts';
-import { type Peer, setIncarnation, unknownPeer } from './peer-signs.ts';
+import {
+  type Beat,
+  isAnyPairMajority,
+  type Peer,
+  type ReceivedBeat,
+  setIncarnation,
+  unknownPeer,
+} from './peer-signs.ts';
+import { Witnesses } from './witnesses.ts';
 
 /** Ticks (50 ms each) between two `alive` messages, and between two heartbeats that confirm themselves. */
 const ALIVE_TICKS = 2;
@@ -68,22 +75,6 @@ interface Behind {
   readonly untilMs: number;
 }
 
-interface Beat {
-  readonly term: number;
-  readonly number: number;
-  /**
-   * The start of the lease that this heartbeat grants. On a member, it is the time of the acknowledged `alive`. On the
-   * controller, it is the time of the heartbeat.
-   */
-  readonly sinceMs: number;
-  readonly index: number;
-}
-
-interface ReceivedBeat extends Pick<Beat, 'term' | 'number'> {
-  readonly nodeId: string;
-  readonly link: number;
-}
-
 export class Liveness implements PeerListener, FrameHandler, Flushable {
   readonly turnStage = TurnStage.confirms; // after the commands of this turn were applied
   isDirty = false;
@@ -96,6 +87,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   private readonly nodeTimeoutMs: number;
   private readonly health: Health;
   private readonly nodeStates: NodeStates;
+  private readonly witnesses: Witnesses;
   private readonly peers = new Map<string, Peer>();
   private readonly startedAtMs: number;
   /** Ticks until the next regular `alive`. */
@@ -131,6 +123,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.turn = turn;
     this.nodeTimeoutMs = nodeTimeoutMs;
     this.health = health;
+    this.witnesses = new Witnesses(node.nodeId, nodeTimeoutMs, driver);
     this.startedAtMs = clock.monotonicMs();
     this.nodeStates = new NodeStates(node, driver, network, {
       signsOf: (nodeId) => this.peerOf(nodeId),
@@ -187,6 +180,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
    */
   isLeaseCurrent(nowMs: number): boolean {
     return this.isLeaseHeld(nowMs) && this.driver.appliedTerm >= (this.lease?.term ?? 0);
+  }
+
+  /** See `Witnesses`. Older releases do not say which `alive` they have received. */
+  isWitnessed(nowMs: number): boolean {
+    return nowMs < this.witnesses.untilMs || (!hasFeature(this.driver.view, 'sick_nodes') && this.isLeaseHeld(nowMs));
   }
 
   /**
@@ -268,6 +266,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
 
   onLinkDown(nodeId: string, _link: number, isRefused: boolean): void {
     this.health.onLinkDown(nodeId);
+    this.witnesses.onLinkDown(nodeId);
     if (this.driver.view.get('nodes', nodeId) === null) this.peers.delete(nodeId);
     else this.peerOf(nodeId).refusedAtMs = isRefused ? this.clock.monotonicMs() : -1;
   }
@@ -305,6 +304,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     const sentMs = this.sentMsOf(vitals?.heardNumber ?? 0);
     const roundTripMs = vitals === null || sentMs === null ? null : peer.aliveAtMs - sentMs - vitals.heardAgoMs;
     this.health.onAlive(nodeId, alive, roundTripMs);
+    if (sentMs !== null) this.witnesses.onAlive(nodeId, sentMs, appliedIndex);
     this.driver.reportApplied(nodeId, incarnation, appliedIndex);
     if (!peer.isRepeatDue) return;
     peer.isRepeatDue = false;
@@ -318,6 +318,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   private onApplied(): void {
+    this.witnesses.review();
     if (this.peers.size === 0) return;
     this.turn.markDirty(this);
     this.noteCaughtUp();
@@ -483,9 +484,4 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     }
     return peer;
   }
-}
-
-/** Returns whether the controller and any other member include a majority of the voters. */
-function isAnyPairMajority({ voters, learners }: Membership): boolean {
-  return voters.length <= (learners.length === 0 ? 3 : 1);
 }

@@ -1,4 +1,5 @@
-/** What `Liveness` remembers about another node. All times are those of this node's monotonic clock. */
+/** What `Liveness` remembers about other nodes and heartbeats. All times are those of this node's monotonic clock. */
+import type { Membership } from '../raft/raft-log.ts';
 import type { NodeSigns } from './node-states.ts';
 
 export interface Peer extends NodeSigns {
@@ -8,6 +9,22 @@ export interface Peer extends NodeSigns {
   answeredNumber: number;
   /** Whether the controller answers its next `alive` by repeating the last heartbeat. */
   isRepeatDue: boolean;
+}
+
+export interface Beat {
+  readonly term: number;
+  readonly number: number;
+  /**
+   * The start of the lease that this heartbeat grants. On a member, it is the time of the acknowledged `alive`. On the
+   * controller, it is the time of the heartbeat.
+   */
+  readonly sinceMs: number;
+  readonly index: number;
+}
+
+export interface ReceivedBeat extends Pick<Beat, 'term' | 'number'> {
+  readonly nodeId: string;
+  readonly link: number;
 }
 
 export function unknownPeer(): Peer {
@@ -34,4 +51,9 @@ export function setIncarnation(peer: Peer, incarnation: number): void {
   peer.incarnation = incarnation;
   peer.appliedIndex = 0;
   peer.aliveNumber = 0;
+}
+
+/** Returns whether the controller and any other member include a majority of the voters. */
+export function isAnyPairMajority({ voters, learners }: Membership): boolean {
+  return voters.length <= (learners.length === 0 ? 3 : 1);
 }

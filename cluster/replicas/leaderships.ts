@@ -26,6 +26,8 @@ export interface CommitListener {
   releaseSettles?(): void;
   /** True while the queue has confirmed transient messages that are not in the log. `advance` is called meanwhile. */
   readonly isKeeping?: boolean;
+  /** `advance` is also called while this waits. */
+  readonly permit?: { readonly isWaiting: boolean };
   advance?(nowMs: number): void;
   /** Appends these messages, because the queue may be about to get followers. */
   writeKept?(): void;

@@ -28,6 +28,8 @@ export interface ReplicationMetadata {
 export interface ReplicationLiveness {
   /** Whether this node holds the lease (rule 39). */
   isLeaseHeld(nowMs: number): boolean;
+  /** Whether this node would know if its queues had other leaders (rule 57). */
+  isWitnessed(nowMs: number): boolean;
   /** Returns true if that node has been silent for so long that its lease has expired. For the controller only. */
   isSilent(nodeId: string, nowMs: number): boolean;
 }

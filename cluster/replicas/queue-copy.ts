@@ -50,6 +50,7 @@ export interface CopyHost {
   /** Returns false if too much data is waiting for that node. The replica is woken when there is room. */
   canSend(nodeId: string, copy: QueueCopy): boolean;
   isLeaseHeld(): boolean;
+  isWitnessed(): boolean;
   propose(copy: QueueCopy, change: InSyncChange): void;
   /** Requests a call of `flush` at the end of this turn. */
   wake(copy: QueueCopy): void;
@@ -104,7 +105,9 @@ export class QueueCopy implements LeaderOutput {
 
   /** True if this replica needs no periodic calls of `advance`. */
   get isIdle(): boolean {
-    return this.leader === null || (this.leader.isIdle && !this.isBeingSurveyed && this.commits?.isKeeping !== true);
+    const { leader, commits } = this;
+    if (leader === null) return true;
+    return leader.isIdle && !this.isBeingSurveyed && commits?.isKeeping !== true && commits?.permit?.isWaiting !== true;
   }
 
   /**
@@ -388,6 +391,10 @@ export class QueueCopy implements LeaderOutput {
    */
   isLeaseValid(): boolean {
     return this.queue.replication.replicas.length === 1 || this.host.isLeaseHeld();
+  }
+
+  isWitnessed(): boolean {
+    return this.host.isWitnessed();
   }
 
   onCommitted(watermark: number): void {

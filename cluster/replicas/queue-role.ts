@@ -36,6 +36,7 @@ export function roleOf(
     leaving,
     isShort: replication.neededCount !== undefined,
     isUncleanAllowed,
+    lossEpoch: replication.loss?.epoch,
     changedAt,
     metadataIndex,
   };

@@ -7,6 +7,7 @@
  *   settle    -> collected, and sent with the next publish or when `piggyback` releases it, because every operation
  *                costs each replica a sync
  *   requeue   -> the same
+ *   a bound   -> the same, see `Permit`
  *   read      -> the live messages of one lane, with complete bodies
  *
  * Other operations also take positions in the leader's log, so the positions of messages have gaps. The log contains
@@ -32,9 +33,11 @@ import type {
 } from '../../storage/messages/message-store.ts';
 import { delayedPart } from '../../storage/messages/return-table.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
+import { Permit } from '../replication/permit.ts';
 import { DeferredPublishes, type DeferredTarget, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
+import { LogBarriers } from './log-barriers.ts';
 import { entryOf, findMessages, firstPositionOf, type Inspect, purgedRanges, settleOrphans } from './log-entries.ts';
 import { UncommittedReturns } from './uncommitted-returns.ts';
 
@@ -56,18 +59,12 @@ export const DEFERRING_BYTES_MAX = 4 * 1024 * 1024;
 /** Minimum time for which a transient message is deferred, unless something ends the deferral. */
 export const KEPT_MS = 40;
 
-interface WaitingBarrier {
-  readonly barrier: LogBarrier;
-  readonly token: number;
-  /** Position of the last operation before the barrier, or -1 if the log is empty. Infinity until the turn ends. */
-  position: number;
-}
-
 export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListener, DeferredTarget, Flushable {
   // Before the stores, so that settles are written with the publishes of their turn.
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   readonly recovered: RecoveredQueue;
+  readonly permit: Permit;
   /** Size of the messages that are not committed yet. */
   uncommittedBytes = 0;
   private readonly leader: LeaderLog;
@@ -87,7 +84,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private isSettlingPersistent = false;
   /** Purged ranges that are not in the log yet, as pairs of first and last position. */
   private purging: number[] = [];
-  private barriers: WaitingBarrier[] = [];
+  private readonly barriers = new LogBarriers();
   /** True if a client waits for a barrier that has no position yet. */
   private isBarrierAwaited = false;
   /**
@@ -119,6 +116,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.turn = turn;
     this.addresses = addresses;
     this.mayRequeue = mayRequeue;
+    this.permit = new Permit(leader, () => turn.markDirty(this));
     settleOrphans(leader);
     const lanes = leader.replica.log.lanes().filter(({ lane, count }) => lane !== PART_LANE && count > 0);
     const delayed = delayedPart(leader.replica.log.counts(leader.nextPosition));
@@ -129,7 +127,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
         lane,
         count,
         bodyBytes,
-        handedOutBelow: leader.nextPosition,
+        handedOutBelow: Math.min(this.permit.inherited.below(lane), leader.nextPosition),
         ...delayed,
       })),
     };
@@ -193,6 +191,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** Appends the transient messages that no consumer has taken in time. */
   advance(nowMs: number): void {
+    this.permit.advance();
     if (!this.isKeeping || nowMs < this.keptAtMs + KEPT_MS) return;
     const { settledAt } = this;
     const hasSettles = this.settling.length > 0;
@@ -239,7 +238,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private endDeferring(): void {
     if (this.deferred.length === 0) return;
     this.deferred.moveTo(this);
-    if (this.isDeferredAwaited || this.barriers.length > 0) this.leader.hurry();
+    if (this.isDeferredAwaited || !this.barriers.isEmpty) this.leader.hurry();
     this.isDeferredAwaited = false;
   }
 
@@ -366,14 +365,15 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   barrier(barrier: LogBarrier, token: number, isPatient = false): void {
     if (!isPatient) this.leader.hurry();
     this.isBarrierAwaited ||= !isPatient;
-    this.barriers.push({ barrier, token, position: Infinity });
+    this.barriers.add(barrier, token);
     this.turn.markDirty(this);
   }
 
   flush(): void {
     if (this.isEnded) return;
     const isUrgent = this.isBarrierAwaited || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
-    if (this.isKeeping && !isUrgent && !this.isSettlingPersistent && this.returns?.isPersistent !== true) {
+    const isSyncDue = this.isSettlingPersistent || this.returns?.isPersistent === true || this.permit.isUnsent;
+    if (this.isKeeping && !isUrgent && !isSyncDue) {
       this.deferred.trim();
       if (this.settling.length === 0) this.placeBarriers(); // a restart loses the deferred messages in any case
       this.leader.wake(); // so that `advance` is called
@@ -387,6 +387,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     const isHeld = this.hasUnsent && !isUrgent && !this.hasPublished && !this.leader.isAlone;
     this.hasPublished = false;
     this.isBarrierAwaited = false;
+    this.permit.append();
     if (isUrgent) this.leader.hurry();
     if (isHeld) this.leader.wake();
     else this.releaseSettles();
@@ -410,9 +411,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   private placeBarriers(): void {
-    const last = this.leader.nextPosition - 1;
-    for (const waiting of this.barriers) if (waiting.position === Infinity) waiting.position = last;
-    this.tellBarriers();
+    this.barriers.place(this.leader.nextPosition - 1, this.leader.watermark);
   }
 
   private appendSettles(): void {
@@ -445,18 +444,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.returns?.onCommitted(watermark);
     if (watermark >= this.sliceEnd) this.slicedBytes = 0;
     if (this.waiting.length > 0 || this.deferred.length > 0 || this.hasUnsent) this.turn.markDirty(this);
+    this.permit.onCommitted(watermark);
     this.listener?.onStored(watermark);
-    this.tellBarriers();
-  }
-
-  private tellBarriers(): void {
-    if (this.barriers.length === 0) return;
-    const { watermark } = this.leader;
-    const isOver = ({ position }: WaitingBarrier): boolean => position <= watermark;
-    const told = this.barriers.filter(isOver);
-    if (told.length === 0) return;
-    this.barriers = this.barriers.filter((waiting) => !isOver(waiting));
-    for (const { barrier, token } of told) barrier.onBarrier(token);
+    this.barriers.tell(this.leader.watermark);
   }
 
   /**
@@ -464,7 +454,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * a message that a quorum queue has moved to its end, by an append and a settle, is not there twice.
    */
   onEnding(): void {
-    if (this.deferred.length > 0 || this.hasPublished || this.hasUnsent) this.end();
+    this.end();
   }
 
   /** The queue was deleted. The other replicas learn this from the metadata. */
@@ -480,12 +470,15 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) {
       this.endDeferring();
       this.appendChanges();
+      this.permit.user?.onLastBound();
+      this.permit.append(true);
     }
+    this.permit.user = null;
     this.isEnded = true;
     this.uncommitted.clear();
     this.uncommittedBytes = 0;
     this.waiting.clear();
     this.deferred.clear();
-    this.barriers = [];
+    this.barriers.clear();
   }
 }

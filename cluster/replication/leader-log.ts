@@ -8,8 +8,8 @@
  *               returns the position of the original: confirm when that is committed, and mayConfirm is true (rule 20).
  *               Accept publishes of a node in order, and only after telling it that this node leads the queue. Otherwise a
  *               later sequence would make earlier ones look like duplicates (rule 22).
- *   deliver     Immediately while isFlowing, otherwise when committed (rule 8). Messages up to startLast are marked as
- *               redelivered (rule 36). isCurrent() checks whether an ack names a position of this log (rule 3).
+ *   deliver     Immediately while isFlowing, otherwise when committed (rule 8). `Permit` limits this further
+ *               (rules 36 and 57). isCurrent() checks whether an ack names a position of this log (rule 3).
  *   settle      settle(ranges) for acks, auto-acks and expiry. Answer, and release the message, when it is committed.
  *   promotion   Read the live messages from the store.
  *   joins       Pass joins through WaitingJoins first, because this node may not know yet that it leads.
@@ -19,11 +19,13 @@
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
+import { BOUND_ID_MIN, IDEMPOTENT_ID_MIN } from '../../proto/entry/message.ts';
 import { OPERATION_BYTES_MAX, OPERATION_PAIRS_MAX, Operation, OperationKind } from '../../proto/entry/operation.ts';
 import type { FetchFrame, FrameHead, JoinFrame, StoredFrame } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import { BatchBuilder } from './batch-builder.ts';
 import { BodySender, FETCH_RANGES_MAX } from './body-sender.ts';
+import { Bound } from './bound.ts';
 import { provenCommitted } from './diff-sync.ts';
 import type { FollowerSession } from './follower-session.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
@@ -42,7 +44,7 @@ const HOLE_RANGES_MAX = 32_768;
 export class LeaderLog implements ReplicaOwner {
   readonly replica: Replica;
   readonly epoch: number;
-  /** End of the log when this epoch began. Messages up to here may have been delivered before. */
+  /** End of the log when this epoch began. */
   readonly startLast: number;
   /** Position that a replica must store to get in sync: `startLast` plus the settles of holes (rules 13 and 31). */
   readonly syncTarget: number;
@@ -92,6 +94,9 @@ export class LeaderLog implements ReplicaOwner {
     this.bodies = new BodySender({ reads: this.reads, followers: this.followers, output }, options.pace);
     replica.owner = this;
     this.startLast = replica.last;
+    // The bound of a replica that was not in sync may be too low (rule 36).
+    const isStale = replica.history.lastEpoch < (role.lossEpoch ?? 0) && Bound.of(replica.publishers) !== null;
+    if (isStale) this.forget([BOUND_ID_MIN, IDEMPOTENT_ID_MIN - 1]);
     this.takeOverSync();
     this.settleHoles();
     this.syncTarget = replica.last;
@@ -173,6 +178,11 @@ export class LeaderLog implements ReplicaOwner {
     return !isLeaseNeeded || this.output.isLeaseValid();
   }
 
+  /** False while another replica may lead (rule 57). */
+  get mayDeliver(): boolean {
+    return this.role.replicas.length === 1 || this.output.isWitnessed();
+  }
+
   /** Returns memory for an entry that `publish` then need not copy. `publish` must be the next call. */
   entryRoom(bytes: number): Buffer {
     return this.isAlone ? Buffer.allocUnsafe(bytes) : this.batch.entryRoom(bytes);
@@ -211,6 +221,11 @@ export class LeaderLog implements ReplicaOwner {
   /** Forgets publishers that will not return. @param ids ranges, as pairs of first and last id */
   forget(ids: readonly number[]): number {
     return this.append(OperationKind.forget, true, ids);
+  }
+
+  /** Appends a bound and returns its position. @param numbers see `Bound` */
+  bound(numbers: readonly number[]): number {
+    return this.append(OperationKind.bound, true, numbers);
   }
 
   /** Leaves positions unused. It must follow an operation of this epoch. */

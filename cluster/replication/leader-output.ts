@@ -20,6 +20,8 @@ export interface LeaderOutput {
    * replaced without noticing.
    */
   isLeaseValid(): boolean;
+  /** Returns whether this node would know if it had been replaced (rule 57). */
+  isWitnessed(): boolean;
   onCommitted(watermark: number): void;
   /** Requests a call of `flush` at the end of this turn, or a moment later. */
   wake(): void;

@@ -8,10 +8,11 @@
  * the same publishers, because the log determines them.
  *
  * Idempotency keys are rows of this table too. They have their own limits, so that they never displace a publisher.
+ * So are the rows of the queue's bound (see bound.ts), which are never displaced.
  */
 import { invariant } from '../../proto/base/invariant.ts';
-import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
-import { type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
+import { BOUND_ID_MIN, KEYED_ID_MIN } from '../../proto/entry/message.ts';
+import { isBoundId, type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
 import { type KeyRemoval, RecentKeys } from '../../proto/entry/recent-keys.ts';
 
 export const PUBLISHERS_MAX = 10_000;
@@ -80,6 +81,20 @@ export class PublisherTable implements KeyRemoval {
       if (publisherId >= KEYED_ID_MIN) this.putKey(position, publisherId, sequence);
       else if (publisherId !== 0) this.put(position, publisherId, sequence);
     } else if (operation.kind === OperationKind.forget) this.forget(operation);
+    else if (operation.kind === OperationKind.bound) this.putBound(operation);
+  }
+
+  get(id: number): Readonly<Entry> | null {
+    return this.entries.get(id) ?? null;
+  }
+
+  private putBound({ position, numbers }: Operation): void {
+    for (let i = 0; i < numbers.length; i += 2) {
+      const id = BOUND_ID_MIN + numbers[i]!;
+      const entry = this.entries.get(id);
+      if (entry !== undefined) this.drop(position, id, entry); // unlike a sequence, a bound can fall
+      this.put(position, id, numbers[i + 1]!);
+    }
   }
 
   private put(at: number, publisherId: number, sequence: number): void {
@@ -116,7 +131,8 @@ export class PublisherTable implements KeyRemoval {
   }
 
   private makeRoom(at: number): void {
-    const oldest = [...this.entries].sort((a, b) => a[1].position - b[1].position).slice(0, FORGOTTEN_AT_ONCE);
+    const publishers = [...this.entries].filter(([id]) => !isBoundId(id));
+    const oldest = publishers.sort((a, b) => a[1].position - b[1].position).slice(0, FORGOTTEN_AT_ONCE);
     for (const [publisherId, entry] of oldest) this.drop(at, publisherId, entry);
     this.forgotten += oldest.length;
   }

@@ -37,6 +37,8 @@ export interface QueueRole {
   readonly isShort: boolean;
   /** `ha-promote-on-failure: always`: a replica that is not in sync may lead if no member seems to be alive. */
   readonly isUncleanAllowed: boolean;
+  /** The epoch of the last promotion that may have lost operations (rule 37). */
+  readonly lossEpoch?: number | undefined;
   /** Metadata index of the last change to the record or to the incarnation of one of its nodes (rule 16). */
   readonly changedAt: number;
   /** Index up to which this node has applied the metadata log. */

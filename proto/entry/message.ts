@@ -48,7 +48,9 @@ export const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
 export const TIME_HEADER = 'timestamp_in_ms';
 /** The lowest id of an idempotent publisher. Ids have at most 48 bits. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
-/** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
+/** The 256 ids before them stand for the lanes in the bound of a replicated queue, see cluster/replication/bound.ts. */
+export const BOUND_ID_MIN = IDEMPOTENT_ID_MIN - 256;
+/** The upper half of the idempotent ids stands for idempotency keys, see recent-keys.ts. */
 export const KEYED_ID_MIN = IDEMPOTENT_ID_MIN + 2 ** 46;
 /** The ids from here up to `KEYED_ID_MIN` are those of restores. */
 export const RESTORED_ID_MIN = KEYED_ID_MIN - 2 ** 40;

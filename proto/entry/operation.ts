@@ -7,6 +7,7 @@
  *   purge     the same, for all messages that were ready at the time of a purge
  *   requeue   rows of messages that have returned to their positions (see return-row). Needs the feature `work_queues`
  *   forget    publishers that will never publish again: a range of their ids
+ *   bound     the messages that may have been delivered: pairs of lane and position. Needs the feature `delivery_bounds`
  *   absent    the position of a transient message that was lost before its leader could send it
  *
  *   batch      operation operation ...       all of one epoch, positions rise by one
@@ -18,14 +19,15 @@
  * its whole life. The operation contains neither, because the head of the batch does. The version of the
  * format is that of the frame or record that contains the batch. Pure.
  *
- * Source: replication rules 3, 5, 20, 31.
+ * Source: replication rules 3, 5, 20, 31, 36.
  */
 import { ByteWriter } from '../base/byte-writer.ts';
 import { readU32BE, readU48BE, writeU32BE, writeU48BE } from '../base/integers.ts';
+import { BOUND_ID_MIN, IDEMPOTENT_ID_MIN } from './message.ts';
 import { RETURN_ROW_LENGTH } from './return-row.ts';
 
 /** No release has written the kind 4, which earlier releases would accept as a requeue of another format. */
-export const OperationKind = { publish: 1, settle: 2, purge: 3, forget: 5, absent: 6, requeue: 7 } as const;
+export const OperationKind = { publish: 1, settle: 2, purge: 3, forget: 5, absent: 6, requeue: 7, bound: 8 } as const;
 export type OperationKind = (typeof OperationKind)[keyof typeof OperationKind];
 
 /** Maximum size of one operation, as given by `bytes`. A larger body is stored and sent in separate parts. */
@@ -58,13 +60,18 @@ export interface PublisherRow {
   readonly position: number;
 }
 
+/** Returns whether an id in the table of publishers belongs to the bound. */
+export function isBoundId(id: number): boolean {
+  return id >= BOUND_ID_MIN && id < IDEMPOTENT_ID_MIN;
+}
+
 export class Operation {
   readonly kind: OperationKind;
   readonly epoch: number;
   readonly position: number;
   /**
    * True if the operation publishes, settles, purges or requeues a persistent message. It is always true for the
-   * operation `forget` (rule 5).
+   * operations `forget` and `bound` (rule 5).
    */
   readonly isPersistent: boolean;
   /** The publisher id and the sequence are both 0 if there is no publisher. */
@@ -72,7 +79,7 @@ export class Operation {
   readonly sequence: number;
   /** The entry of a publish. It may be a view into a larger buffer, so copy it before keeping it for long. */
   readonly entry: Buffer;
-  /** Pairs of first and last position (settle, purge) or id (forget), or the rows of a requeue. */
+  /** Pairs of first and last position (settle, purge) or id (forget), the rows of a requeue, or a bound. */
   readonly numbers: readonly number[];
 
   constructor(
@@ -115,7 +122,7 @@ export class Operation {
     );
   }
 
-  /** Creates a settle, purge, requeue or forget. */
+  /** Creates a settle, purge, requeue, forget or bound. */
   static of(
     kind: OperationKind,
     epoch: number,
@@ -214,6 +221,7 @@ function readOperation(bytes: Buffer, at: number, end: number, epoch: number, po
     case OperationKind.purge:
     case OperationKind.requeue:
     case OperationKind.forget:
+    case OperationKind.bound:
       return Operation.of(kind, epoch, position, isPersistent, readNumbers(bytes, at, end, kind));
     default:
       throw new RangeError(`operation of unknown kind ${kind}`);
@@ -233,7 +241,9 @@ function readNumbers(bytes: Buffer, at: number, end: number, kind: OperationKind
   }
   const numbers = new Array<number>(count);
   for (let i = 0; i < count; i++) numbers[i] = readU48BE(bytes, at + 4 + 6 * i);
-  if (isRequeue) return numbers;
+  if (kind === OperationKind.bound && numbers.some((lane, i) => i % 2 === 0 && lane > 255))
+    throw new RangeError('a bound with an impossible lane');
+  if (isRequeue || kind === OperationKind.bound) return numbers;
   for (let i = 0; i < count; i += 2) {
     if (numbers[i]! > numbers[i + 1]!) throw new RangeError(`range ${numbers[i]} to ${numbers[i + 1]}`);
   }

@@ -1,8 +1,8 @@
 /**
- * The short-lived and often changed rows of a replica that its head contains: small settles above the watermark, and a
- * few publishers. Every commit writes the head anyway, so they need no keys. Whatever does not fit gets its own row.
+ * The short-lived and often changed rows of a replica that its head contains: small settles and bounds above the watermark,
+ * and a few publishers. Every commit writes the head anyway, so they need no keys. Whatever does not fit gets its own row.
  *
- *   settles      count, then for each: position, is persistent, count of numbers, numbers
+ *   settles      count, then for each: position, is persistent (2: a bound), count of numbers, numbers
  *   publishers   count, then for each: id, sequence, position. They replace the rows `b` of the same publishers
  *
  * A head before data format 10 ends before these lists.
@@ -13,10 +13,11 @@ import type { VarintReader, VarintWriter } from '../database/varint.ts';
 
 /** The first data format with rows in heads. Earlier releases would ignore them. */
 export const HEAD_ROWS_VERSION = 10;
-const SETTLES_MAX = 4;
+const SETTLES_MAX = 6;
+const BOUND = 2;
 const NUMBERS_MAX = 16;
-/** Each node is one publisher. */
-const PUBLISHERS_MAX = 5;
+/** Each node is one publisher. The bound of a queue without priorities has two rows. */
+const PUBLISHERS_MAX = 7;
 
 export class HeadRows {
   /** In the order of their positions. */
@@ -27,7 +28,8 @@ export class HeadRows {
 
   /** Returns false if the operation needs its own row. */
   addOperation(operation: Operation): boolean {
-    const isSmall = operation.kind === OperationKind.settle && operation.numbers.length <= NUMBERS_MAX;
+    const { kind, numbers } = operation;
+    const isSmall = (kind === OperationKind.settle || kind === OperationKind.bound) && numbers.length <= NUMBERS_MAX;
     if (!isSmall || this.settles.length >= SETTLES_MAX) return false;
     this.settles.push(operation);
     return true;
@@ -80,9 +82,9 @@ export class HeadRows {
   write(writer: VarintWriter): void {
     if (this.settles.length === 0 && this.publishers.length === 0) return;
     writer.number(this.settles.length);
-    for (const { position, isPersistent, numbers } of this.settles) {
+    for (const { kind, position, isPersistent, numbers } of this.settles) {
       writer.number(position);
-      writer.byte(isPersistent ? 1 : 0);
+      writer.byte(kind === OperationKind.bound ? BOUND : Number(isPersistent));
       writer.number(numbers.length);
       for (const number of numbers) writer.number(number);
     }
@@ -100,9 +102,10 @@ export class HeadRows {
     if (reader.isEnd) return rows;
     for (let count = reader.number(); count > 0; count--) {
       const position = reader.number();
-      const isPersistent = reader.byte() === 1;
+      const type = reader.byte();
+      const kind = type === BOUND ? OperationKind.bound : OperationKind.settle;
       const numbers = Array.from({ length: reader.number() }, () => reader.number());
-      rows.settles.push(Operation.of(OperationKind.settle, epochOf(position), position, isPersistent, numbers));
+      rows.settles.push(Operation.of(kind, epochOf(position), position, type !== 0, numbers));
     }
     for (let count = reader.number(); count > 0; count--) {
       rows.publishers.push({ publisherId: reader.number(), sequence: reader.number(), position: reader.number() });

@@ -11,7 +11,13 @@
 
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
-import { type EpochStart, type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
+import {
+  type EpochStart,
+  isBoundId,
+  type Operation,
+  OperationKind,
+  type PublisherRow,
+} from '../../proto/entry/operation.ts';
 import type { ReturnRow } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
@@ -207,7 +213,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.watermark = position;
     this.tables.dropOperations(0, position);
     for (const row of rows) this.tables.putRow(row);
-    this.changedByWatermark(false); // a crash may restore an older watermark, together with the operations above it
+    // A crash may restore an older watermark, together with the operations above it. A bound must not be lost between them.
+    this.changedByWatermark(rows.some(isBoundRow));
   }
 
   settle(first: number, last: number): void {
@@ -477,4 +484,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.store.forgetLog(this.queueId);
     this.store.database.markDirty(this);
   }
+}
+
+function isBoundRow({ publisherId }: PublisherRow): boolean {
+  return isBoundId(publisherId);
 }

@@ -22,6 +22,7 @@ import { descriptorFaults } from './faults-descriptors.ts';
 import { diskFaults } from './faults-disk.ts';
 import { linkFaults } from './faults-links.ts';
 import { recordFaults } from './faults-records.ts';
+import { replacedFaults } from './faults-replaced.ts';
 import { sicknessFaults } from './faults-sickness.ts';
 import { willFaults } from './faults-wills.ts';
 import { patiently } from './patiently.ts';
@@ -351,6 +352,7 @@ export function faultsFor(world: World): readonly Fault[] {
     ...descriptorFaults,
     ...diskFaults,
     ...recordFaults,
+    ...replacedFaults,
     ...willFaults,
   ];
 }

@@ -16,6 +16,7 @@ import { TOLD } from './support/metadata-world.ts';
 import { SimConsumer, SimGetter } from './support/sim-consumer.ts';
 import { damageRecords } from './support/sim-damage.ts';
 import { SimDepartures } from './support/sim-departures.ts';
+import { isolate } from './support/sim-isolation.ts';
 import { moveLeaders } from './support/sim-moves.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
@@ -49,6 +50,7 @@ type Variant = Partial<
     | 'hasDamage'
     | 'hasSingleCopies'
     | 'hasMoves'
+    | 'hasIsolation'
     | 'hasCredit'
     | 'hasStreams',
     boolean
@@ -66,7 +68,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
     windowBytesMax: largeOneIn > 1000 ? random.pick([3000, 30_000, 1_000_000]) : 1_000_000,
     isLevel: random.oneIn(40) || isAlone || hasDamage,
   });
-  world.ledger.isCalm = random.oneIn(3) || isPeaceful;
+  world.ledger.isCalm = (random.oneIn(3) && !variant.hasIsolation) || isPeaceful;
   world.ledger.isPeaceful = isPeaceful;
   const names = NAMES.slice(0, Math.max(random.pick([3, 3, 3, 3, 2, 5]), hasDepartures ? 3 : 2));
   const more = new Random(seed, 23);
@@ -93,6 +95,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   while (world.nowMs < untilMs) {
     if (hasSingleCopies) for (const node of nodes) node.diskDelayMs = SLOW_DISK_MS;
     if (hasDamage) logs?.damage(nodes[seed % nodes.length]!);
+    if (variant.hasIsolation) await isolate(world, leaderOfSome(world) ?? nodes[0]!, random.oneIn(2));
     fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
     await world.live(50 + random.below(1000));
   }
@@ -207,6 +210,9 @@ function startClients(world: BrokerWorld, random: Random, largeOneIn: number, ha
       random.oneIn(4) ? new SimGetter(world, seeded(), plan) : new SimConsumer(world, seeded(), plan),
     ),
   );
+  for (const plan of hasCredit ? [] : world.plans) {
+    if (!takers.some((taker) => taker.plan === plan)) world.handOuts.unread.add(plan.name);
+  }
   const users = new Map<number, number>();
   const temporaries = Array.from(
     { length: world.ledger.isPeaceful ? 3 : 0 },
@@ -447,6 +453,11 @@ export function deferrals(seed: number): Promise<BrokerWorld> {
 /** Leaderships move many times a second, often to the node that already leads, beside the other faults. */
 export function moves(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasMoves: true });
+}
+
+/** A leader is cut off or paused for much longer than its replacement takes, beside the other faults. */
+export function isolation(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, { hasIsolation: true });
 }
 
 /** Each queue also has consumers with credit. In every second life, leaderships move many times a second. */

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { caseCount } from '../support/case-count.ts';
-import { adoption, brokers, cancels, credits, damage, departures, moves } from './broker-scenario.ts';
+import { adoption, brokers, cancels, credits, damage, departures, isolation, moves } from './broker-scenario.ts';
 import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
@@ -17,6 +17,7 @@ const ADOPTIONS = caseCount({ short: 3, long: 10 });
 const LIVES_WITH_DEPARTURES = caseCount({ short: 8, long: 15 });
 const LIVES_WITH_CANCELS = caseCount({ short: 3, long: 15 });
 const LIVES_WITH_DAMAGE = 10;
+const LIVES_WITH_ISOLATION = caseCount({ short: 2, long: 10 });
 const LIVES_WITH_CREDIT = 10;
 const LIVES_WITH_MOVES = caseCount({ short: 4, long: 25 });
 /** A node was removed while its link seemed to be up. Its clients kept their deliveries for ten more seconds. */
@@ -91,6 +92,11 @@ test('leaderships that move in quick succession lose no message, also if they re
   for (const what of ['move to the same leader', 'move to another leader']) {
     assert.ok((counts.get(what) ?? 0) > LIVES_WITH_MOVES, `${counts.get(what)} times '${what}'`);
   }
+});
+
+test('a leader that is cut off or paused for long stops delivering when it is replaced', async () => {
+  const counts = await live(isolation, fromOne(LIVES_WITH_ISOLATION));
+  assert.ok((counts.get('queue deposed') ?? 0) > 0);
 });
 
 test('consumers get exactly their credit, and their drains are answered, whatever fails', async () => {

@@ -1,6 +1,6 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|moves|streams|tasks|jobs] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
@@ -13,6 +13,7 @@ import {
   damage,
   deferrals,
   departures,
+  isolation,
   moves,
   streams,
 } from './broker-scenario.ts';
@@ -35,6 +36,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   damage,
   deferrals,
   departures,
+  isolation,
   moves,
   tasks,
   jobs,

@@ -34,7 +34,18 @@ const EVENTS = [
   'frame in the lane for large deliveries',
 ];
 /** These scenarios run one after the other, beside `brokers`. */
-const RARE_SCENARIOS = ['adoption', 'cancels', 'credits', 'damage', 'deferrals', 'jobs', 'moves', 'streams', 'tasks'];
+const RARE_SCENARIOS = [
+  'adoption',
+  'cancels',
+  'credits',
+  'damage',
+  'deferrals',
+  'isolation',
+  'jobs',
+  'moves',
+  'streams',
+  'tasks',
+];
 const RARE_ONE_IN = 20;
 /** An event that is missing after this many rounds of lives counts as impossible. */
 const ROUNDS_MAX = 20;

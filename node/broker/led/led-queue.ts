@@ -3,16 +3,17 @@
  *
  *   gathering   accepts messages and consumers, but delivers nothing; each node reports what its clients hold
  *   claiming    these messages are looked up in the log and assigned to their holders
- *   open        the other messages are ready, marked as redelivered
+ *   open        the other messages are ready; those below the bound are marked as redelivered
  *
  * A client that keeps its connection therefore keeps its unsettled messages, and its acks are valid. A report of held
  * messages is called a claim. If a node reports too late, its messages are delivered again.
  *
- * Source: docs/internals/replication.md, consumers; replication rules 33 and 36.
+ * Source: docs/internals/replication.md, consumers; replication rules 22, 33 and 36.
  */
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { DeadlineItem, Deadlines } from '../queue/context.ts';
@@ -54,6 +55,10 @@ export class LedQueue implements DeadlineItem {
   private state: 'gathering' | 'claiming' | 'open' = 'gathering';
   /** Nodes that have not reported yet. */
   private readonly awaited: Set<string>;
+  /** Members, also dead ones, that may still repeat publishes which they had sent to a former leader. */
+  private readonly unheard: Set<string>;
+  /** Nodes whose repeated publishes may have originals that this queue has taken, but not written yet. */
+  private readonly unsure = new Set<string>();
   /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
   /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
@@ -62,13 +67,17 @@ export class LedQueue implements DeadlineItem {
   private deferred: (() => void)[] = [];
   private isEnded = false;
 
-  /** @param nodes the nodes that may have clients of the queue, including this one */
+  /**
+   * @param nodes the nodes that may have clients of the queue, including this one
+   * @param members all nodes, also those that are considered dead
+   */
   constructor(
     queue: OpeningQueue,
     leader: LeaderLog,
     log: ReplicatedQueueLog | null,
     deadlines: Deadlines,
     nodes: Iterable<string>,
+    members: readonly string[] = [],
   ) {
     this.queue = queue;
     this.epoch = leader.epoch;
@@ -76,6 +85,7 @@ export class LedQueue implements DeadlineItem {
     this.log = log;
     this.deadlines = deadlines;
     this.awaited = new Set(nodes);
+    this.unheard = new Set(members);
   }
 
   /** Starts the opening. Call it after the queue was registered in LedQueues. */
@@ -111,6 +121,19 @@ export class LedQueue implements DeadlineItem {
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);
     return position >= 0 && (position <= startLast || (position <= watermark && mayConfirm));
+  }
+
+  /** Called when a node repeats publishes, and this node does not remember which of them it has taken. */
+  onRepeating(nodeId: string): void {
+    const hasUnwritten = this.log !== null && this.log.next > this.leader.nextPosition;
+    if (hasUnwritten && !this.unheard.has(nodeId)) this.unsure.add(nodeId);
+  }
+
+  /** Returns whether a consumer may get, or may have had, another copy of a publish that is stored again (rule 22). */
+  mayBeSecond(nodeId: string, { publisherId, sequence }: Message): boolean {
+    const { contents, settings } = this.queue;
+    if (contents?.lookAhead?.isDoubtful !== false || settings.overflow === 'reject-publish-dlx') return true;
+    return this.unsure.has(nodeId) || this.leader.admit(publisherId, sequence) >= 0;
   }
 
   /** Replaces the claim of a holder. Returns false if it is too late. */
@@ -150,9 +173,18 @@ export class LedQueue implements DeadlineItem {
     return [...epochs].map(([position, epoch]) => ({ epoch, position }));
   }
 
-  /** Called when a node has reported all its claims, or is considered dead. */
+  /** Called when a node has repeated its publishes, and has reported all its claims. */
   onResumed(nodeId: string): void {
-    this.queue.onResumed?.(nodeId); // a stream is open at once, so it never hears of a dead node here
+    const { queue, unheard } = this;
+    queue.onResumed?.(nodeId);
+    // A publish that was refused can be repeated once more, if the answer is lost.
+    const isLast = unheard.delete(nodeId) && unheard.size === 0;
+    if (isLast && queue.settings.overflow === 'drop-head') queue.contents?.lookAhead?.endDoubt();
+    this.stopAwaiting(nodeId);
+  }
+
+  /** Opens the queue without the claims of this node. */
+  stopAwaiting(nodeId: string): void {
     if (this.awaited.delete(nodeId) && this.awaited.size === 0) this.lookUp();
   }
 

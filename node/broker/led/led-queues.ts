@@ -95,9 +95,10 @@ export class LedQueues implements LeadershipListener {
         return Math.max(log.uncommittedBytes, queues.store.unwrittenBytes);
       },
     };
-    const queue = createQueue(definition, policy, { ...queues, store, positions: log });
+    const queue = createQueue(definition, policy, { ...queues, store, positions: log, permit: log.permit });
     queue.isOpening = true;
-    this.begin(client, new LedQueue(queue, leader, log, queues.deadlines, context.liveNodes()), queue);
+    const members = queues.cluster.nodeIds();
+    this.begin(client, new LedQueue(queue, leader, log, queues.deadlines, context.liveNodes(), members), queue);
     return log;
   }
 
@@ -173,6 +174,6 @@ export class LedQueues implements LeadershipListener {
   }
 
   onNodeDown(nodeId: string): void {
-    for (const led of this.queues.values()) if (!led.isOpen) led.onResumed(nodeId);
+    for (const led of this.queues.values()) if (!led.isOpen) led.stopAwaiting(nodeId);
   }
 }

@@ -23,6 +23,7 @@ import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
 import { Groups } from './groups.ts';
 import type { EffectivePolicy } from './live-queue.ts';
+import type { LookAhead } from './look-ahead.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 import { laneOf, ReadyLanes } from './ready-lanes.ts';
@@ -56,6 +57,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   groups: Groups | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
+  /** Null unless the queue is replicated. The dispatcher sets it. */
+  lookAhead: LookAhead | null = null;
   settings: QueueSettings;
   /** See `ReturnRule.countsReturns`. A field, because every delivery reads it. */
   countsReturns = false;
@@ -227,14 +230,15 @@ export class Contents implements QueueLogListener, DyingOwner {
     return this.uncommitted === null || this.uncommitted.count === 0;
   }
 
-  /** True if there are uncommitted messages that are expected to become ready shortly. */
+  /** True if messages are expected to become deliverable shortly, by their own commit or that of a bound. */
   get isCommitting(): boolean {
-    return !this.isAllReady && this.positions?.isFlowing === true;
+    return (!this.isAllReady || this.lookAhead?.isOpening === true) && this.positions?.isFlowing === true;
   }
 
   /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
   private mayHandOut({ message, bodyBytes, isPersistent }: QueuedMessage): boolean {
     if (this.settings.waitsForCommit || this.groups !== null || message?.isIdempotent === true) return false;
+    if (this.lookAhead?.isOpening === true) return false; // or a length limit would drop what a consumer could take
     return (
       this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes, isPersistent) === true
     );
@@ -407,6 +411,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Marks a recovered message as not ready, because a client received it from the previous leader. */
   claim(item: QueuedMessage): void {
+    item.isRepeated = true; // that leader may also have dead-lettered it
     this.lanes.claim(item);
   }
 
@@ -419,6 +424,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Forgets all messages without answering their publishers. The next leader answers them. */
   stopLeading(): void {
+    this.lookAhead?.stop();
     this.awaiting.clear();
     this.uncommitted?.clear();
     this.flow.letGo(this.queue);

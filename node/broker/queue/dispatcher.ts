@@ -11,6 +11,7 @@ import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
 import { Gate } from './gate.ts';
+import { LookAhead } from './look-ahead.ts';
 import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
 import type { Returning } from './returning.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';
@@ -53,6 +54,8 @@ export class Dispatcher implements BudgetWaiter {
     this.counters = queue.counters;
     this.upkeep = upkeep;
     this.context = context;
+    const { permit, cluster, clock } = context;
+    if (permit !== undefined) this.contents.lookAhead = new LookAhead(queue, permit, cluster, clock.monotonicMs());
     this.configure();
     if (queue.definition.epoch > 1) this.gate?.dropTokens();
   }
@@ -72,7 +75,9 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
-    if (this.queue.returning.isBusy) return false;
+    const { lookAhead } = this.contents;
+    if (this.queue.returning.isBusy || lookAhead?.isLeading === false) return false;
+    if (this.contents.waitingCount > 0) lookAhead?.onGet(this.context.clock.monotonicMs());
     const heldCount = this.unsettled.holder(holder)?.items.size ?? 0;
     if (!isAutoAck && !this.unsettled.budget.allows(heldCount)) {
       const text = `${heldCount} deliveries are not acknowledged, and the queue's node has no memory for more`;
@@ -129,9 +134,10 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   private takeNext(): QueuedMessage | null {
-    const { groups, eviction, lanes } = this.contents;
+    const { groups, eviction, lanes, lookAhead } = this.contents;
     if (groups !== null) return groups.take();
-    return eviction.nextReady() === null ? null : lanes.shift();
+    const item = eviction.nextReady();
+    return item === null || lookAhead?.takes(item) === false ? null : lanes.shift();
   }
 
   /**
@@ -143,6 +149,8 @@ export class Dispatcher implements BudgetWaiter {
       return false;
     const { scheduler, contents, gate } = this;
     if (this.waitsForOtherHolders()) return true;
+    const { lookAhead } = contents;
+    if (lookAhead !== null && contents.lanes.count > 0 && !lookAhead.isLeading) return false;
     this.isDispatching = true; // a sink may call this queue again
     let count = 0;
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
@@ -161,7 +169,7 @@ export class Dispatcher implements BudgetWaiter {
     this.isDispatching = false;
     this.handOverMs = 0;
     if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
-    return count < DELIVERIES_PER_TURN_MAX;
+    return count < DELIVERIES_PER_TURN_MAX && lookAhead?.isHoldingBack !== true;
   }
 
   /** Returns the next consumer if the gate lets a delivery to it pass, otherwise null. */

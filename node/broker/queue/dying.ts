@@ -14,6 +14,7 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from './context.ts';
+import type { LookAhead } from './look-ahead.ts';
 import { type Queue, WAITING_ANNOTATIONS_BYTES_MAX } from './queue.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
@@ -23,6 +24,7 @@ export const DYING_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Callbacks to the queue. `onBuried` is called when all targets have a message. */
 export interface DyingOwner {
+  readonly lookAhead: LookAhead | null;
   onBuried(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
   /** Called when the content of a message passed to `revive` has been read. */
@@ -44,7 +46,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   private unpublished: RingQueue<QueuedMessage> | null = null;
   /**
    * Messages that are not committed yet. They are dead-lettered only after their commit, because a publish that is
-   * repeated after a failover would otherwise be dead-lettered twice.
+   * repeated after a failover would otherwise be dead-lettered twice. Like deliveries, they also wait for the bound, and
+   * while this node may have been replaced (rules 36 and 57).
    */
   private uncommitted: QueuedMessage[] = [];
   private readonly isReplicated: boolean;
@@ -79,6 +82,20 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return this.waiting.length > 0 || !this.hasRoom;
   }
 
+  /** While true, expiry and length limits wait for a commit. */
+  get isCommitFull(): boolean {
+    const { length } = this.uncommitted;
+    return length >= DYING_COUNT_MAX || (length > 0 && this.totalBytes >= DYING_BYTES_MAX);
+  }
+
+  private get isLeading(): boolean {
+    return this.owner.lookAhead?.isLeading !== false;
+  }
+
+  private mayEnter(item: QueuedMessage): boolean {
+    return !isUncommitted(item) && this.owner.lookAhead?.includes(item) !== false;
+  }
+
   private get hasRoom(): boolean {
     if (this.begunThisTurn >= DYING_COUNT_MAX || this.begunCount >= DYING_COUNT_MAX) return false;
     return this.begunBytes < DYING_BYTES_MAX && this.deadLetters.isOpen;
@@ -86,7 +103,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
     this.add(item, annotations);
-    if (this.isReplicated && isUncommitted(item)) {
+    if (this.isReplicated && !(this.mayEnter(item) && this.isLeading)) {
       this.reasons.set(item.position, reason);
       this.uncommitted.push(item);
     } else this.enter(item, reason);
@@ -99,13 +116,12 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   /** Called when the log has stored a commit. */
   onStored(): void {
-    if (this.uncommitted.length === 0) return;
+    if (this.uncommitted.length === 0 || !this.isLeading) return;
     const items = this.uncommitted;
-    this.uncommitted = items.filter(isUncommitted);
-    for (const item of items) {
-      if (isUncommitted(item)) continue;
-      this.enter(item, this.takeReason(item));
-    }
+    this.uncommitted = [];
+    const entering: QueuedMessage[] = [];
+    for (const item of items) (this.mayEnter(item) ? entering : this.uncommitted).push(item);
+    for (const item of entering) this.enter(item, this.takeReason(item));
     this.owner.onDyingRoom(); // waiting messages continue at the end of the turn
   }
 
@@ -183,7 +199,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     const wasFull = this.isFull;
     this.begunThisTurn = 0;
     this.beginWaiting();
-    if (!wasFull) return;
+    if (!wasFull || !this.isLeading) return;
     if (!this.deadLetters.isOpen) this.deadLetters.waitForRoom(this);
     else if (this.begunCount < DYING_COUNT_MAX && this.begunBytes < DYING_BYTES_MAX) this.owner.onDyingRoom();
   }
@@ -205,7 +221,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   /** Starts waiting messages. A confirm inside the publish can call this again. */
   private beginWaiting(): void {
-    if (this.isBeginning || this.waiting.length === 0) return;
+    if (this.isBeginning || this.waiting.length === 0 || !this.isLeading) return;
     this.isBeginning = true;
     while (this.waiting.length > 0 && this.hasRoom) {
       const item = this.waiting.shift()!;
@@ -236,10 +252,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   }
 
   private publish(item: QueuedMessage, reason: DeathReason): void {
-    const { epoch, position, isRepeated } = item;
-    // A previous leader may have dead-lettered this message, and failed before it settled the message.
-    const isSecond = isRepeated || epoch !== this.queue.definition.epoch;
-    this.deadLetters.publish(this.queue, this.takeContent(item), reason, isSecond, this, position);
+    // If it is repeated, a previous leader may have dead-lettered it, and failed before it settled the message.
+    this.deadLetters.publish(this.queue, this.takeContent(item), reason, item.isRepeated, this, item.position);
   }
 }
 

@@ -258,7 +258,8 @@ export class Eviction {
 
   /** False while too many dead letters are in flight. Eviction continues after `onDyingRoom`. */
   private get mayDie(): boolean {
-    return this.contents.settings.deadLetterExchange === null || !this.contents.dying.isFull;
+    const { settings, dying } = this.contents;
+    return settings.deadLetterExchange === null || !(dying.isFull || dying.isCommitFull);
   }
 
   /** True if each publish would cause a dead letter while too many are in flight. */

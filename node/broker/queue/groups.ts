@@ -91,7 +91,7 @@ export class Groups implements LogBarrier {
     for (; this.movesLeft > 0; this.movesLeft--) {
       this.offerSlots();
       const item = this.contents.eviction.nextReady();
-      if (item === null) return null;
+      if (item === null || this.contents.lookAhead?.takes(item) === false) return null;
       if (item.isPersistent && isUncommitted(item)) {
         this.uncommittedPosition = item.position;
         return null;

@@ -376,6 +376,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     contents.endTurn();
     this.browser?.step();
     const nowMs = this.context.clock.monotonicMs();
+    if (contents.lookAhead !== null) this.upkeep.wakeAt(contents.lookAhead.plan(nowMs));
     this.creditQuestions?.answer(nowMs);
     const isFree = this.scheduler.isAnyFree;
     contents.balanceMemory(nowMs, isFree || this.waiters.hasGets, this.scheduler.count > 0);

@@ -109,6 +109,16 @@ export class ReadyLane {
     return this.head.peek()?.position ?? afterHead ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Returns the position after the next `count` new messages, or a lower one. Infinity if no others follow. */
+  positionAfter(count: number): number {
+    const { head, gap, tail, handedOutBelow } = this;
+    if (count === 0) return handedOutBelow;
+    if (count >= this.count - this.requeued.length) return Number.POSITIVE_INFINITY;
+    const rest = count - head.length;
+    const behind = (gap.count > 0 ? gap.first : (tail.peek()?.position ?? 0)) + rest;
+    return Math.max(handedOutBelow, rest > 0 ? behind : head.at(count - 1).position + 1);
+  }
+
   get leavingMemoryBytes(): number {
     return this.leavingBytes + (this.requeuedPaging?.bytes ?? 0);
   }

@@ -183,6 +183,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (publisher === undefined) {
       publisher = new ServedPublisher(this.currentSession, queue, sequence - 1, !isRepeated);
       this.publishers.set(queueId, publisher);
+      if (isRepeated) this.ledOf(queueId)?.onRepeating(this.nodeId);
     } else if (sequence <= publisher.lastSequence) {
       if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
       return;
@@ -193,7 +194,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
-    if (isRepeated && !publisher.isKnownWhole) message.isRepeated = true;
+    if (isRepeated && !publisher.isKnownWhole && this.ledOf(queueId)?.mayBeSecond(this.nodeId, message) !== false)
+      message.isRepeated = true;
     publisher.publish(queue, message, sequence);
   }
 

@@ -35,6 +35,8 @@ function setUp(takenUntil: number) {
     isOpen: true,
     clientNodes,
     hasTaken: (_publisher: number, sequence: number) => sequence <= takenUntil,
+    onRepeating: () => {},
+    mayBeSecond: () => true,
   };
   const deadlines = new DeadlineHeap(() => {});
   const context = {

@@ -128,6 +128,8 @@ class Bench implements LeaderOutput, Flushable {
   propose(): void {}
   readonly severityOf = (): Severity => Severity.none;
 
+  readonly isWitnessed = (): boolean => true;
+
   isLeaseValid(): boolean {
     return this.isLeased;
   }

@@ -164,8 +164,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'messages that a former leader may have delivered are redelivered (rule 36)',
     file: 'cluster/replicas/replicated-queue-log.js',
-    from: 'handedOutBelow: leader.nextPosition',
-    to: 'handedOutBelow: 0',
+    from: 'this.permit.inherited.below(lane)',
+    to: '0',
     by: { lives: 'brokers' },
   },
   {

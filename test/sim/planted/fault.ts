@@ -12,6 +12,7 @@ export type Catcher =
         | 'credits'
         | 'damage'
         | 'deferrals'
+        | 'isolation'
         | 'jobs'
         | 'moves'
         | 'replicas'

@@ -7,6 +7,7 @@
  */
 import { CLIENT_FAULTS } from './client-faults.ts';
 import { DAMAGE_FAULTS } from './damage-faults.ts';
+import { DELIVERY_FAULTS } from './delivery-faults.ts';
 import type { PlantedFault } from './fault.ts';
 import { LINK_FAULTS } from './link-faults.ts';
 import { LOG_FAULTS } from './log-faults.ts';
@@ -17,6 +18,7 @@ export const PLANTED: readonly PlantedFault[] = [
   ...LOG_FAULTS,
   ...RECORD_FAULTS,
   ...CLIENT_FAULTS,
+  ...DELIVERY_FAULTS,
   ...LINK_FAULTS,
   ...DAMAGE_FAULTS,
   ...TASK_FAULTS,

@@ -16,6 +16,7 @@ import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker
 import { policy } from '../../cluster/builders.ts';
 import type { SimReplicaLog, SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 import { BrokerPart, type BrokerPartEvents, type BrokerPartOptions } from './broker-part.ts';
+import { HandOuts } from './hand-outs.ts';
 import { type Copy, ID_MARK, Ledger, type QueuePlan } from './ledger.ts';
 import type { MetadataPart } from './metadata-part.ts';
 import { MetadataWorld } from './metadata-world.ts';
@@ -39,6 +40,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     (what) => this.tally(what),
     () => this.events.nowMs,
   );
+  readonly handOuts = new HandOuts(this);
   readonly plans: QueuePlan[] = [];
   /** The streams, which have their own clients and checks (`sim-streams`). */
   readonly streams: QueuePlan[] = [];
@@ -142,7 +144,8 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     return node.isRunning && part !== undefined && part.broker !== null ? part : null;
   }
 
-  onServing(_part: BrokerPart): void {
+  onServing(part: BrokerPart): void {
+    part.broker!.meters.observer = this.handOuts;
     this.tally('broker serves');
   }
 
@@ -163,6 +166,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
 
   onQueueLed(part: BrokerPart, queueId: number, epoch: number): void {
     this.tally('queue led');
+    this.handOuts.onLed(queueId, epoch);
     const plan = this.plans.find(({ name }) => this.definitionOf(name)?.id === queueId);
     if (plan !== undefined) {
       const { ledAtMs } = this.ledger;

@@ -24,7 +24,7 @@ function copyOf(world: ClientWorld, message: Message): Copy {
 export abstract class Taker {
   protected readonly world: ClientWorld;
   protected readonly random: Random;
-  protected readonly plan: QueuePlan;
+  readonly plan: QueuePlan;
   protected connection: SimConnection | null = null;
   private readonly thinkMs: number;
   isStopped = false;

@@ -17,6 +17,7 @@ import type { FromClient } from './client.ts';
 import { recoverDisputed } from './promotion.ts';
 import { ModelQueue } from './queue.ts';
 import { type Metadata, roleOf } from './register.ts';
+import { Violation } from './truth.ts';
 import type { World } from './world.ts';
 
 export const QUEUE_ID = 1;
@@ -189,6 +190,12 @@ export class ModelNode {
     const { world } = this;
     world.truth.onLeader(role.epoch, this.id, this.incarnation, replica);
     if (!world.rules.has('dropTr')) replica.holes.clear();
+    // A leader that was replaced has witnesses until time passes, so that it can deliver beside its successor (rule 57).
+    let witnessedAtMs = -1;
+    const isWitnessed = (): boolean => {
+      if (world.register.head.epoch === role.epoch) witnessedAtMs = world.nowMs;
+      return witnessedAtMs === world.nowMs;
+    };
     const leader: LeaderLog = new LeaderLog(
       this.id,
       replica,
@@ -201,6 +208,7 @@ export class ModelNode {
         isLeaseValid: () => {
           return leader.isAlone || !world.rules.has('lease') || world.register.head.epoch === role.epoch;
         },
+        isWitnessed: () => isWitnessed() || !world.rules.has('witness'),
         onCommitted: (watermark) => this.queue?.onCommitted(watermark),
         hurry: () => {},
         wake: () => {
@@ -215,6 +223,11 @@ export class ModelNode {
     this.queue = new ModelQueue(leader, {
       truth: world.truth,
       has: (rule) => world.rules.has(rule as never),
+      hasBounds: world.options.hasBounds === true,
+      checkLeading: () => {
+        const isOnly = world.register.states[this.applied]!.replicas.length === 1;
+        if (!isOnly && !isWitnessed()) throw new Violation(`${this.id} delivers long after it was replaced`);
+      },
       checkCopies: (id) => checkCopies(world, id),
       reply: (message) => world.reply(this.id, message),
     });

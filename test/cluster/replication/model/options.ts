@@ -21,6 +21,8 @@ export interface WorldOptions {
   readonly faultsMax: number;
   /** Whether one node is lost permanently at the end of the walk. This must lose no message. */
   readonly isOneLost: boolean;
+  /** Whether leaders write bounds, and need witnesses (rules 36 and 57). */
+  readonly hasBounds?: boolean;
   readonly broken: RuleName | null;
   /** Records every message in the trace, not only faults and commands. */
   readonly isTraced: boolean;

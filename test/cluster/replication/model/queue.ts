@@ -2,7 +2,9 @@
  * A minimal replicated queue. It accepts publishes, delivers messages that are committed, or will be soon, to
  * one consumer, and settles them. This is the part of a queue that leader-log requires.
  */
+import { Bound } from '../../../../cluster/replication/bound.ts';
 import type { LeaderLog } from '../../../../cluster/replication/leader-log.ts';
+import { Permit } from '../../../../cluster/replication/permit.ts';
 import type { SimReplicaLog } from '../../../support/storage/sim-replica-store.ts';
 import type { FromClient, ToClient } from './client.ts';
 import type { Truth } from './truth.ts';
@@ -13,7 +15,9 @@ const ENTRY_BYTES = 5;
 
 export interface QueueWorld {
   readonly truth: Truth;
+  readonly hasBounds: boolean;
   has(rule: string): boolean;
+  checkLeading(): void;
   checkCopies(id: number): void;
   reply(message: ToClient): void;
 }
@@ -22,6 +26,11 @@ export class ModelQueue {
   readonly leader: LeaderLog;
   private readonly world: QueueWorld;
   private readonly log: SimReplicaLog;
+  private readonly permit: Permit;
+  private isDoubtful: boolean;
+  /** No message from this position on was delivered, by any leader. */
+  private handedOutBelow: number;
+  private readonly markedBelow: number;
   isSubscribed = false;
   private subscription = 0;
   /**
@@ -41,10 +50,34 @@ export class ModelQueue {
     this.leader = leader;
     this.world = world;
     this.log = leader.replica.log as SimReplicaLog;
+    this.permit = new Permit(leader, () => {});
+    this.isDoubtful = this.permit.findsDoubt(true) && world.has('boundDoubt');
+    this.markedBelow = Math.min(this.permit.inherited.below(0), leader.nextPosition);
+    this.handedOutBelow = this.markedBelow;
+    this.lowerBound();
     for (const position of this.log.now.messages.keys()) {
       const at = leader.replica.pendingSettleOf(position);
       if (at >= 0) this.settling.set(position, { at, id: this.idAt(position) });
     }
+  }
+
+  private setBound(isOpen: boolean, below: number | null): void {
+    if (!this.world.hasBounds) return;
+    this.permit.want(new Bound(isOpen, this.isDoubtful, new Map(below === null ? [] : [[0, below]])));
+    this.permit.append();
+  }
+
+  /** Makes the bound exact, as before a hand-over or after the last consumer (rule 36). */
+  private lowerBound(): void {
+    if (this.permit.wanted.isOpen) this.setBound(false, this.handedOutBelow);
+  }
+
+  /** Raises the bound beyond a position: in turns a little, and without a limit. */
+  private raiseBound(position: number): boolean {
+    if (this.permit.wanted.below(0) > position) return false;
+    const below = Math.min(position + 2, this.leader.nextPosition);
+    this.setBound(true, (position + this.leader.epoch) % 3 === 0 ? below : null);
+    return true;
   }
 
   private idAt(position: number): number {
@@ -91,6 +124,7 @@ export class ModelQueue {
   onLinkDown(): void {
     this.isOpen = false;
     this.isSubscribed = false;
+    this.lowerBound();
   }
 
   private publish(sequence: number, isPersistent: boolean, isResent: boolean): void {
@@ -103,7 +137,8 @@ export class ModelQueue {
     }
     const entry = Buffer.alloc(ENTRY_BYTES);
     entry.writeUInt32BE(sequence, 0);
-    entry[4] = isResent && this.world.has('resentMark') ? 1 : 0;
+    if (!isResent && this.world.hasBounds) this.isDoubtful = false; // the client has repeated all earlier publishes
+    entry[4] = isResent && (this.isDoubtful || !this.world.hasBounds) && this.world.has('resentMark') ? 1 : 0;
     const isEarly = leader.isFlowing;
     const position = leader.publish(isPersistent, PUBLISHER, sequence, entry);
     if (isEarly) this.early.add(position);
@@ -133,6 +168,7 @@ export class ModelQueue {
     this.world.truth.onSettleSaid({ epoch: leader.epoch, position: at }, id);
     this.held.delete(position);
     this.answers.push({ epoch, position, at });
+    if (id % 4 === 0) this.lowerBound();
   }
 
   private requeue(epoch: number, position: number): void {
@@ -144,6 +180,8 @@ export class ModelQueue {
   }
 
   onCommitted(watermark: number): void {
+    this.permit.onCommitted(watermark);
+    this.permit.append();
     for (const [position, { at, id }] of this.settling) {
       if (at > watermark) continue;
       this.settling.delete(position);
@@ -166,14 +204,19 @@ export class ModelQueue {
    */
   deliver(): boolean {
     if (!this.isSubscribed || this.leader.isStopped) return false;
-    const { watermark, startLast, replica } = this.leader;
+    const { watermark, syncTarget, replica } = this.leader;
+    if (this.world.hasBounds && (watermark < syncTarget || !this.permit.isLeading)) return false;
     const positions = [...this.log.now.messages.keys()].sort((a, b) => a - b);
     const position = positions.find(
       (at) => (at <= watermark || this.early.has(at)) && !this.held.has(at) && !this.settling.has(at),
     );
     if (position === undefined) return false;
+    const below = this.world.has('boundCommit') ? this.permit.below(0) : this.permit.wanted.below(0);
+    if (position >= below) return this.raiseBound(position);
+    if (this.world.hasBounds) this.world.checkLeading();
+    this.handedOutBelow = Math.max(this.handedOutBelow, position + 1);
     const wasSent = this.log.now.messages.get(position)!.entry[4] === 1;
-    const isRedelivered = position <= startLast || this.handedOut.has(position) || wasSent;
+    const isRedelivered = position < this.markedBelow || this.handedOut.has(position) || wasSent;
     this.held.add(position);
     this.handedOut.add(position);
     const epoch = replica.history.epochAt(position);

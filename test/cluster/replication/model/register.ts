@@ -30,6 +30,8 @@ export interface Metadata {
   readonly uncompared: readonly string[];
   /** True if a lost disk has left the set with too few members (rule 11). */
   readonly isShort: boolean;
+  /** The epoch that began with the last promotion of a replica outside the set. */
+  readonly lossEpoch?: number;
 }
 
 export type Command =
@@ -142,6 +144,7 @@ export class Register {
           draft.inSync = [command.nodeId];
           draft.marked = [];
           draft.isShort &&= !this.options.isAlways;
+          draft.lossEpoch = draft.epoch + 1;
         }
         this.install(draft, command.nodeId);
         return true;
@@ -295,5 +298,12 @@ export function roleOf(metadata: Metadata, { minInSync, isAlways, needsTwo }: Re
   });
   const awaited = [...metadata.nodes].filter(([, row]) => needsTwo && (row.isUp || row.isSilent)).map(([id]) => id);
   const record = { epoch, leader, version, replicas, inSync, marked, uncompared, isShort, awaited, leaving: [] };
-  return { ...record, minInSync, isUncleanAllowed: isAlways, changedAt, metadataIndex: index };
+  return {
+    ...record,
+    minInSync,
+    isUncleanAllowed: isAlways,
+    changedAt,
+    metadataIndex: index,
+    lossEpoch: metadata.lossEpoch,
+  };
 }

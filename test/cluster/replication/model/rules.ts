@@ -53,6 +53,10 @@ export const ruleNames = [
   'settleResend', // 33
   'msgId', // 3
   'dlvEpoch', // 34
+  'boundCommit', // 36: a higher bound applies only when it is committed
+  'boundLoss', // 36: a replica that was not in sync forgets its bound
+  'boundDoubt', // 22, 36
+  'witness', // 57
   'vacate', // 37
   'lease', // 39
   'compare', // 41
@@ -90,6 +94,7 @@ export class Rules {
   /** Disables checks that would hide a broken rule: rule 16 for 'asg', and the leader's own check for 'floor'. */
   onRole(role: QueueRole): QueueRole {
     if (this.broken === 'secondCopy') return { ...role, awaited: [] };
+    if (this.broken === 'boundLoss') return { ...role, lossEpoch: 0 };
     if (this.broken === 'asg') return { ...role, changedAt: 0 };
     return this.broken === 'floor' ? { ...role, minInSync: 1 } : role;
   }

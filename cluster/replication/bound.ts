@@ -1,0 +1,51 @@
+/**
+ * The bound of a queue: which of its messages may have been handed out, to a consumer or as dead letters (rule 36).
+ * Messages leave a lane in order of position, so one number for each lane is enough.
+ *
+ *   operation   pairs: (STATE, flags), then (lane, position) for each lane that is listed
+ *   table       one row of the publisher table for each pair, with the id `BOUND_ID_MIN` + lane. So the bound is stored,
+ *               rolled back, synced and forgotten like a publisher. Rows that are older than that of STATE do not count
+ */
+import { BOUND_ID_MIN } from '../../proto/entry/message.ts';
+import { PART_LANE } from '../../proto/entry/part-entry.ts';
+import type { PublisherTable } from './publisher-table.ts';
+
+/** No message has this lane. */
+const STATE = PART_LANE;
+const OPEN = 1;
+const DOUBTFUL = 2;
+
+export class Bound {
+  /** If true, the lanes that are not listed have no limit, not even at the end of the log. Otherwise their limit is 0. */
+  readonly isOpen: boolean;
+  /** True if a former leader may have delivered messages that this log lacks, and that may still be published again. */
+  readonly isDoubtful: boolean;
+  readonly lanes: ReadonlyMap<number, number>;
+
+  constructor(isOpen: boolean, isDoubtful: boolean, lanes: ReadonlyMap<number, number> = new Map()) {
+    this.isOpen = isOpen;
+    this.isDoubtful = isDoubtful;
+    this.lanes = lanes;
+  }
+
+  /** Returns the bound at the end of a log, or null if the log has none. */
+  static of(table: PublisherTable): Bound | null {
+    const state = table.get(BOUND_ID_MIN + STATE);
+    if (state === null) return null;
+    const lanes = new Map<number, number>();
+    for (let lane = 0; lane < STATE; lane++) {
+      const row = table.get(BOUND_ID_MIN + lane);
+      if (row?.position === state.position) lanes.set(lane, row.sequence);
+    }
+    return new Bound((state.sequence & OPEN) !== 0, (state.sequence & DOUBTFUL) !== 0, lanes);
+  }
+
+  /** Returns the first position of a lane that was not handed out. */
+  below(lane: number): number {
+    return this.lanes.get(lane) ?? (this.isOpen ? Number.POSITIVE_INFINITY : 0);
+  }
+
+  toNumbers(): number[] {
+    return [STATE, (this.isOpen ? OPEN : 0) | (this.isDoubtful ? DOUBTFUL : 0), ...[...this.lanes].flat()];
+  }
+}

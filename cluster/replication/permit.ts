@@ -1,0 +1,122 @@
+/**
+ * Decides what a leader may hand out: nothing while it may have been replaced (rule 57), and otherwise only messages
+ * below the bound that any successor would find (rule 36).
+ *
+ *   want(bound) -> append() -> onCommitted      a lower bound applies at once, a higher one at the end
+ *
+ * There is one object per epoch. Create it when the operations of former epochs are committed. The queue chooses the
+ * bounds; this class knows no consumers.
+ */
+import { Bound } from './bound.ts';
+import type { LeaderLog } from './leader-log.ts';
+
+/** Maximum number of uncommitted bounds. Of further ones, only the last is appended, after a commit. */
+const UNCOMMITTED_MAX = 8;
+/** What a log without a bound stands for. */
+const UNKNOWN = new Bound(true, true);
+
+export interface PermitUser {
+  /** Called when more may be allowed than before. */
+  onPermitted(): void;
+  /** Called before the log ends. This is the last chance to lower the bound. */
+  onLastBound(): void;
+}
+
+export class Permit {
+  /** The bound that the former leaders have left. */
+  readonly inherited: Bound;
+  /** The newest bound. */
+  wanted: Bound;
+  /** True while `wanted` is not in the log. */
+  isUnsent = false;
+  /** True if the user waits for `isLeading`. `advance` must be called meanwhile. */
+  isWaiting = false;
+  user: PermitUser | null = null;
+  private readonly leader: LeaderLog;
+  private readonly requestAppend: () => void;
+  private committed: Bound;
+  private readonly uncommitted: { readonly position: number; readonly bound: Bound }[] = [];
+
+  /** @param requestAppend requests a call of `append` */
+  constructor(leader: LeaderLog, requestAppend: () => void) {
+    this.leader = leader;
+    this.requestAppend = requestAppend;
+    this.inherited = Bound.of(leader.replica.publishers) ?? UNKNOWN;
+    this.committed = this.inherited;
+    this.wanted = this.inherited;
+  }
+
+  /**
+   * Returns whether a former leader may have delivered a message that this log lacks.
+   * @param deliversEarly whether the queue delivers messages before their commit (rule 8)
+   */
+  findsDoubt(deliversEarly: boolean): boolean {
+    const { inherited, leader } = this;
+    if (leader.epoch === 1) return false;
+    const hasLostSome = leader.syncTarget > leader.startLast; // rule 31
+    return inherited.isDoubtful || (inherited.isOpen && deliversEarly) || (hasLostSome && inherited.lanes.size > 0);
+  }
+
+  /** False while this node may have been replaced. `onPermitted` follows when that ends. */
+  get isLeading(): boolean {
+    if (this.leader.mayDeliver) return true;
+    if (!this.isWaiting) this.leader.wake(); // so that `advance` is called
+    this.isWaiting = true;
+    return false;
+  }
+
+  /** True while a bound waits for its commit. */
+  get isChanging(): boolean {
+    return this.isUnsent || this.uncommitted.length > 0;
+  }
+
+  /** True if an open bound applies. */
+  get isOpen(): boolean {
+    return this.committed.isOpen && (!this.isChanging || (this.wanted.isOpen && this.uncommitted.every(isOpen)));
+  }
+
+  /** Returns the position below which the messages of a lane may be handed out. */
+  below(lane: number): number {
+    let below = this.committed.below(lane);
+    if (!this.isChanging) return below;
+    for (const { bound } of this.uncommitted) below = Math.min(below, bound.below(lane));
+    return Math.min(below, this.wanted.below(lane));
+  }
+
+  /** @param bound must include everything that was handed out, also by former leaders */
+  want(bound: Bound): void {
+    this.wanted = bound;
+    this.isUnsent = true;
+    this.requestAppend();
+  }
+
+  /** Commits the bound without delay, because a client waits for it. */
+  hurry(): void {
+    if (this.isChanging) this.leader.hurry();
+  }
+
+  /** Appends the wanted bound. Every message that was handed out must be in the log. @param isLast ignores the limit */
+  append(isLast = false): void {
+    if (!this.isUnsent || (this.uncommitted.length >= UNCOMMITTED_MAX && !isLast)) return;
+    this.isUnsent = false;
+    this.uncommitted.push({ position: this.leader.bound(this.wanted.toNumbers()), bound: this.wanted });
+  }
+
+  onCommitted(watermark: number): void {
+    const { uncommitted } = this;
+    if (uncommitted.length === 0 || uncommitted[0]!.position > watermark) return;
+    while (uncommitted.length > 0 && uncommitted[0]!.position <= watermark) this.committed = uncommitted.shift()!.bound;
+    if (this.isUnsent) this.requestAppend();
+    this.user?.onPermitted();
+  }
+
+  advance(): void {
+    if (!this.isWaiting || !this.leader.mayDeliver) return;
+    this.isWaiting = false;
+    this.user?.onPermitted();
+  }
+}
+
+function isOpen({ bound }: { readonly bound: Bound }): boolean {
+  return bound.isOpen;
+}

@@ -1,0 +1,172 @@
+/**
+ * Chooses the bound of a replicated queue: the messages that its next leader marks as redelivered.
+ *
+ *   no consumers        exactly the messages that were handed out
+ *   a backlog           also the next ones: one prefetch, or as many as the consumers took in the last 100 to 200 ms
+ *   consumers keep up   open: all messages, so that none has to wait for a commit, and nothing more is written
+ *
+ * The last two are decided for each lane. A bound moves when half of its lead is used, and travels with the settles.
+ *
+ * Source: replication rule 36, decision 0009.
+ */
+import { Bound } from '../../../cluster/replication/bound.ts';
+import type { Permit, PermitUser } from '../../../cluster/replication/permit.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { ClusterFacts } from './context.ts';
+import type { DispatchedQueue } from './dispatcher.ts';
+import type { ReadyLane } from './ready-lane.ts';
+
+/** Length of the periods in which deliveries are counted. Half of it covers a commit that no client waits for. */
+const PERIOD_MS = 100;
+/** The prefetch that is assumed for a consumer with a higher limit, or with none. */
+const PREFETCH_MAX = 256;
+/** A basic.get counts as a consumer for this long. So does the start of a leader, whose consumers are about to return. */
+const LINGER_MS = 1000;
+const NEVER = Number.POSITIVE_INFINITY;
+
+export class LookAhead implements PermitUser {
+  /** See `Bound.isDoubtful`. */
+  isDoubtful: boolean;
+  private readonly queue: DispatchedQueue;
+  private readonly permit: Permit;
+  private readonly cluster: ClusterFacts;
+  /** Without the feature, the log has no bound, which allows everything. */
+  private isEnabled = false;
+  private usedUntilMs = 0;
+  /** The deliveries in this period and in the one before. */
+  private count = 0;
+  private formerCount = 0;
+  private periodEndMs = 0;
+  /** The sum of the prefetches, and the number of consumers for which it was computed in this period. */
+  private prefetch = 0;
+  private consumerCount = -1;
+  /** True if a delivery or a dead letter has to wait for a higher bound. */
+  private isAwaited = false;
+  /** True if that concerns a delivery. New messages must not expire meanwhile. */
+  isHoldingBack = false;
+
+  constructor(queue: DispatchedQueue, permit: Permit, cluster: ClusterFacts, nowMs: number) {
+    this.queue = queue;
+    this.permit = permit;
+    this.cluster = cluster;
+    this.isDoubtful = permit.findsDoubt(queue.definition.type === 'classic');
+    if (permit.inherited.isOpen && !permit.inherited.isDoubtful) this.usedUntilMs = nowMs + LINGER_MS;
+    permit.user = this;
+  }
+
+  /** See `Permit`. */
+  get isLeading(): boolean {
+    return this.permit.isLeading;
+  }
+
+  /** True while the first consumer waits for the commit of its bound. New messages and questions then wait too. */
+  get isOpening(): boolean {
+    return !this.permit.isOpen && this.queue.scheduler.count > 0;
+  }
+
+  /** Returns whether the bound includes a message. If not, it is raised, and `onPermitted` follows. */
+  includes(item: QueuedMessage): boolean {
+    if (item.position < this.permit.below(item.lane)) return true;
+    this.isAwaited = true;
+    return false;
+  }
+
+  /** Like `includes`, for the next delivery, which it counts. */
+  takes(item: QueuedMessage): boolean {
+    this.isHoldingBack = !this.includes(item);
+    if (!this.isHoldingBack) this.count++;
+    return !this.isHoldingBack;
+  }
+
+  /** Called when every node has repeated the publishes that it had sent to former leaders. */
+  endDoubt(): void {
+    if (!this.isDoubtful) return;
+    this.isDoubtful = false;
+    this.queue.wake();
+  }
+
+  /** Called for a basic.get that may find a message. */
+  onGet(nowMs: number): void {
+    this.usedUntilMs = nowMs + LINGER_MS;
+  }
+
+  /**
+   * Moves the bound if necessary. Call it after the deliveries of a turn.
+   * @returns the time at which it must be called again
+   */
+  plan(nowMs: number): number {
+    this.isEnabled ||= this.cluster.hasFeature('delivery_bounds');
+    if (!this.isEnabled) return NEVER;
+    const { permit, isAwaited } = this;
+    const { scheduler, contents } = this.queue;
+    const isUsed = scheduler.count > 0 || nowMs < this.usedUntilMs;
+    const recent = this.count + this.formerCount;
+    const lead = !isUsed ? 0 : 1 + (contents.lanes.count === 0 ? 0 : Math.max(recent, this.prefetchSum()));
+    const isOutdated = permit.wanted.isOpen !== isUsed || permit.wanted.isDoubtful !== this.isDoubtful;
+    // A period lasts until the bound is committed, so that the lead grows if commits are slow.
+    if (!permit.isChanging && nowMs >= this.periodEndMs) this.beginPeriod(nowMs);
+    if (isOutdated || (!permit.isChanging && (isUsed ? this.isOff(lead) : isAwaited))) permit.want(this.boundOf(lead));
+    this.isAwaited = isAwaited && permit.isChanging;
+    if (isAwaited || this.isOpening) permit.hurry();
+    const shrinksAtMs = recent > this.prefetch && contents.lanes.count > 0 ? this.periodEndMs : NEVER;
+    const endsAtMs = isUsed && scheduler.count === 0 ? this.usedUntilMs : NEVER;
+    return permit.isChanging ? NEVER : Math.min(shrinksAtMs, endsAtMs);
+  }
+
+  private beginPeriod(nowMs: number): void {
+    this.formerCount = this.count;
+    this.count = 0;
+    this.periodEndMs = nowMs + PERIOD_MS;
+    this.consumerCount = -1;
+  }
+
+  private prefetchSum(): number {
+    const { scheduler } = this.queue;
+    if (this.consumerCount === scheduler.count) return this.prefetch;
+    this.consumerCount = scheduler.count;
+    this.prefetch = 0;
+    for (const consumer of scheduler.all()) {
+      if (scheduler.isActive(consumer))
+        this.prefetch += Math.min(consumer.credit ?? consumer.prefetchMax, PREFETCH_MAX);
+    }
+    return this.prefetch;
+  }
+
+  /** Returns whether the bound of a lane leads by less than half of `lead` messages, or by more than twice as many. */
+  private isOff(lead: number): boolean {
+    const lanes = this.queue.contents.lanes.all();
+    for (let i = 0; i < lanes.length; i++) {
+      const lane = lanes[i]!;
+      const below = this.permit.wanted.below(lane.lane);
+      if (below < lane.positionAfter(Math.ceil(lead / 2)) || below > lane.positionAfter(2 * lead)) return true;
+    }
+    return false;
+  }
+
+  /** @param lead 0 for the exact bound */
+  private boundOf(lead: number, belowOf = (lane: ReadyLane) => lane.positionAfter(lead)): Bound {
+    const lanes = new Map<number, number>();
+    for (const lane of this.queue.contents.lanes.all()) {
+      const below = belowOf(lane);
+      if (below !== (lead > 0 ? NEVER : 0)) lanes.set(lane.lane, below);
+    }
+    return new Bound(lead > 0, this.isDoubtful, lanes);
+  }
+
+  /** Call it before the lanes are cleared. */
+  stop(): void {
+    this.permit.user = null;
+  }
+
+  onPermitted(): void {
+    this.isAwaited = this.isHoldingBack = false;
+    this.queue.contents.dying.onStored();
+    this.queue.wake();
+  }
+
+  onLastBound(): void {
+    const { permit } = this;
+    if (!this.isEnabled || !permit.wanted.isOpen) return;
+    permit.want(this.boundOf(0, (lane) => Math.min(lane.handedOutBelow, permit.below(lane.lane))));
+  }
+}

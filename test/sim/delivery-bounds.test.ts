@@ -1,0 +1,186 @@
+/**
+ * Goal: a new leader marks every message that a consumer may have had as redelivered, and few others (rule 36).
+ *
+ * Method: a queue with a backlog changes its leader in one of several ways. A new consumer then takes all messages.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { deadPlan } from './broker-scenario.ts';
+import { Backlog, MIRRORED, MIRRORS, QUORUM, SINGLE } from './support/sim-backlog.ts';
+
+const COUNT = 200;
+const numbers = (from: number, until: number): string[] =>
+  Array.from({ length: until - from }, (_, i) => `${from + i}`);
+
+async function kill(life: Backlog): Promise<void> {
+  life.leader.kill();
+  await life.start();
+}
+
+async function restartAll(life: Backlog): Promise<void> {
+  for (const node of life.nodes) node.losePower();
+  await life.start();
+}
+
+async function handOver(life: Backlog): Promise<void> {
+  const { leader } = life;
+  life.world.brokerOf(leader)!.driver.shedLeaders(() => {});
+  await life.until(() => life.leader !== leader);
+}
+
+/** Returns the marked ones among the `count` messages of the queue. */
+async function markedOf(life: Backlog, count: number, name?: string): Promise<string[]> {
+  const reader = await life.read(life.nodes[1]!, count, name);
+  await life.world.live(100);
+  assert.equal(reader.deliveries.length, count);
+  assert.ok(reader.deliveries.every(({ deliveryCount }) => deliveryCount <= 1));
+  return reader.marked;
+}
+
+const KINDS = { quorum: QUORUM, mirrored: MIRRORED, single: SINGLE };
+
+for (const [kind, plan] of Object.entries(KINDS)) {
+  for (const event of plan === SINGLE ? [kill, restartAll] : [kill, restartAll, handOver]) {
+    test(`${event.name}: a ${kind} queue that never had a consumer marks nothing`, async () => {
+      const life = await Backlog.begin(plan, COUNT);
+      await event(life);
+      await event(life);
+      assert.deepEqual(await markedOf(life, COUNT), []);
+    });
+  }
+
+  test(`kill: a ${kind} queue marks what its consumer had, and about one prefetch more, without counting it`, async () => {
+    const life = await Backlog.begin(plan, COUNT);
+    const reader = life.reader(life.leader).consume(10);
+    await life.world.live(1000);
+    reader.settleAll();
+    await life.world.live(1000);
+    assert.deepEqual(reader.bodies, numbers(0, 20));
+    await kill(life);
+    const next = await life.read(life.leader, COUNT - 10);
+    assert.ok(next.marked.length >= 10 && next.marked.length <= 10 + 22, `${next.marked.length} are marked`);
+    assert.deepEqual(next.marked, numbers(10, 10 + next.marked.length));
+    assert.ok(next.deliveries.every(({ deliveryCount }) => deliveryCount === 0));
+  });
+
+  test(`kill: a ${kind} queue whose consumer and basic.get have gone marks exactly their messages`, async () => {
+    const life = await Backlog.begin(plan, COUNT);
+    const readers = [life.reader(life.leader).consume(10), life.reader(life.leader).get()];
+    await life.world.live(100);
+    for (const reader of readers) reader.close();
+    await life.world.live(1200);
+    await kill(life);
+    assert.deepEqual(await markedOf(life, COUNT), numbers(0, 11));
+  });
+}
+
+for (const plan of [QUORUM, MIRRORED]) {
+  test(`a hand-over of a ${plan.type} queue marks exactly what was delivered, and no publish in transit`, async () => {
+    const life = await Backlog.begin(plan, COUNT);
+    const { leader, others } = life;
+    const reader = life.reader(leader).consume(10);
+    await life.until(() => reader.deliveries.length === 10);
+    life.publish(20, others[0]!);
+    await handOver(life);
+    leader.kill();
+    await life.start();
+    assert.deepEqual(await markedOf(life, COUNT + 20), numbers(0, 10));
+  });
+
+  test(`publishes that are repeated after a kill are not marked in a ${plan.type} queue without consumers`, async () => {
+    const life = await Backlog.begin(plan, 0);
+    life.publish(20, life.others[0]!);
+    await kill(life);
+    assert.deepEqual(await markedOf(life, 20), []);
+  });
+}
+
+test('a message that was delivered before its commit is marked when it is published again to a later leader', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const { leader, world } = life;
+  const [publisher] = life.others;
+  const reader = life.reader(leader).consume();
+  await world.live(100);
+  for (const { name } of life.others) world.network.block(leader.name, name);
+  life.publish(1, publisher!);
+  await life.until(() => reader.deliveries.length === 1);
+  leader.kill();
+  await world.live(3000);
+  world.network.unblockAll();
+  await life.start();
+  assert.deepEqual(await markedOf(life, 1), ['0']);
+});
+
+test('each priority has its own bound', async () => {
+  const life = await Backlog.begin({ ...MIRRORED, arguments: [['x-max-priority', 2]] }, 50);
+  await life.fill(50, 2);
+  const reader = life.reader(life.leader).consume(5);
+  await life.world.live(100);
+  reader.close();
+  await life.world.live(100);
+  await kill(life);
+  assert.deepEqual(await markedOf(life, 100), numbers(50, 55));
+});
+
+test('a backlog that grows behind a consumer that kept up is not marked', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  life.reader(life.leader).consume(1);
+  await life.world.live(100);
+  await life.fill(COUNT);
+  await kill(life);
+  assert.deepEqual(await markedOf(life, COUNT), numbers(0, 3));
+});
+
+test('a consumer that keeps up needs no commit for a delivery, and adds nothing to the log', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const reader = life.reader(life.leader).consume(1000);
+  await life.world.live(500);
+  for (const node of life.nodes) node.diskDelayMs = 20;
+  for (let count = 1; count <= 20; count++) {
+    life.publish(1);
+    await life.world.live(1);
+    assert.equal(reader.deliveries.length, count);
+    await life.world.live(150);
+  }
+  const first = reader.deliveries[0]!.position;
+  assert.deepEqual(
+    reader.deliveries.map(({ position }) => `${position - first}`),
+    numbers(0, 20),
+  );
+});
+
+test('the lead of the bound grows for a fast consumer, so that slow commits do not limit it to its prefetch', async () => {
+  const life = await Backlog.begin(MIRRORED, 1000);
+  for (const node of life.nodes) node.diskDelayMs = 40;
+  const reader = life.reader(life.leader).consume(1);
+  for (let ms = 0; ms < 2000; ms++) {
+    reader.settleAll();
+    await life.world.live(1);
+  }
+  assert.equal(reader.deliveries.length, 1000);
+});
+
+test('a replica that is promoted although it was not in sync marks all its messages', async () => {
+  const policy = { ...MIRRORS, 'ha-promote-on-failure': 'always', 'ha-min-in-sync': 1 };
+  const life = await Backlog.begin({ ...MIRRORED, policy }, 20);
+  const { leader, others, world } = life;
+  const inSync = (): readonly string[] => world.definitionOf('jobs')!.replication!.inSync;
+  for (const node of others) world.brokerOf(node)!.driver.stop();
+  life.publish(1);
+  await life.until(() => inSync().length === 1);
+  await life.read(leader, 21);
+  for (const node of life.nodes) node.kill();
+  for (const node of others) world.start(node, life.nodes);
+  await life.until(() => others.includes(life.leader) && others.every((node) => world.brokerOf(node) !== null));
+  assert.deepEqual(await markedOf(life, 20), numbers(0, 20));
+});
+
+for (const event of [kill, handOver]) {
+  test(`${event.name}: messages that expire under the next leader are not marked as dead letters`, async () => {
+    const expiry = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead', 'message-ttl': 8000 };
+    const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, ...expiry } }, 20);
+    await life.declare(deadPlan(), life.others[0]!);
+    await event(life);
+    assert.deepEqual(await markedOf(life, 20, 'dead'), []);
+  });
+}

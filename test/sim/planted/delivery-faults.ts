@@ -1,0 +1,67 @@
+/**
+ * Rules about what a leader may hand out, and what its successor marks as redelivered.
+ */
+import type { PlantedFault } from './fault.ts';
+
+const PERMIT = 'cluster/replication/permit.js';
+const BOUNDS = { test: 'sim/delivery-bounds.test.js' };
+const REPLACED = { test: 'sim/replaced-leaders.test.js' };
+
+export const DELIVERY_FAULTS: readonly PlantedFault[] = [
+  {
+    name: 'a leader that may have been replaced delivers nothing (rule 57)',
+    file: 'cluster/replication/leader-log.js',
+    from: 'this.output.isWitnessed()',
+    to: 'true',
+    by: { lives: 'isolation' },
+  },
+  {
+    name: 'a leader that may have been replaced makes no dead letters (rule 57)',
+    file: 'node/broker/queue/dying.js',
+    from: 'this.owner.lookAhead?.isLeading !== false',
+    to: 'true',
+    by: REPLACED,
+  },
+  {
+    name: 'a node is a witness only when its metadata is applied here (rule 57)',
+    file: 'cluster/drivers/witnesses.js',
+    from: 'witness.ahead.appliedIndex > appliedIndex',
+    to: 'false',
+    by: { test: 'cluster/drivers/witnesses.test.js' },
+  },
+  {
+    name: 'a higher bound applies only when it is committed (rule 36)',
+    file: PERMIT,
+    from: 'let below = this.committed.below(lane);',
+    to: 'let below = this.wanted.below(lane); return below;',
+    by: { walks: 'bounds' },
+  },
+  {
+    name: 'a lower bound applies at once (rule 36)',
+    file: PERMIT,
+    from: 'let below = this.committed.below(lane);',
+    to: 'let below = this.committed.below(lane); return below;',
+    by: { walks: 'bounds' },
+  },
+  {
+    name: 'a replica that was not in sync forgets its bound (rule 36)',
+    file: 'cluster/replicas/queue-role.js',
+    from: 'replication.loss?.epoch',
+    to: '0',
+    by: BOUNDS,
+  },
+  {
+    name: 'a repeated publish is marked if the former bound was open (rules 22 and 36)',
+    file: PERMIT,
+    from: 'inherited.isOpen && deliversEarly',
+    to: 'false',
+    by: BOUNDS,
+  },
+  {
+    name: 'a queue that never had a consumer marks nothing (rule 36)',
+    file: 'cluster/replicas/replicated-queue-log.js',
+    from: 'this.permit.inherited.below(lane)',
+    to: 'Infinity',
+    by: { lives: 'brokers' },
+  },
+];

@@ -1,0 +1,64 @@
+/**
+ * Watches deliveries where they leave the leader. The ledger sees them only at the clients, where a delivery of a former
+ * leader looks like one that was long in transit. Checks:
+ *
+ * - A leader stops delivering soon after its successor has begun (rule 57).
+ * - A queue that never had a consumer marks nothing as redelivered (rule 36).
+ */
+import assert from 'node:assert/strict';
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { MessageObserver } from '../../../node/broker/meters/message-observer.ts';
+import type { BrokerWorld } from './broker-world.ts';
+
+/** Half of the node time-out, and the time in which a witness applies the election. Only after a closed link or a move. */
+const OVERLAP_MS_MAX = 1000;
+
+export class HandOuts implements MessageObserver {
+  /** The names of the queues that have no consumer and no basic.get until the end. */
+  readonly unread = new Set<string>();
+  private readonly world: BrokerWorld;
+  /** By queue id. */
+  private readonly leaders = new Map<number, { readonly epoch: number; readonly atMs: number }[]>();
+  /** The queues that have a reason for marks. */
+  private readonly mayMark = new Set<number>();
+
+  constructor(world: BrokerWorld) {
+    this.world = world;
+  }
+
+  onLed(queueId: number, epoch: number): void {
+    const leaders = this.leaders.get(queueId) ?? [];
+    // The first epoch of an adopted log, or a leader that was gone before its first commit: the log has no bound.
+    if (leaders.length === 0 && epoch > 1) this.mayMark.add(queueId);
+    this.leaders.set(queueId, [...leaders, { epoch, atMs: this.world.nowMs }]);
+  }
+
+  onDelivery(queue: QueueDefinition, _message: unknown, _waitedMs: number, isRedelivered: boolean): void {
+    const { world } = this;
+    const leaders = this.leaders.get(queue.id) ?? [];
+    const lateMs = world.nowMs - (leaders.find(({ epoch }) => epoch > queue.epoch)?.atMs ?? world.nowMs);
+    if (lateMs > 0) world.tally('delivery by a former leader');
+    if (lateMs > OVERLAP_MS_MAX)
+      this.fail(`${queue.name} delivers in epoch ${queue.epoch}, ${lateMs} ms after its end`);
+    if (!world.isResting) this.mayMark.add(queue.id);
+    else if (leaders.length > 1 && !this.isExcused(queue)) {
+      world.tally('first delivery after a change of leader');
+      if (isRedelivered) this.fail(`${queue.name} never had a consumer, but marks a message as redelivered`);
+    }
+  }
+
+  private isExcused({ id, name, replication }: QueueDefinition): boolean {
+    const plan = this.world.plans.find((one) => one.name === name);
+    // Dead letters need the bound too, and may arrive twice. So may publishes to a queue that can refuse them.
+    const mayRepeat = name === 'dead' || plan?.arguments.some(([key]) => /dead-letter|overflow/.test(key)) !== false;
+    return !this.unread.has(name) || this.mayMark.has(id) || mayRepeat || replication?.loss !== undefined;
+  }
+
+  private fail(text: string): void {
+    this.world.check(() => assert.fail(text));
+  }
+
+  onPublish(): void {}
+
+  onDeath(): void {}
+}
