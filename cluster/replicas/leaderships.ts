@@ -9,6 +9,7 @@
  */
 import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
+import type { Permit } from '../replication/permit.ts';
 
 /**
  * Listener for the commits of one queue. Called in the turn of the commit, but never from inside a call to
@@ -27,7 +28,7 @@ export interface CommitListener {
   /** True while the queue has confirmed transient messages that are not in the log. `advance` is called meanwhile. */
   readonly isKeeping?: boolean;
   /** `advance` is also called while this waits. */
-  readonly permit?: { readonly isWaiting: boolean };
+  readonly permit?: Pick<Permit, 'isWaiting' | 'close'>;
   advance?(nowMs: number): void;
   /** Appends these messages, because the queue may be about to get followers. */
   writeKept?(): void;

@@ -25,6 +25,9 @@ import { Gathering } from './gathering.ts';
 import type { CommitListener, LeadershipListener } from './leaderships.ts';
 import { Held } from './piggyback.ts';
 
+/** Longest wait of a hand-over for the confirms of dead letters. It is half of its wait for a complete member. */
+const DEAD_LETTERS_MS_MAX = 500;
+
 /** What a replica needs from its node. */
 export interface CopyHost {
   readonly nodeId: string;
@@ -82,6 +85,7 @@ export class QueueCopy implements LeaderOutput {
   private commits: CommitListener | null = null;
   /** True during a hand-over. The log continues without the broker until another node leads. */
   isHandingOver = false;
+  private endsAtMs = 0;
   private advancedAtMs = Number.NEGATIVE_INFINITY;
   private readonly gathering = new Gathering(() => this.host.startDelay(this));
 
@@ -267,7 +271,15 @@ export class QueueCopy implements LeaderOutput {
   /** Ends the broker's queue. The operations that it has appended are still committed. */
   beginHandOver(): void {
     this.isHandingOver = true;
+    this.endsAtMs = this.host.nowMs() + DEAD_LETTERS_MS_MAX;
+    this.endWhenQuiet();
+  }
+
+  /** The next leader would repeat the dead letters in transit. Returns true if the broker's queue has ended. */
+  private endWhenQuiet(): boolean {
+    if (this.commits?.permit?.close() === false && this.host.nowMs() < this.endsAtMs) return false;
     this.endLeadership();
+    return true;
   }
 
   /** Returns true if this node leads and another member could take over. */
@@ -306,6 +318,7 @@ export class QueueCopy implements LeaderOutput {
    * @param isLate if true, a member that lacks the last operations is accepted
    */
   successor(wished: string | null, isLate: boolean): string | null {
+    if (!this.endWhenQuiet()) return null;
     const { leader, queue } = this;
     leader?.flush(true); // tells the next leader the current watermark
     const members = this.members();

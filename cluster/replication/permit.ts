@@ -16,6 +16,8 @@ const UNCOMMITTED_MAX = 8;
 const UNKNOWN = new Bound(true, true);
 
 export interface PermitUser {
+  /** True while dead letters wait for their confirms. */
+  readonly isDeadLettering: boolean;
   /** Called when more may be allowed than before. */
   onPermitted(): void;
   /** Called before the log ends. This is the last chance to lower the bound. */
@@ -34,6 +36,7 @@ export class Permit {
   user: PermitUser | null = null;
   private readonly leader: LeaderLog;
   private readonly requestAppend: () => void;
+  private isClosed = false;
   private committed: Bound;
   private readonly uncommitted: { readonly position: number; readonly bound: Bound }[] = [];
 
@@ -59,6 +62,7 @@ export class Permit {
 
   /** False while this node may have been replaced. `onPermitted` follows when that ends. */
   get isLeading(): boolean {
+    if (this.isClosed) return false;
     if (this.leader.mayDeliver) return true;
     if (!this.isWaiting) this.leader.wake(); // so that `advance` is called
     this.isWaiting = true;
@@ -88,6 +92,12 @@ export class Permit {
     this.wanted = bound;
     this.isUnsent = true;
     this.requestAppend();
+  }
+
+  /** Allows nothing more, because a hand-over begins. Returns false while dead letters are in transit. */
+  close(): boolean {
+    this.isClosed = true;
+    return this.user?.isDeadLettering !== true;
   }
 
   /** Commits the bound without delay, because a client waits for it. */

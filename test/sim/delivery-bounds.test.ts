@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { LiveQueue } from '../../node/broker/queue/live-queue.ts';
 import { deadPlan } from './broker-scenario.ts';
 import { Backlog, MIRRORED, MIRRORS, QUORUM, SINGLE } from './support/sim-backlog.ts';
 
@@ -182,5 +183,42 @@ for (const event of [kill, handOver]) {
     await life.declare(deadPlan(), life.others[0]!);
     await event(life);
     assert.deepEqual(await markedOf(life, 20, 'dead'), []);
+  });
+}
+
+test('a hand-over waits for the dead letters in transit, so that the next leader does not repeat them', async () => {
+  const expiry = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead', 'message-ttl': 5000 };
+  const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, ...expiry } }, 20);
+  await life.declare(deadPlan(), life.others[0]!);
+  for (const node of life.nodes) node.diskDelayMs = 30;
+  const { queue } = life.reader(life.others[0]!, 'dead');
+  await life.until(() => (queue as LiveQueue).readyCount > 0);
+  await handOver(life);
+  await life.world.live(1000);
+  assert.deepEqual(await markedOf(life, 20, 'dead'), []);
+});
+
+test('a hand-over does not wait for dead letters that cannot be confirmed', async () => {
+  const expiry = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead', 'message-ttl': 2000 };
+  const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, ...expiry } }, 20);
+  const { world, others } = life;
+  await life.declare({ ...deadPlan(), policy: null }, others[0]!);
+  others[0]!.pause();
+  await world.live(4000);
+  const beganMs = world.nowMs;
+  await handOver(life);
+  assert.ok(world.nowMs - beganMs < 700, `${world.nowMs - beganMs} ms`);
+});
+
+for (const plan of [QUORUM, MIRRORED]) {
+  test(`a hand-over of a ${plan.type} queue gives a consumer without acknowledgements each message once`, async () => {
+    const life = await Backlog.begin(plan, 0);
+    const { others, world } = life;
+    const reader = life.reader(others[0]!).consume(0, true);
+    for (let i = 0; i < COUNT; i++) world.after(i, () => life.publish(1, others[1]!));
+    await world.live(COUNT / 2);
+    await handOver(life);
+    await world.live(2000);
+    assert.deepEqual([reader.bodies, reader.marked], [numbers(0, COUNT), []]);
   });
 }

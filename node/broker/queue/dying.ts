@@ -88,6 +88,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return length >= DYING_COUNT_MAX || (length > 0 && this.totalBytes >= DYING_BYTES_MAX);
   }
 
+  get isInFlight(): boolean {
+    return this.begunCount > 0;
+  }
+
   private get isLeading(): boolean {
     return this.owner.lookAhead?.isLeading !== false;
   }

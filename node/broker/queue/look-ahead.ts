@@ -59,6 +59,10 @@ export class LookAhead implements PermitUser {
     return this.permit.isLeading;
   }
 
+  get isDeadLettering(): boolean {
+    return this.queue.contents.dying.isInFlight;
+  }
+
   /** True while the first consumer waits for the commit of its bound. New messages and questions then wait too. */
   get isOpening(): boolean {
     return !this.permit.isOpen && this.queue.scheduler.count > 0;
