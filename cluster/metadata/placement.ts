@@ -252,8 +252,9 @@ function targetOf(
   const isLeft = isLeaving(nodeOf(nodes, leader)) || leader === move?.from;
   const first = isLeft ? heirOf(id, staying, [arriving, complete, present]) : leader;
   if (first === null) return null;
+  const running = present.filter((nodeId) => isAlive(nodeOf(nodes, nodeId)));
   const among = (some: readonly PlacementNode[]): string[] =>
-    wish === null ? [first] : wishedReplicas(wish, some, first, [arriving, complete, present, parting]);
+    wish === null ? [first] : wishedReplicas(wish, some, first, [arriving, complete, running, present, parting]);
   const usual = among(staying);
   const fit = fitNodes(record, wish, staying);
   const wished = fit === null ? usual : [...new Set([...among(fit), ...usual])].slice(0, usual.length);

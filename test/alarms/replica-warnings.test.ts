@@ -32,3 +32,20 @@ test('warnings for queues that wait for replicas, and for messages that leaders 
   shown.show([], []);
   assert.deepEqual(warnings.list(), []);
 });
+
+test('a queue with one copy that counts gets a warning at the third update in a row', () => {
+  const view = new MetadataState();
+  view.put('nodes', node({ nodeId: 'B', name: 'rabbit@b' }));
+  const warnings = new Warnings({ warn() {}, info() {} } as never);
+  const shown = new ReplicaWarnings(warnings, view);
+  const replicas = ['A', 'B'].map((nodeId) => ({ nodeId, assignment: 1 }));
+  const single = [queue({ leader: 'A', replication: { ...replication, replicas, inSync: ['A'], marked: [] } })];
+  const counts = [single, single, [], single, single, single].map((queues) => {
+    shown.showSingle(queues);
+    return warnings.list().length;
+  });
+  assert.deepEqual(counts, [0, 0, 0, 0, 0, 1]);
+  assert.match(warnings.list()[0]!, /^only the copy on this node counts for queue 'q' .*; start or repair rabbit@b, /);
+  shown.showSingle([]);
+  assert.deepEqual(warnings.list(), []);
+});

@@ -40,7 +40,9 @@ test('a pause of the mirror and a kill of the leader lose no confirmed message',
   await eventually(true, async () => (await findingsOf(leader, 'queue', 'q')).includes('minority'));
   assert.equal(isConfirmed, false);
 
-  await confirms; // the third node has replaced the mirror
+  await confirms;
+  const isReplica = async () => (await control(leader, 'list_queues', 'replicas')).includes(mirror.nodeName);
+  await eventually(false, isReplica); // the third node has replaced it
   process.kill(leader.pid, 'SIGKILL');
   process.kill(mirror.pid, 'SIGCONT');
   await publish(channel, 'q', ['alone']);

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL, levelOf } from '../../cluster/metadata/features.ts';
 import type { QueueReply } from '../../node/broker/queue/queue.ts';
 import { BrokerWorld } from './support/broker-world.ts';
 import type { SimNode } from './support/sim-node.ts';
@@ -19,11 +20,15 @@ const ALONE = { ...NAMED, 'ha-min-in-sync': 1 };
 type Policy = Readonly<Record<string, unknown>>;
 
 /** Returns a cluster with the queue `q`. Node a leads it, and b has the mirror. */
-async function serve(policy: Policy, { seed = 1, nodeCount = 3, before = (_mirror: SimNode): void => {} } = {}) {
+async function serve(
+  policy: Policy,
+  { seed = 1, nodeCount = 3, level = FEATURE_LEVEL, before = (_mirror: SimNode): void => {} } = {},
+) {
   const sizes = { tailBytesMax: 2000, windowBytesMax: 1_000_000 };
   const world = new BrokerWorld(seed, { replicaLagMaxMs: 2000, ...sizes, isLevel: false });
   const nodes = [...'abcde'.slice(0, nodeCount)].map((name) => world.addNode(`${name}@h`));
   for (const node of nodes) world.start(node, nodes);
+  for (const node of nodes) node.network!.protocolVersion = level;
   await world.liveUntil(() => world.isAtRest(nodes) && nodes.every((node) => world.brokerOf(node)), 15_000, 'founding');
   const rest = { arguments: [], isLossy: false, deadLetters: null, purgedUntilMs: -1 };
   const plan = { name: 'q', type: 'classic', policy, ...rest } as const;
@@ -172,6 +177,24 @@ test('a full mirror is replaced after 10 s, or else given up after a minute', as
   }
 });
 
+test('a queue of three that has lost a copy replaces a silent mirror after 10 s', async () => {
+  const cluster = await serve({ ...EXACTLY, 'ha-params': 3 }, { nodeCount: 5 });
+  const { world, leader, mirror } = cluster;
+  const { inSync } = world.definitionOf('q')!.replication!;
+  world.nodes.find((node) => node !== leader && node !== mirror && inSync.includes(node.nodeId))!.kill();
+  await world.live(500);
+  mirror.pause();
+  assertBetween(await cluster.untilConfirm(), 10_000, 13_500);
+  await cluster.assertNothingLost();
+});
+
+test('without the feature silent_nodes, a silent mirror is given up within seconds', async () => {
+  const { mirror, copies, untilConfirm } = await serve(EXACTLY, { level: levelOf('silent_nodes') - 1 });
+  mirror.pause();
+  assertBetween(await untilConfirm(), 0, 3500);
+  assert.equal(copies(), 'leader (mirror)');
+});
+
 test('a short pause of the mirror moves no replica', async () => {
   const { world, mirror, copies } = await serve(EXACTLY);
   const { version } = world.definitionOf('q')!.replication!;
@@ -188,6 +211,38 @@ test('a sick node replaces no mirror', async () => {
   cluster.mirror.pause();
   await cluster.world.live(15_000);
   assert.equal(cluster.copies(), 'leader mirror');
+});
+
+test('a replacement that is being filled stays if the replaced node ends meanwhile', async () => {
+  const { world, leader, mirror, copies } = await serve(EXACTLY);
+  leader.pause();
+  await world.liveUntil(() => copies() === 'leader mirror (third)', 5000, 'a replacement');
+  leader.kill();
+  world.nodes.find((node) => node !== leader && node !== mirror)!.diskDelayMs = 40;
+  await world.live(5000);
+  assert.equal(copies(), 'mirror third');
+});
+
+test('a drained leader hands over to a slow replica that is out of sync', async () => {
+  const { world, leader, mirror, copies } = await serve(ALONE);
+  mirror.diskDelayMs = 300;
+  await world.liveUntil(() => copies() === 'leader (mirror)', 10_000, 'the eviction');
+  world.submit({ type: 'drain-node', nodeId: leader.nodeId, incarnation: leader.incarnation, isLeaving: false });
+  await world.live(600);
+  world.brokerOf(leader)!.driver.shedLeaders(() => {});
+  await world.liveUntil(() => world.definitionOf('q')!.leader === mirror.nodeId, 3000, 'the hand-over');
+});
+
+test('a sick leader stays in sync when it is deposed, and takes the queue back when its successor stops', async () => {
+  const { world, leader, mirror, copies, untilConfirm, assertNothingLost } = await serve(NAMED);
+  leader.diskDelayMs = 300;
+  await world.liveUntil(() => world.definitionOf('q')!.leader === mirror.nodeId, 10_000, 'another leader');
+  await world.live(3000);
+  assert.equal(copies(), 'leader mirror');
+  world.brokerOf(mirror)!.driver.handOver(() => mirror.post(0, () => mirror.kill()));
+  await world.liveUntil(() => !mirror.isRunning, 3000, 'the stop');
+  assertBetween(await untilConfirm(), 0, 2000);
+  await assertNothingLost();
 });
 
 test('a policy with ha-min-in-sync 1 ends the wait at once', async () => {

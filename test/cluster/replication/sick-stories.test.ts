@@ -1,4 +1,4 @@
-/** Rules 48 and 49 in the model: replicas on sick nodes. Node a leads, and two copies are required. */
+/** Rules 48, 49 and 55 in the model: replicas on sick nodes. Node a leads, and two copies are required. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Severity } from '../../../cluster/replication/role.ts';
@@ -75,4 +75,18 @@ test('a full replica outside the set gets no messages, but deletes the settled o
   assert.deepEqual([world.live('a'), world.live('c')], [[1], []]);
   world.end();
   assert.deepEqual(world.register.head.inSync, ['a', 'b', 'c']);
+});
+
+test('a leader gives up a last mirror that counts as alive only when nothing was committed for a minute', () => {
+  const world = new ScriptedWorld(null, { needsTwo: true });
+  world.kill('c');
+  world.agree(ALL);
+  world.cut('a', 'b');
+  publish(world, ['a', 'x']);
+  const confirmedAfter = (ms: number): number => {
+    for (const untilMs = world.nowMs + ms; world.nowMs < untilMs; world.agree(['a', 'x'])) world.miss();
+    return world.truth.confirmed.size;
+  };
+  assert.deepEqual([confirmedAfter(58_000), confirmedAfter(4000)], [0, 1]);
+  world.end();
 });
