@@ -46,8 +46,8 @@ export function needsTwo(
 }
 
 export class SecondCopies {
-  private readonly options: Pick<ReplicationOptions, 'metadata' | 'health' | 'policies' | 'clock'>;
-  /** By node id: the nodes that are silent or sick, or were so when they ended. */
+  private readonly options: Pick<ReplicationOptions, 'node' | 'metadata' | 'network' | 'health' | 'policies' | 'clock'>;
+  /** By node id: the nodes that are silent or sick, or were so when they were last heard. */
   private readonly troubles = new Map<string, Trouble>();
   /** By node id: the queues that it has led until a moment ago, or until it stopped answering. */
   private readonly deposed = new Map<string, Deposed>();
@@ -87,7 +87,12 @@ export class SecondCopies {
 
   private examine(nodeId: string, isUp: boolean, nowMs: number): boolean {
     const known = this.troubles.get(nodeId);
-    if (!this.isTroubled(nodeId) && (isUp || known === undefined)) return this.troubles.delete(nodeId);
+    if (!this.isTroubled(nodeId)) {
+      if (known === undefined) return false;
+      // A throttled node loses its links in every pause, and its verdict is unknown until it has a new one.
+      const { node, network } = this.options;
+      if (isUp && (nodeId === node.nodeId || network.linkOf(nodeId) !== 0)) return this.troubles.delete(nodeId);
+    }
     const trouble = known ?? { sinceMs: nowMs, failingSinceMs: Infinity, isUnfit: false, isGivenUp: false };
     this.troubles.set(nodeId, trouble);
     const { isUnfit, isGivenUp } = trouble;

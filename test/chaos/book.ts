@@ -66,6 +66,8 @@ export class Book {
   private longestClientMs = 0;
   /** The queue with the longest pause. */
   pausedQueue = '';
+  /** The longest pause of each queue since the last `takeLongestPauseMs`. */
+  readonly pausesMs = new Map<string, number>();
   private readonly entries: Entry[] = [];
   /** Returns the times at which the nodes lost a link or changed a leader. `checkEnd` calls this function. */
   unplannedFaults: () => readonly number[] = () => [];
@@ -96,6 +98,7 @@ export class Book {
     entry.confirmedAtMs = nowMs;
     this.count('confirmed');
     const pauseMs = nowMs - (this.confirmedAtMs.get(entry.queue) ?? nowMs);
+    this.pausesMs.set(entry.queue, Math.max(pauseMs, this.pausesMs.get(entry.queue) ?? 0));
     if (pauseMs > this.longestMs) {
       this.longestMs = pauseMs;
       this.pausedQueue = entry.queue;
@@ -178,6 +181,7 @@ export class Book {
   takeLongestPauseMs(): number {
     const longestMs = this.longestMs;
     this.longestMs = 0;
+    this.pausesMs.clear();
     return longestMs;
   }
 

@@ -23,6 +23,9 @@ import { faultTimesIn } from './unplanned-faults.ts';
 import type { Wires } from './wires.ts';
 import { type Fault, shuffled, type World } from './world.ts';
 
+/** Time for which a queue with two copies waits for a silent or sick mirror, before a third node replaces it. */
+const REPLACEMENT_MS = 10_000;
+
 export interface RunOptions {
   readonly seed: number;
   readonly seconds: number;
@@ -203,6 +206,7 @@ class Run {
     const lastedMs = performance.now() - startedMs;
     await this.expect(`after ${fault.name}`, () => load.serving());
     end();
+    const pausesMs = [...book.pausesMs];
     const pauseMs = book.takeLongestPauseMs();
     this.pauses.set(fault.name, [...(this.pauses.get(fault.name) ?? []), pauseMs]);
     const clientMs = book.takeLongestClientPauseMs();
@@ -212,11 +216,13 @@ class Run {
     this.options.say(
       `${fault.name}: ${what}, ${seconds(lastedMs)}; longest pause ${seconds(pauseMs)}, of ${book.pausedQueue}; of a client ${seconds(clientMs)}`,
     );
-    if (fault.outage !== undefined || pauseMs <= this.options.pauseMsMax) return;
-    const limit = seconds(this.options.pauseMsMax);
-    this.longPauses.push(
-      `${fault.name}: ${book.pausedQueue} confirmed nothing for ${seconds(pauseMs)}, at most ${limit}`,
-    );
+    if (fault.outage !== undefined) return;
+    for (const [queue, ms] of pausesMs) {
+      const mayWait = queue.startsWith('two.') && !fault.name.startsWith('kill');
+      const limitMs = this.options.pauseMsMax + (mayWait ? REPLACEMENT_MS : 0);
+      if (ms <= limitMs) continue;
+      this.longPauses.push(`${fault.name}: ${queue} confirmed nothing for ${seconds(ms)}, at most ${seconds(limitMs)}`);
+    }
   }
 
   /** @returns whether it succeeded */

@@ -84,6 +84,13 @@ async function serve(
   };
 }
 
+/** Stops a node normally. */
+async function stop(world: BrokerWorld, node: SimNode): Promise<void> {
+  const { driver, metadata } = world.brokerOf(node)!;
+  driver.handOver(() => metadata.member.stepDown(() => node.post(0, () => node.kill())));
+  await world.liveUntil(() => !node.isRunning, 3000, 'the stop');
+}
+
 function assertBetween(ms: number, minMs: number, maxMs: number): void {
   assert.ok(ms >= minMs && ms <= maxMs, `${ms} ms, expected ${minMs} to ${maxMs}`);
 }
@@ -205,6 +212,17 @@ test('a short pause of the mirror moves no replica', async () => {
   assert.deepEqual([copies(), world.definitionOf('q')!.replication!.version], ['leader mirror', version]);
 });
 
+test('a mirror that pauses again and again is replaced', async () => {
+  const { world, mirror, copies } = await serve(EXACTLY);
+  for (let round = 0; round < 4; round++) {
+    mirror.pause();
+    await world.live(3000);
+    mirror.resume();
+    await world.live(2000);
+  }
+  assert.equal(copies(), 'leader third');
+});
+
 test('a sick node replaces no mirror', async () => {
   const cluster = await serve(EXACTLY);
   FAULTS['has a full disk'](cluster.third, cluster);
@@ -239,8 +257,7 @@ test('a sick leader stays in sync when it is deposed, and takes the queue back w
   await world.liveUntil(() => world.definitionOf('q')!.leader === mirror.nodeId, 10_000, 'another leader');
   await world.live(3000);
   assert.equal(copies(), 'leader mirror');
-  world.brokerOf(mirror)!.driver.handOver(() => mirror.post(0, () => mirror.kill()));
-  await world.liveUntil(() => !mirror.isRunning, 3000, 'the stop');
+  await stop(world, mirror);
   assertBetween(await untilConfirm(), 0, 2000);
   await assertNothingLost();
 });
@@ -269,13 +286,8 @@ test('a slow mirror stays in sync, or is taken back when the leader stops', asyn
     mirror.diskDelayMs = 300;
     await world.live(8000);
     assert.equal(copies(), expected);
-    let isOver = false;
-    world.brokerOf(leader)!.driver.handOver(() => {
-      isOver = true;
-    });
-    await world.liveUntil(() => isOver, 3000, 'the hand-over');
+    await stop(world, leader);
     assert.equal(world.definitionOf('q')!.leader, mirror.nodeId);
-    leader.kill();
     await untilConfirm();
     assertBetween(pulse.pauseMs, 0, 3000);
     await assertNothingLost();
