@@ -62,7 +62,7 @@ export const nightlyTests = [
   'ui/rabbitmq-ui',
   'ui/streams',
 
-  // Deployments. Kept: upgrade/rolling-upgrade, clients-apt/migration, and the life of the StatefulSet, which builds the
+  // Deployments. Kept: upgrade/rolling-upgrade, clients-apt/migration, and the life of the StatefulSet, which imitates the
   // image, drains its nodes and scales it.
   'upgrade/middle-releases',
   'upgrade/bridged-migration',
@@ -70,7 +70,6 @@ export const nightlyTests = [
   'upgrade/stored-returns',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
-  'deploy/image',
   'deploy/help',
   'clustered/scale-down',
   'discovery/stateful-set',

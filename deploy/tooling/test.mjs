@@ -30,9 +30,9 @@ const idleCheckMs = 1000;
 const [fileMsMax, upgradeFileMsMax] = [600_000, 1_500_000];
 const slowFilesMax = 8;
 const failureLinesMax = 200;
-// Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
-// or an older release that is built first.
-const onRequestFolders = ['clients-apt', 'quiet', 'ui', 'upgrade'];
+// Folders that run only on request. Their tests need client libraries from apt, the container image, a machine without
+// other load, Chromium, or an older release that is built first.
+const onRequestFolders = ['clients-apt', 'image', 'quiet', 'ui', 'upgrade'];
 // Folders whose tests install packages with npm.
 const installingFolders = ['deploy', 'pack', 'upgrade'];
 const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);

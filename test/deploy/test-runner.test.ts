@@ -60,10 +60,10 @@ test('--sample leaves out the nightly files, and the files of which `npm test` h
 });
 
 test('--only and --folder find the files of both tiers', () => {
-  const image = 'test/deploy/image.test.js';
-  assert.ok(!listTests().includes(image));
-  for (const tier of [[], ['--long']]) assert.deepEqual(listTests(...tier, '--only', image, varint), [image, varint]);
-  assert.ok(listTests('--folder', 'deploy').includes(image));
+  const debian = 'test/deploy/debian.test.js';
+  assert.ok(!listTests().includes(debian));
+  for (const tier of [[], ['--long']]) assert.deepEqual(listTests(...tier, '--only', debian, varint), [debian, varint]);
+  assert.ok(listTests('--folder', 'deploy').includes(debian));
 });
 
 test('a selection without a test file names the values', () => {

@@ -10,7 +10,7 @@ import { patiently } from '../../chaos/patiently.ts';
 import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
 import { type KubernetesApi, startKubernetesApi, statefulSet } from '../../support/kubernetes-api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
-import { buildImage, type Image } from '../support/image.ts';
+import { type Image, imitateImage } from '../support/image.ts';
 import { readPod, resourceOf } from '../support/manifests.ts';
 import { DOMAIN, NAMESPACE, startClusterDns } from './cluster-dns.ts';
 import type { RunningPod } from './pod.ts';
@@ -43,7 +43,7 @@ export class StatefulSetLife implements Deployment {
 
   /** Prepares everything except the pods. */
   static async prepare(stage: Stage): Promise<StatefulSetLife> {
-    const image = buildImage(stage, repositoryRoot, 'deploy/docker/Dockerfile');
+    const image = imitateImage(stage, repositoryRoot);
     stage.say('the image is built');
     const worker = await Worker.open(stage, PERIODS);
     const { address } = worker;

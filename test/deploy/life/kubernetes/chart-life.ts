@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
 import type { Pod } from 'kubernetes-types/core/v1.js';
 import { repositoryRoot } from '../../../support/repository-root.ts';
-import { buildImage } from '../../support/image.ts';
+import { imitateImage } from '../../support/image.ts';
 import { readYaml } from '../../support/manifests.ts';
 import { NAMESPACE, startClusterDns } from '../cluster-dns.ts';
 import type { Data } from '../pod-inputs.ts';
@@ -52,9 +52,7 @@ export class ChartLife implements Deployment {
   /** @param previous the built checkout of the release to install first. Null installs this checkout */
   static async prepare(stage: Stage, previous: string | null): Promise<ChartLife> {
     const checkouts = previous === null ? [repositoryRoot] : [previous, repositoryRoot];
-    const images = new Map(
-      checkouts.map((root) => [`warren:${versionOf(root)}`, buildImage(stage, root, 'deploy/docker/Dockerfile', true)]),
-    );
+    const images = new Map(checkouts.map((root) => [`warren:${versionOf(root)}`, imitateImage(stage, root)]));
     stage.say(`images: ${[...images.keys()].join(', ')}`);
     const worker = await Worker.open(stage, PERIODS);
     const plane = await ControlPlane.start(stage, worker.address);
