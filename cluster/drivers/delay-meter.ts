@@ -26,8 +26,23 @@ export class DelayMeter {
       this.next = (this.next + 1) % SLOTS;
     }
     this.currentMs = delayMs;
-    if (delayMs === 0 && this.persistentMs === 0) return;
-    this.sorted.set(slots);
+    if (delayMs !== 0 || this.persistentMs !== 0) this.rank();
+  }
+
+  /** Records that the delay has been at least `delayMs` during the last `lastedMs`. */
+  raise(delayMs: number, lastedMs: number): void {
+    if (lastedMs === 0) return;
+    const { slots } = this;
+    for (let back = Math.min(SLOTS, Math.round(lastedMs / SLOT_MS)); back > 0; back--) {
+      const index = (this.next - back + SLOTS) % SLOTS;
+      slots[index] = Math.max(slots[index]!, delayMs);
+    }
+    this.currentMs = Math.max(this.currentMs, delayMs);
+    this.rank();
+  }
+
+  private rank(): void {
+    this.sorted.set(this.slots);
     this.persistentMs = this.sorted.sort()[SLOTS - RANK]!;
   }
 }

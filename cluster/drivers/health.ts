@@ -1,7 +1,7 @@
 /**
  * Decides whether this node is sick, and keeps what the other nodes say about themselves in their `alive` frames.
  *
- *   healthy ── its disk stalls, its disk alarm is raised, or it is much slower than its peers ──> sick
+ *   healthy ── its disk stalls, its disk alarm is raised, or it is slow (`Slowness`) ───────────> sick
  *      ^                                                                                            │
  *      └────────────── none of this for the probation, which doubles with each relapse ─────────────┘
  *
@@ -14,11 +14,9 @@ import type { AliveFrame, Sickness, Vitals } from '../../proto/peer/member-frame
 import { hasFeature } from '../metadata/features.ts';
 import type { MetadataView } from '../metadata-client.ts';
 import { Severity } from '../replication/role.ts';
-import { DelayMeter } from './delay-meter.ts';
 import { TICK_MS } from './pace.ts';
+import { type Readings, Slowness } from './slowness.ts';
 
-/** A slow node has at least this many times the delay of its peers. */
-const SLOW_FACTOR = 5;
 /** Time for which a node must seem slow. Meanwhile, peers that have become slow together with it say so. */
 const SUSPECT_MS = 600;
 /** The probation doubles at most this often. A node that stays healthy for the longest one starts again at the first. */
@@ -36,20 +34,23 @@ export interface NodeAlarms {
   readonly disk: boolean;
 }
 
-/** What this node knows about its own disk and memory. */
-export interface Symptoms {
+export interface Symptoms extends Readings {
   readonly alarms: NodeAlarms;
   /** True if the disk has completed no write for `cluster.disk_stall_max`, although writes wait. */
   readonly isDiskStalled: boolean;
-  /** The time that a synced write takes at present. */
-  readonly diskDelayMs: number;
 }
 
-interface Condition extends Pick<Vitals, 'alarms' | 'sickness' | 'delayMs'> {
+interface Condition extends Pick<Vitals, 'alarms' | 'sickness' | 'delayMs' | 'workload'> {
   readonly isDiskStalled: boolean;
 }
 
-const WELL: Condition = { alarms: { memory: false, disk: false }, isDiskStalled: false, sickness: null, delayMs: 0 };
+const WELL: Condition = {
+  alarms: { memory: false, disk: false },
+  isDiskStalled: false,
+  sickness: null,
+  delayMs: 0,
+  workload: null,
+};
 
 export class Health {
   private readonly nodeId: string;
@@ -59,11 +60,7 @@ export class Health {
   private readonly conditions = new Map<string, Condition>();
   private readonly roundTripsMs = new Map<string, number>();
   private readonly listeners: ((nodeId: string) => void)[] = [];
-  private readonly meters = {
-    'slow-process': new DelayMeter(),
-    'slow-disk': new DelayMeter(),
-    'slow-network': new DelayMeter(),
-  } as const;
+  private readonly slowness: Slowness;
   private examinedAtMs = Number.POSITIVE_INFINITY;
   private suspectSinceMs = Number.POSITIVE_INFINITY;
   private lastSickAtMs = Number.NEGATIVE_INFINITY;
@@ -73,6 +70,7 @@ export class Health {
     this.nodeId = nodeId;
     this.limits = limits;
     this.view = view;
+    this.slowness = new Slowness(limits.slowDelayMs);
   }
 
   /** Calls `listener` when a node becomes known, or its alarms, sickness or severity have changed. */
@@ -118,13 +116,19 @@ export class Health {
     return this.severityOf(nodeId) < this.severityOf(this.nodeId);
   }
 
+  /** Returns whether the clients of a queue on the slow node `from` would wait less if `to` led it. */
+  isRelief(from: string, to: string): boolean {
+    return this.of(to).delayMs < Math.max(this.limits.slowDelayMs, this.of(from).delayMs / 2);
+  }
+
   /** @param roundTripMs null if the frame does not tell it */
   onAlive(nodeId: string, { isDiskStalled, vitals }: AliveFrame, roundTripMs: number | null): void {
     if (this.view.get('nodes', nodeId) === null) return;
     if (roundTripMs !== null) this.roundTripsMs.set(nodeId, Math.max(0, Math.floor(roundTripMs)));
     // A release without vitals reports only a stalled disk.
-    const { alarms, sickness, delayMs } = vitals ?? { ...WELL, sickness: isDiskStalled ? 'stalled-disk' : null };
-    this.update(nodeId, { alarms, sickness, delayMs, isDiskStalled });
+    const known = vitals ?? { ...WELL, sickness: isDiskStalled ? 'stalled-disk' : null };
+    const { alarms, sickness, delayMs, workload } = known;
+    this.update(nodeId, { alarms, sickness, delayMs, workload, isDiskStalled });
   }
 
   onLinkDown(nodeId: string): void {
@@ -136,39 +140,24 @@ export class Health {
    * Judges this node. Call it at each wake-up: a late call shows that the process was busy or did not run.
    * @param plannedMs the planned time since the last call
    */
-  examine({ alarms, isDiskStalled, diskDelayMs }: Symptoms, nowMs: number, plannedMs = TICK_MS): void {
+  examine(symptoms: Symptoms, nowMs: number, plannedMs = TICK_MS): void {
+    const { alarms, isDiskStalled } = symptoms;
+    const { slowness, roundTripsMs } = this;
     const coveredMs = Math.max(0, nowMs - this.examinedAtMs);
     this.examinedAtMs = nowMs;
-    const { meters, roundTripsMs } = this;
-    meters['slow-process'].add(Math.floor(Math.max(0, coveredMs - plannedMs)), coveredMs);
-    meters['slow-disk'].add(diskDelayMs, coveredMs);
+    const lateMs = Math.floor(Math.max(0, coveredMs - plannedMs));
     // The fastest link counts, because the others may be slow at their far end. A single link does not tell which end is.
-    meters['slow-network'].add(roundTripsMs.size < 2 ? 0 : Math.min(...roundTripsMs.values()), coveredMs);
+    const roundTripMs = roundTripsMs.size < 2 ? 0 : Math.min(...roundTripsMs.values());
+    const peers = [...this.conditions].flatMap(([nodeId, condition]) => (nodeId === this.nodeId ? [] : condition));
+    slowness.add(symptoms, { coveredMs, lateMs, roundTripMs }, peers);
+    const cause = slowness.causeAmong(peers);
+    this.suspectSinceMs = cause === null ? Number.POSITIVE_INFINITY : Math.min(this.suspectSinceMs, nowMs);
+    const slow = nowMs - this.suspectSinceMs >= SUSPECT_MS ? cause : null;
     const hasVitals = hasFeature(this.view, 'sick_nodes');
-    const slowness = this.slowness(nowMs);
-    const found = isDiskStalled ? 'stalled-disk' : !hasVitals ? null : alarms.disk ? 'full-disk' : slowness;
+    const found = isDiskStalled ? 'stalled-disk' : !hasVitals ? null : alarms.disk ? 'full-disk' : slow;
     const sickness = hasVitals ? this.withProbation(found, nowMs) : found;
-    const delayMs = Math.max(...Object.values(meters).map((meter) => Math.max(meter.currentMs, meter.persistentMs)));
-    this.update(this.nodeId, { alarms, isDiskStalled, sickness, delayMs: Math.round(delayMs) });
-  }
-
-  /** Returns the cause if this node is much slower than half of the reachable members. The process delays the other two. */
-  private slowness(nowMs: number): Sickness | null {
-    for (const cause of ['slow-process', 'slow-disk', 'slow-network'] as const) {
-      if (!this.isMuchSlower(this.meters[cause].persistentMs)) continue;
-      this.suspectSinceMs = Math.min(this.suspectSinceMs, nowMs);
-      return nowMs - this.suspectSinceMs >= SUSPECT_MS ? cause : null;
-    }
-    this.suspectSinceMs = Number.POSITIVE_INFINITY;
-    return null;
-  }
-
-  private isMuchSlower(ownMs: number): boolean {
-    if (ownMs < this.limits.slowDelayMs) return false;
-    const faster = [...this.conditions].filter(
-      ([id, { delayMs }]) => id !== this.nodeId && delayMs * SLOW_FACTOR <= ownMs,
-    );
-    return faster.length >= Math.max(1, this.conditions.size / 2);
+    const workload = hasFeature(this.view, 'busy_nodes') ? slowness.workloadOf(symptoms) : null;
+    this.update(this.nodeId, { alarms, isDiskStalled, sickness, delayMs: slowness.delayMs, workload });
   }
 
   private withProbation(found: Sickness | null, nowMs: number): Sickness | null {

@@ -22,6 +22,7 @@ const FEATURES = {
   amqp_1_0: { level: 6, description: 'AMQP 1.0: link credit, modified messages and original sections' },
   broker_links: { level: 8, description: 'Shovels, federation and migration' },
   bulk_sockets: { level: 6, description: 'Messages travel between nodes on a TCP or TLS socket without gRPC' },
+  busy_nodes: { level: 13, description: 'A node is not sick because it has more work than its peers' },
   cluster_time: { level: 2, description: 'Message TTLs do not depend on the clock of the leader' },
   compact_commits: { level: 10, description: 'A commit of a replica changes fewer keys' },
   compared_logs: { level: 2, description: 'Replicas compare their logs when no leader is left' },

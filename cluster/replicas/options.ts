@@ -58,7 +58,7 @@ export interface ReplicationOptions {
   /** Calls `run` once after the given time. */
   readonly after: (ms: number, run: () => void) => void;
   readonly liveness: ReplicationLiveness;
-  readonly health: Pick<Health, 'severityOf' | 'subscribe'>;
+  readonly health: Pick<Health, 'severityOf' | 'isRelief' | 'subscribe'>;
   readonly pace: Pick<Pace, 'wake'>;
   readonly policies: QueuePolicies;
   /** Must subscribe to the metadata before the replication driver does. */

@@ -111,6 +111,8 @@ export class SickLeaders implements PeerListener {
       const node = this.options.metadata.view.get('nodes', nodeId);
       // A drained node is about to stop. It is a better leader only than one that confirms nothing.
       const isWilling = node?.drain === undefined || severityOf(leader) === Severity.stalled;
+      // A node that is as late because it is busy is healthy, but no better.
+      if (severityOf(leader) === Severity.slow && !this.options.health.isRelief(leader, nodeId)) return false;
       return node?.isUp !== false && isWilling && !marked.includes(nodeId) && severityOf(nodeId) < severityOf(leader);
     });
     const least = Math.min(...able.map(severityOf));

@@ -26,8 +26,9 @@ export const systemMemoryFiles: MemoryFiles = {
 
 export function totalMemoryBytes(files: MemoryFiles = systemMemoryFiles): number {
   let bytes = files.machineBytes();
-  for (const path of limitFiles(files.readText('/proc/self/cgroup') ?? '')) {
-    const text = files.readText(path)?.trim() ?? 'max';
+  for (const folder of groupFolders(files, 'memory')) {
+    const read = (name: string): string | undefined => files.readText(`${folder}/memory.${name}`)?.trim();
+    const text = read('max') ?? read('limit_in_bytes') ?? 'max';
     if (!/^\d+$/.test(text)) continue;
     const limit = Number(text);
     if (limit > 0 && limit < bytes) bytes = limit;
@@ -35,26 +36,24 @@ export function totalMemoryBytes(files: MemoryFiles = systemMemoryFiles): number
   return bytes;
 }
 
-/** Returns the limit files of the control group of this process and its ancestors. The smallest limit applies. */
-function limitFiles(groups: string): readonly string[] {
+/** Returns the folders of the control group of this process and its ancestors. The smallest limit applies. */
+export function groupFolders(files: Pick<MemoryFiles, 'readText'>, controller: string): readonly string[] {
   const paths: string[] = [];
-  for (const line of groups.split('\n')) {
+  for (const line of (files.readText('/proc/self/cgroup') ?? '').split('\n')) {
     const [, controllers, path] = /^\d+:([^:]*):(.+)$/.exec(line) ?? [];
     if (controllers === undefined || path === undefined) continue;
-    if (controllers === '') paths.push(...upwards('/sys/fs/cgroup', path, 'memory.max'));
-    if (controllers.split(',').includes('memory')) {
-      paths.push(...upwards('/sys/fs/cgroup/memory', path, 'memory.limit_in_bytes'));
-    }
+    if (controllers === '') paths.push(...upwards('/sys/fs/cgroup', path));
+    if (controllers.split(',').includes(controller)) paths.push(...upwards(`/sys/fs/cgroup/${controller}`, path));
   }
   // Inside a container the root of the mount is the container's own group.
-  paths.push('/sys/fs/cgroup/memory.max', '/sys/fs/cgroup/memory/memory.limit_in_bytes');
+  paths.push('/sys/fs/cgroup', `/sys/fs/cgroup/${controller}`);
   return paths;
 }
 
-function upwards(root: string, group: string, file: string): readonly string[] {
+function upwards(root: string, group: string): readonly string[] {
   const paths: string[] = [];
   for (let path = posix.normalize(group); path !== '/' && path !== '.'; path = posix.dirname(path)) {
-    paths.push(posix.join(root, path, file));
+    paths.push(posix.join(root, path));
   }
   return paths;
 }

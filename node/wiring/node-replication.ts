@@ -3,8 +3,8 @@
  * replication driver. Only members of a cluster load it.
  */
 import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
+import type { RelayedLinks } from '../../cluster/drivers/relay/relayed-links.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
-import type { PeerNetwork } from '../../cluster/peer-network.ts';
 import { MetadataPolicySource } from '../../cluster/policy-source.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
@@ -12,6 +12,7 @@ import { REPLICATION_TICK_MS, ReplicationDriver } from '../../cluster/replicas/r
 import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { LostDiskWarnings } from '../alarms/lost-disk-warnings.ts';
+import { processorLimit } from '../alarms/processor-limit.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
@@ -23,6 +24,8 @@ import type { NodeStores } from '../stores/stores.ts';
 const TAIL_BYTES_MAX = 1024 * 1024;
 /** Ticks between two updates of the warnings about replicas: one second. */
 const WARNING_TICKS = 1000 / REPLICATION_TICK_MS;
+/** Time between two readings of the processor limit, which can change while a container runs. */
+const PROCESSOR_LIMIT_MS = 10_000;
 
 export interface NodeReplicationParts {
   readonly options: Basics;
@@ -30,7 +33,7 @@ export interface NodeReplicationParts {
   readonly turn: TurnQueue;
   readonly node: NodeDefinition;
   readonly member: ClusterMember;
-  readonly network: PeerNetwork;
+  readonly network: RelayedLinks;
   readonly warnings: Warnings;
 }
 
@@ -40,6 +43,7 @@ export class NodeReplication {
   readonly driver: ReplicationDriver;
   private readonly parts: NodeReplicationParts;
   private stopTicks: () => void = () => {};
+  private limit = { millicores: 0, readAtMs: Number.NEGATIVE_INFINITY };
 
   /** Subscribes to the metadata and the network. Must run before the first link and before the broker is created. */
   constructor(parts: NodeReplicationParts) {
@@ -102,11 +106,16 @@ export class NodeReplication {
   }
 
   private examine(board: BrokerAlarmBoard): void {
-    const { options, stores, member } = this.parts;
+    const { options, stores, member, network } = this.parts;
     const nowMs = options.clock.monotonicMs();
     const isDiskStalled = stores.stalls.look(nowMs) > options.config.values.clusterDiskStallMaxMs;
     const alarms = { memory: board.isRaised('memory'), disk: board.isRaised('disk') };
-    member.health.examine({ alarms, isDiskStalled, diskDelayMs: stores.stalls.delayMs }, nowMs, member.pace.plannedMs);
+    if (nowMs - this.limit.readAtMs >= PROCESSOR_LIMIT_MS)
+      this.limit = { millicores: processorLimit(), readAtMs: nowMs };
+    const { user, system } = process.cpuUsage();
+    const processor = { processorMs: (user + system) / 1000, millicores: this.limit.millicores };
+    const symptoms = { alarms, isDiskStalled, disk: stores.stalls, sentBytes: network.sentBytes, ...processor };
+    member.health.examine(symptoms, nowMs, member.pace.plannedMs);
   }
 
   /** Transfers the leadership of this node's queues where possible, within a time limit. */

@@ -8,6 +8,7 @@ import {
   firstFlag,
   flag,
   frame,
+  hasMore,
   list,
   nodeKind,
   nullable,
@@ -46,6 +47,17 @@ export type ProposalOutcome = ValueOf<typeof ProposalRefusedFrame>['outcome'];
 export const SICKNESSES = ['stalled-disk', 'full-disk', 'slow-disk', 'slow-process', 'slow-network'] as const;
 export type Sickness = (typeof SICKNESSES)[number];
 
+/** What another node needs to know before it compares its delay with that of the sender. */
+const WORKLOAD = record({
+  /** The processor time that the sender may use, in thousandths of a core, at most 1000. */
+  millicores: u64,
+  /** The duration of its last syncs, however long ago they were. */
+  syncMs: nullable(flag, u64),
+  writtenBytesPerSecond: u64,
+  sentBytesPerSecond: u64,
+});
+export type Workload = ValueOf<typeof WORKLOAD>;
+
 const VITALS = record({
   alarms: record({ memory: flag, disk: flag }),
   /** The sender's verdict about itself. */
@@ -55,6 +67,8 @@ const VITALS = record({
   /** The receiver's last `alive` that the sender has got (0: none), and when. They give the round-trip time. */
   heardNumber: u64,
   heardAgoMs: u64,
+  /** Null without the feature `busy_nodes`. */
+  workload: nullable(hasMore, WORKLOAD),
 });
 export type Vitals = ValueOf<typeof VITALS>;
 

@@ -12,30 +12,52 @@ export interface CommitProgress {
   readonly commits: number;
   /** Whether a commit is being written. */
   readonly isWriting: boolean;
-  /** The time that the last two synced commits took: the shorter one. Absent if it is not measured. */
-  readonly syncMs?: number;
+  /** Total since the start. */
+  readonly bytesWritten?: number;
+  readonly syncedCommits?: number;
+  /** The time that the last synced commit took. Absent or null if it is not measured. */
+  readonly syncMs?: number | null;
+}
+
+/** The state of the disk at one `look`. */
+export interface DiskReading {
+  /** How long the slowest running commit has waited, at least. */
+  readonly waitingMs: number;
+  /** The time that the last two syncs took: the shorter one. Null before the first sync. */
+  readonly syncMs: number | null;
+  /**
+   * The time from the start of the first of these syncs to the end of the second, if that has just ended. Otherwise 0:
+   * only the next sync can show whether an idle disk is still slow.
+   */
+  readonly syncsLastedMs: number;
+  readonly bytesWritten: number;
 }
 
 /** Longest time that counts between two checks, which normally run every 50 ms. */
 const STEP_MS_MAX = 100;
-/** Time for which the last commits still describe an idle disk. */
-const REMEMBERED_MS = 5000;
+/** Two syncs that are further apart say nothing about the time between them. */
+const SYNC_DISTANCE_MS_MAX = 5000;
 
 interface Watched {
   readonly database: CommitProgress;
   commits: number;
+  syncedCommits: number;
   waitedMs: number;
-  endedAtMs: number;
 }
 
-export class StallWatch {
+export class StallWatch implements DiskReading {
+  waitingMs = 0;
+  syncMs: number | null = null;
+  syncsLastedMs = 0;
+  bytesWritten = 0;
   private readonly watched: readonly Watched[];
-  /** The time that a synced write takes, as of the last `look`. */
-  delayMs = 0;
   private lookedAtMs = Number.POSITIVE_INFINITY;
+  private lastSyncMs = Number.POSITIVE_INFINITY;
+  private syncedAtMs = Number.NEGATIVE_INFINITY;
 
+  /** @param databases they share one disk */
   constructor(databases: readonly CommitProgress[]) {
-    this.watched = databases.map((database) => ({ database, commits: -1, waitedMs: 0, endedAtMs: 0 }));
+    this.watched = databases.map((database) => ({ database, commits: -1, syncedCommits: 0, waitedMs: 0 }));
   }
 
   /** Returns how long the slowest running commit has taken. Call it regularly. */
@@ -43,16 +65,26 @@ export class StallWatch {
     const step = Math.max(0, Math.min(nowMs - this.lookedAtMs, STEP_MS_MAX));
     this.lookedAtMs = nowMs;
     let longest = 0;
-    this.delayMs = 0;
+    this.bytesWritten = this.syncsLastedMs = 0;
     for (const one of this.watched) {
-      const { commits, isWriting, syncMs = 0 } = one.database;
-      if (commits !== one.commits) one.endedAtMs = nowMs;
+      const { commits, isWriting, bytesWritten = 0, syncedCommits = 0, syncMs = null } = one.database;
       one.waitedMs = isWriting && commits === one.commits ? one.waitedMs + step : 0;
-      one.commits = commits;
       longest = Math.max(longest, one.waitedMs);
-      // The commit may have begun at the end of the first step.
-      this.delayMs = Math.max(this.delayMs, one.waitedMs - step, nowMs - one.endedAtMs < REMEMBERED_MS ? syncMs : 0);
+      this.bytesWritten += bytesWritten;
+      if (syncMs !== null && syncedCommits !== one.syncedCommits) this.onSynced(syncMs, nowMs);
+      one.commits = commits;
+      one.syncedCommits = syncedCommits;
     }
+    // The commit may have begun at the end of the first step.
+    this.waitingMs = Math.max(0, longest - step);
     return longest;
+  }
+
+  private onSynced(tookMs: number, nowMs: number): void {
+    const distanceMs = nowMs - this.syncedAtMs;
+    this.syncMs = Math.min(this.lastSyncMs, tookMs);
+    this.syncsLastedMs = distanceMs - tookMs > SYNC_DISTANCE_MS_MAX ? 0 : this.lastSyncMs + distanceMs;
+    this.lastSyncMs = tookMs;
+    this.syncedAtMs = nowMs;
   }
 }

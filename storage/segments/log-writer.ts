@@ -28,6 +28,8 @@ const NOTHING = -2;
 export interface Step {
   /** A failed sync is never repeated, because the system may have dropped the data. */
   readonly isSync: boolean;
+  /** The size of the entries that it writes. */
+  readonly bytes?: number;
   run(done: Done): void;
 }
 
@@ -205,7 +207,7 @@ export class LogWriter {
     // An empty state comes first, so that segments without a state always mean damage.
     if (!this.hasFiles && writes.length > 0) yield* this.save(new LogState(state.queueId).encode());
     for (const { file, at, buffers, end, last } of writes) {
-      yield { isSync: false, run: (done) => host.files.write(file.name, at, buffers, done) };
+      yield { isSync: false, bytes: end - at, run: (done) => host.files.write(file.name, at, buffers, done) };
       yield this.sync(file.name);
       file.writtenBytes = end;
       file.writtenLast = last;

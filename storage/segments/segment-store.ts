@@ -58,6 +58,7 @@ const NOTHING_EXPECTED: StreamsExpected = { hasList: false, queueIds: () => [], 
 interface Slot {
   writer: LogWriter | null;
   commits: number;
+  bytesWritten: number;
   isWriting: boolean;
 }
 
@@ -73,6 +74,7 @@ export class SegmentStore implements WriterHost, LogHost, Flushable {
   readonly slots: readonly Slot[] = Array.from({ length: ROUNDS_MAX }, () => ({
     writer: null,
     commits: 0,
+    bytesWritten: 0,
     isWriting: false,
   }));
   readonly writers = new Map<number, LogWriter>();
@@ -286,6 +288,7 @@ export class SegmentStore implements WriterHost, LogHost, Flushable {
     }
     step.run((error) => {
       slot.commits++;
+      slot.bytesWritten += step.bytes ?? 0;
       if (error !== null && (step.isSync || !isNoSpace(error))) this.fail(writer, error);
       if (error === null || writer.step !== step) {
         this.stuck.delete(writer);

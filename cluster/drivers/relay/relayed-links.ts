@@ -104,6 +104,8 @@ export interface RelayedLinksOptions {
 }
 
 export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
+  /** The size of all frames that this node has sent. */
+  sentBytes = 0;
   private readonly options: RelayedLinksOptions;
   private readonly direct: PeerNetwork;
   private readonly nodeId: string;
@@ -158,6 +160,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   send(nodeId: string, link: number, channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     const line = this.lines.get(nodeId);
     if (line === undefined || line.number !== link) return false;
+    this.sentBytes += frame.length;
     if (line.via === null) return this.direct.send(nodeId, line.link, channel, frame);
     if (line.isOverfull) return false;
     if (channel === PeerChannel.bulk) line.sentBytes += frame.length;

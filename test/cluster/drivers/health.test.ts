@@ -3,18 +3,52 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Health } from '../../../cluster/drivers/health.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { StallWatch } from '../../../storage/database/stall-watch.ts';
 import { HeldMetadata } from '../replicas/support.ts';
 
 const IDS = ['A', 'B', 'C'];
 const PROBATION_MS = 10_000;
 
 interface Trouble {
-  /** Returns the time of a sync. */
-  readonly disk?: (nowMs: number) => number;
+  /** Returns the time of a sync that begins now, or null if the node has nothing to write. */
+  readonly disk?: (nowMs: number) => number | null;
   readonly isPaused?: (nowMs: number) => boolean;
   readonly networkMs?: number;
   readonly isFull?: boolean;
   readonly isStalled?: boolean;
+  /** The processor limit, and the use of the processor on average. */
+  readonly millicores?: number;
+  readonly usedMillicores?: number;
+  /** Megabytes per second. */
+  readonly writes?: number;
+  readonly sends?: number;
+}
+
+/** The counters of a node. Its disk runs one sync after the other. */
+class Machine {
+  commits = 0;
+  syncedCommits = 0;
+  isWriting = false;
+  syncMs: number | null = null;
+  bytesWritten = 0;
+  sentBytes = 0;
+  processorMs = 0;
+  readonly stalls = new StallWatch([this]);
+  private runningMs = 0;
+  private leftMs = 0;
+
+  /** Lets 50 ms pass. */
+  step({ disk = () => 2, usedMillicores = 20, writes = 0, sends = 0 }: Trouble, sinceMs: number): void {
+    this.processorMs += usedMillicores / 20;
+    this.bytesWritten += writes * 50_000;
+    this.sentBytes += sends * 50_000;
+    if (!this.isWriting) this.leftMs = this.runningMs = disk(sinceMs) ?? 0;
+    this.leftMs -= 50;
+    this.isWriting = this.leftMs > 0;
+    if (this.isWriting || this.runningMs === 0) return;
+    this.syncedCommits = ++this.commits;
+    this.syncMs = this.runningMs;
+  }
 }
 
 class Ward {
@@ -23,11 +57,14 @@ class Ward {
   down = -1;
   readonly nodes: readonly Health[];
 
-  constructor(featureLevel = FEATURE_LEVEL) {
+  private readonly machines = IDS.map(() => new Machine());
+
+  /** @param start the first second */
+  constructor(featureLevel = FEATURE_LEVEL, start: readonly Trouble[] = []) {
     const { view } = new HeldMetadata();
     view.put('cluster', { clusterId: 'c', name: 'c', featureLevel });
     this.nodes = IDS.map((id) => new Health(id, { slowDelayMs: 50, probationMs: PROBATION_MS }, view));
-    this.pass(1000);
+    this.pass(1000, start);
   }
 
   /** The verdicts as node A knows them. */
@@ -41,10 +78,14 @@ class Ward {
     for (let sinceMs = 0; sinceMs < ms; sinceMs += 50) {
       this.nowMs += 50;
       for (const [i, node] of this.nodes.entries()) {
-        const { disk, isPaused, networkMs = 0, isFull = false, isStalled = false } = troubles[i] ?? {};
+        const { isPaused, networkMs = 0, isFull = false, isStalled = false, millicores = 1000 } = troubles[i] ?? {};
+        const machine = this.machines[i]!;
+        machine.step(troubles[i] ?? {}, sinceMs);
         if (isPaused?.(sinceMs) || i === this.down) continue;
+        const { stalls: disk, sentBytes, processorMs } = machine;
+        disk.look(this.nowMs);
         const alarms = { memory: false, disk: isFull };
-        node.examine({ alarms, isDiskStalled: isStalled, diskDelayMs: disk?.(sinceMs) ?? 2 }, this.nowMs);
+        node.examine({ alarms, isDiskStalled: isStalled, disk, sentBytes, processorMs, millicores }, this.nowMs);
         const vitals = { ...node.of(IDS[i]!), heardNumber: 0, heardAgoMs: 0 };
         const alive = { incarnation: 1, appliedIndex: 1, number: 1, isDiskStalled: isStalled, vitals };
         for (const [j, other] of this.nodes.entries()) {
@@ -99,6 +140,83 @@ test('hiccups, small delays and equally slow nodes make no node sick', () => {
   for (const [name, troubles] of Object.entries(cases)) {
     assert.deepEqual(new Ward().pass(20_000, troubles), ['- - -'], name);
   }
+});
+
+const LIMITED: Trouble = { millicores: 200, usedMillicores: 100 };
+/** The process has used up its quota early in each period. It notices late that syncs and round trips have ended. */
+const AT_LIMIT: Trouble = { millicores: 200, usedMillicores: 200, isPaused: (ms) => ms % 100 < 50, ...syncs(100) };
+const IDLE: Trouble = { disk: () => null };
+const everySecond = (syncMs: number): Trouble => ({ disk: (ms) => (ms % 1000 === 0 ? syncMs : null) });
+
+for (const [name, verdict, ...troubles] of [
+  ['has used up the same processor limit as its peers have', '-', { ...AT_LIMIT, networkMs: 80 }, LIMITED, LIMITED],
+  ['has used up a limit that only one peer does not have', '-', AT_LIMIT, LIMITED, {}],
+  ['has used up a limit that its peers do not have', 'slow-process', AT_LIMIT, {}, {}],
+  ['computes in long turns', '-', { usedMillicores: 1000, isPaused: (ms) => ms % 300 > 0, ...syncs(300) }, {}, {}],
+  [
+    'pauses far below its limit',
+    'slow-process',
+    { millicores: 200, isPaused: (ms) => ms % 500 < 400 },
+    LIMITED,
+    LIMITED,
+  ],
+  ['is busy and has a slow disk', 'slow-disk', { ...AT_LIMIT, ...syncs(400) }, LIMITED, LIMITED],
+  ['writes much more than its peers', '-', { ...syncs(200), writes: 100 }, { writes: 10 }, IDLE],
+  ['writes as much as its peers', 'slow-disk', { ...syncs(200), writes: 100 }, { writes: 90 }, { writes: 90 }],
+  ['writes as much as one peer', 'slow-disk', { ...syncs(200), writes: 100 }, { writes: 100 }, IDLE],
+  ['writes little beside idle peers', 'slow-disk', { ...syncs(200), writes: 0.5 }, IDLE, IDLE],
+  ['syncs only once a second', 'slow-disk', everySecond(100), everySecond(2), everySecond(2)],
+  ['sends twice as much as its peers', '-', { networkMs: 300, sends: 20 }, { sends: 10 }, {}],
+  ['sends as much as its peers', 'slow-network', { networkMs: 300, sends: 20 }, { sends: 20 }, { sends: 20 }],
+  ['sends little beside idle peers', 'slow-network', { networkMs: 300, sends: 0.5 }, {}, {}],
+] satisfies readonly [string, string, Trouble, Trouble, Trouble][]) {
+  test(`a late node that ${name} is ${verdict === '-' ? 'healthy' : 'sick within 4 s'}`, () => {
+    const ward = new Ward();
+    ward.pass(4000, troubles);
+    assert.deepEqual(ward.pass(30_000, troubles), [`${verdict} - -`]);
+  });
+}
+
+test('a network that becomes slow under its usual load is sick, although the peers send less', () => {
+  const ward = new Ward();
+  ward.pass(20_000, [{ sends: 20 }]);
+  ward.pass(3000, [{ sends: 20, networkMs: 300 }]);
+  assert.equal(ward.verdicts, 'slow-network - -');
+});
+
+test('an idle disk is as slow as its last syncs, and one that has never synced is not compared', () => {
+  for (const start of [syncs(100), IDLE]) {
+    const ward = new Ward(FEATURE_LEVEL, [start, start, start]);
+    assert.deepEqual(ward.pass(30_000, [{ ...syncs(100), writes: 0.1 }, IDLE, IDLE]), ['- - -']);
+  }
+});
+
+test('slow syncs before a quiet moment count for as long as they lasted', () => {
+  for (const [spikeMs, verdicts] of [
+    [600, ['- - -']],
+    [1800, ['- - -']],
+    [2400, ['- - -', 'slow-disk - -']],
+  ] as const) {
+    assert.deepEqual(new Ward().pass(8000, [{ disk: (ms) => (ms < spikeMs ? 300 : null) }]), verdicts, `${spikeMs} ms`);
+  }
+});
+
+test('a busy node is no relief for a slow one unless it is much less late', () => {
+  for (const [busyMs, isRelief] of [
+    [0, true],
+    [100, true],
+    [300, false],
+  ] as const) {
+    const ward = new Ward();
+    ward.pass(4000, [syncs(400), { usedMillicores: 1000, isPaused: (ms) => ms % (busyMs + 50) > 0 }]);
+    assert.equal(ward.nodes[2]!.isRelief('A', 'B'), isRelief, `${busyMs} ms`);
+  }
+});
+
+test('beside nodes of the previous release, a node tells no workload, and a slow one is still found', () => {
+  const ward = new Ward(12);
+  ward.pass(3000, [{ ...syncs(200), writes: 100 }]);
+  assert.deepEqual([ward.verdicts, ward.nodes[1]!.of('A').workload], ['slow-disk - -', null]);
 });
 
 test('a slow node is also named while another node is down', () => {

@@ -72,15 +72,19 @@ test('leaderships move from a node whose links lose data, unless another node re
   assert.equal(metadata.queue('queue').leader, 'B');
 });
 
-test('a sick leader is replaced by the healthiest member, if that one is healthier', () => {
-  const cases: readonly [severities: number[], leader: string][] = [
+test('a sick leader is replaced by the healthiest member, if that one is healthier and not as late', () => {
+  const cases: readonly [severities: number[], leader: string, busy?: string][] = [
+    [[1, 0, 0], 'B', 'C'],
+    [[1, 0, 0], 'C', 'B'],
+    [[1, 0, 0], 'A', 'BC'],
+    [[3, 0, 3], 'B', 'B'],
     [[1, 1, 0], 'C'],
     [[2, 1, 2], 'B'],
     [[3, 0, 1], 'B'],
     [[1, 1, 2], 'A'],
     [[2, 2, 2], 'A'],
   ];
-  for (const [severities, leader] of cases) {
+  for (const [severities, leader, busy = ''] of cases) {
     const metadata = new HeldMetadata();
     metadata.declare('queue', ['A', 'B', 'C']);
     const options = {
@@ -88,7 +92,10 @@ test('a sick leader is replaced by the healthiest member, if that one is healthi
       node: { nodeId: 'C' },
       network: { subscribe() {}, linkOf: () => 1 },
       liveness: { isLeaseHeld: () => true },
-      health: { severityOf: (nodeId: string) => severities['ABC'.indexOf(nodeId)] },
+      health: {
+        severityOf: (nodeId: string) => severities['ABC'.indexOf(nodeId)],
+        isRelief: (_from: string, to: string) => !busy.includes(to),
+      },
       events: { warn() {} },
     } as unknown as ReplicationOptions;
     const asked: string[] = [];

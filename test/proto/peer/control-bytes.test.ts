@@ -46,7 +46,14 @@ for (const [i, outcome] of (['not-taken', 'not-leading', 'refused'] as const).en
 }
 
 const alive = { incarnation: 1, appliedIndex: 2, number: 3, isDiskStalled: false, vitals: null };
-const vitals = { alarms: { memory: true, disk: false }, sickness: null, delayMs: 4, heardNumber: 5, heardAgoMs: 6 };
+const vitals = {
+  alarms: { memory: true, disk: false },
+  sickness: null,
+  delayMs: 4,
+  heardNumber: 5,
+  heardAgoMs: 6,
+  workload: null,
+};
 recorded('alive, for older nodes', AliveFrame, alive, '1501 #1 #2 #3 00');
 recorded('alive and stalled, for older nodes', AliveFrame, { ...alive, isDiskStalled: true }, '1501 #1 #2 #3 01');
 const SICKNESSES = [null, 'stalled-disk', 'full-disk', 'slow-disk', 'slow-process', 'slow-network'] as const;
@@ -54,6 +61,13 @@ for (const [i, sickness] of SICKNESSES.entries()) {
   const value = { ...alive, isDiskStalled: i === 1, vitals: { ...vitals, sickness } };
   recorded(`alive, sickness ${sickness}`, AliveFrame, value, `1501 #1 #2 #3 0${i === 1 ? 3 : 2} 01 00 0${i} #4 #5 #6`);
 }
+const workload = { millicores: 7, syncMs: 8, writtenBytesPerSecond: 9, sentBytesPerSecond: 10 };
+recorded(
+  'alive, with its workload',
+  AliveFrame,
+  { ...alive, vitals: { ...vitals, workload } },
+  '1501 #1 #2 #3 02 01 00 00 #4 #5 #6 #7 01 #8 #9 #a',
+);
 
 const applied = [{ nodeId: 'a', incarnation: 6, appliedIndex: 7 }];
 recorded(

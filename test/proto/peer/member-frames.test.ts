@@ -86,6 +86,14 @@ const CODECS: readonly Codec<unknown>[] = [
           delayMs: whole,
           heardNumber: whole,
           heardAgoMs: whole,
+          workload: fc.option(
+            fc.record({
+              millicores: whole,
+              syncMs: fc.option(whole),
+              writtenBytesPerSecond: whole,
+              sentBytesPerSecond: whole,
+            }),
+          ),
         }),
       ),
     }),

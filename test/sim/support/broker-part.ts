@@ -167,13 +167,21 @@ export class BrokerPart implements NodePart {
     for (const _ of broker.load());
     this.broker = broker;
     driver.begin(this.seenLeaderships(broker.leaderships!));
-    const watches = [this.stores!.stalls, new StallWatch(this.streams.slots)];
+    const disk = new StallWatch([this.stores!.progress, ...this.streams.slots]);
     metadata.member.pace.every(REPLICATION_TICK_MS, () => {
       const nowMs = clock.monotonicMs();
-      const isDiskStalled = Math.max(...watches.map((watch) => watch.look(nowMs))) > DISK_STALL_MAX_MS;
-      const diskDelayMs = Math.max(...watches.map(({ delayMs }) => delayMs));
+      const isDiskStalled = disk.look(nowMs) > DISK_STALL_MAX_MS;
       const alarms = { memory: false, disk: broker.alarms.isRaised('disk') };
-      metadata.member.health.examine({ alarms, isDiskStalled, diskDelayMs }, nowMs, metadata.member.pace.plannedMs);
+      // Simulated work takes no processor time.
+      const symptoms = {
+        alarms,
+        isDiskStalled,
+        disk,
+        sentBytes: process.network.sentBytes,
+        processorMs: 0,
+        millicores: 1000,
+      };
+      metadata.member.health.examine(symptoms, nowMs, metadata.member.pace.plannedMs);
       driver.tick();
     });
     this.advance();

@@ -5,7 +5,7 @@
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { PAUSE_MS, type Patience } from '../../../storage/database/commit-gathering.ts';
-import { StallWatch } from '../../../storage/database/stall-watch.ts';
+import type { CommitProgress } from '../../../storage/database/stall-watch.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import type { MessageStore } from '../../../storage/messages/message-store.ts';
@@ -22,7 +22,7 @@ export interface SimStores {
   readonly replicas: ReplicaStore;
   /** The fast store of the simulator. Null if the node uses the database format. */
   readonly quick: SimReplicas | null;
-  readonly stalls: StallWatch;
+  readonly progress: CommitProgress;
   /**
    * Ends the process.
    * @param isRunningWritten whether the commit in progress reached the disk
@@ -80,7 +80,7 @@ export function openSimStores(
     messages: new MemoryMessageStore(process.turn),
     replicas: quick,
     quick,
-    stalls: new StallWatch([quick]),
+    progress: quick,
     crash: (isPowerLost, isRunningWritten) => quick.crash(isPowerLost, isRunningWritten),
     setFull: () => {},
   };
@@ -105,7 +105,7 @@ async function openLevel(process: Process, onFatal: (error: Error) => void): Pro
     messages,
     replicas,
     quick: null,
-    stalls: new StallWatch([messages.database]),
+    progress: messages.database,
     setFull: (isFull) => {
       database.failWrites(isFull ? noSpaceError() : null);
       space.setFull(isFull);

@@ -5,7 +5,6 @@
  * All actions of a process use `post`. A killed process does nothing more, and a paused one continues later.
  */
 import { RelayedLinks } from '../../../cluster/drivers/relay/relayed-links.ts';
-import type { PeerNetwork } from '../../../cluster/peer-network.ts';
 import { RunningTime, TIME_TICK_MS } from '../../../cluster/time/running-time.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
@@ -32,7 +31,7 @@ export interface Process {
   readonly nodeId: string;
   readonly incarnation: number;
   /** Direct and relayed links. */
-  readonly network: PeerNetwork;
+  readonly network: RelayedLinks;
   /** Direct links only. */
   readonly endpoint: SimEndpoint;
   readonly turn: TurnQueue;

@@ -26,3 +26,25 @@ test('a commit that does not complete is distinguished from many completed ones,
     assert.equal(look(afterMs), expected, `step ${index}`);
   }
 });
+
+test('two slow syncs in a row count from the start of the first to the end of the second, and only once', () => {
+  const database = { commits: 0, isWriting: false, syncedCommits: 0, syncMs: 0 };
+  const unmeasured = { commits: 0, isWriting: false, syncedCommits: 0, syncMs: null };
+  const watch = new StallWatch([database, unmeasured]);
+  let nowMs = 0;
+  const steps: [tookMs: number | null, afterMs: number, syncMs: number | null, lastedMs: number][] = [
+    [null, 50, null, 0],
+    [2, 50, 2, 0],
+    [300, 300, 2, 302],
+    [400, 1000, 300, 1300],
+    [null, 50, 300, 0], // a commit without a sync
+    [400, 6000, 400, 0],
+  ];
+  for (const [index, [tookMs, afterMs, ...expected]] of steps.entries()) {
+    database.commits++;
+    unmeasured.syncedCommits++;
+    if (tookMs !== null) Object.assign(database, { syncMs: tookMs, syncedCommits: database.syncedCommits + 1 });
+    watch.look((nowMs += afterMs));
+    assert.deepEqual([watch.syncMs, watch.syncsLastedMs], expected, `step ${index}`);
+  }
+});
