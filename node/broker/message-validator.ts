@@ -5,7 +5,6 @@
  *   user_id                        -> must be the connection's user behaviour 103
  *   expiration                     -> a number of milliseconds      behaviour 102
  *   CC and BCC                     -> further routing keys          behaviour 104
- *   delivery_mode                  -> 1 or 2
  *
  * Hot path: most messages need no change, and then nothing is decoded or copied. Each channel has its own
  * instance.
@@ -75,9 +74,7 @@ export class MessageValidator {
       scan.userIdStart >= 0 ||
       scan.expirationProblem !== null ||
       scan.hasCc ||
-      scan.hasBcc ||
-      scan.deliveryMode > PERSISTENT ||
-      scan.deliveryMode === 0
+      scan.hasBcc
     ) {
       const checked = this.check(bytes, scan);
       if (checked instanceof Refusal) return checked;
@@ -130,7 +127,7 @@ export class MessageValidator {
     return `user_id property set to '${userId}' but authenticated user was '${this.user}'`;
   }
 
-  /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration, CC and BCC, delivery mode. */
+  /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration, CC and BCC. */
   private check(bytes: Buffer, scan: PropertyScan): Refusal | Admission {
     let replyTo: string | null = null;
     if (scan.replyToStart >= 0 && bytes.toString('utf8', scan.replyToStart, scan.replyToEnd) === REPLY_NAME) {
@@ -149,9 +146,6 @@ export class MessageValidator {
     const headers = hasCopies ? decodeHeaders(bytes, scan.headersStart, scan.headersEnd) : [];
     const keys = copyKeys(headers);
     if (keys instanceof Refusal) return keys;
-    if (scan.deliveryMode > PERSISTENT || scan.deliveryMode === 0) {
-      return preconditionFailed(`invalid message: {delivery_mode_unknown,${scan.deliveryMode}}`);
-    }
     if (!hasCopies) return replyTo === null ? UNCHANGED : changed({ replyTo }, NO_KEYS);
     if (!scan.hasBcc) return changed(replyTo === null ? null : { replyTo }, keys);
     const visible = { headers: headers.filter(([name]) => name !== 'BCC') };

@@ -128,8 +128,8 @@ test('behaviour 142: publishing needs write permission, and the default exchange
     return refusal instanceof Refusal ? refusal.message : null;
   });
   assert.deepEqual(texts, [
-    `access to exchange 'amq.default' in vhost '/' refused for user 'guest'`,
-    `access to exchange 'nope' in vhost '/' refused for user 'guest'`,
+    `write access to exchange 'amq.default' in vhost '/' refused for user 'guest'`,
+    `write access to exchange 'nope' in vhost '/' refused for user 'guest'`,
   ]);
 });
 
@@ -140,7 +140,7 @@ test('behaviour 145: a topic permission refuses by routing key, on topic exchang
   assert.ok(refusal instanceof Refusal);
   assert.equal(
     refusal.message,
-    `access to topic 'bad.1' in exchange 'amq.topic' in vhost '/' refused for user 'guest'`,
+    `write access to topic 'bad.1' in exchange 'amq.topic' in vhost '/' refused for user 'guest'`,
   );
   assert.ok(!(scene.publisher.route('amq.topic', 'good.1') instanceof Refusal));
   assert.ok(!(scene.publisher.route('amq.direct', 'bad.1') instanceof Refusal));

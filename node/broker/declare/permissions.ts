@@ -21,7 +21,7 @@ export function permissionRefusal(
 ): Refusal | null {
   const asked = kind === 'exchange' && name === '' ? DEFAULT_EXCHANGE_ALIAS : name;
   if (identity.rights.isAllowed(identity.vhost, permission, kind, asked)) return null;
-  const what = `access to ${resourceText(kind, asked, identity.vhost)} refused for user '${identity.user}'`;
+  const what = `${permission} access to ${resourceText(kind, asked, identity.vhost)} refused for user '${identity.user}'`;
   return accessRefused(identity.rights, what);
 }
 
@@ -45,6 +45,6 @@ export function topicRefusal(
   const { user, vhost, rights } = identity;
   const name = exchange.definition.name;
   if (rights.isTopicAllowed(vhost, name, permission, routingKey, identity.clientId ?? null)) return null;
-  const what = `access to topic '${routingKey}' in ${resourceText('exchange', name, vhost)} refused for user '${user}'`;
-  return accessRefused(rights, what);
+  const topic = `topic '${routingKey}' in ${resourceText('exchange', name, vhost)}`;
+  return accessRefused(rights, `${permission} access to ${topic} refused for user '${user}'`);
 }

@@ -69,14 +69,14 @@ test('behaviour 96: a headers binding is checked when it is made, on headers exc
 
 test('behaviours 142 and 145: binding needs write on the destination, read on the source, and its topics', async () => {
   const cases: readonly (readonly [permission: string, request: BindingRequest, refused: string])[] = [
-    ['write q', binding(), `access to queue 'q' in vhost '/'`],
-    ['read amq.direct', binding(), `access to exchange 'amq.direct' in vhost '/'`],
+    ['write q', binding(), `write access to queue 'q' in vhost '/'`],
+    ['read amq.direct', binding(), `read access to exchange 'amq.direct' in vhost '/'`],
     [
       'write amq.fanout',
       binding({ destinationKind: 'exchange', destination: 'amq.fanout' }),
-      `access to exchange 'amq.fanout' in vhost '/'`,
+      `write access to exchange 'amq.fanout' in vhost '/'`,
     ],
-    ['topic read k', binding({ source: 'amq.topic' }), `access to topic 'k' in exchange 'amq.topic' in vhost '/'`],
+    ['topic read k', binding({ source: 'amq.topic' }), `read access to topic 'k' in exchange 'amq.topic' in vhost '/'`],
   ];
   for (const [permission, request, what] of cases) {
     const world = await worldWithQueue();

@@ -187,7 +187,7 @@ test('behaviours 142 and 143: declaring needs configure, an alternate-exchange a
     world.rights.denied.add(permission);
     await assert.rejects(
       declare(world, 'x', { arguments: [['alternate-exchange', text('amq.fanout')]] }),
-      denied(`access to exchange '${named}' in vhost '/' refused for user 'guest'`),
+      denied(`${permission.split(' ')[0]} access to exchange '${named}' in vhost '/' refused for user 'guest'`),
     );
   }
   const world = new World();

@@ -181,23 +181,23 @@ test('behaviour 142: declare and delete need configure, reading needs read, pass
   const session = world.session();
   await session.declareQueue(queueRequest('q'));
   world.rights.denied.add('configure q').add('read q');
-  const refusal = denied(`access to queue 'q' in vhost '/' refused for user 'guest'`);
-  await assert.rejects(session.declareQueue(queueRequest('q')), refusal);
-  assert.throws(() => session.queueForDeleting('q'), refusal);
-  assert.throws(() => session.queueForReading('q'), refusal);
+  const refusal = (needed: string) => denied(`${needed} access to queue 'q' in vhost '/' refused for user 'guest'`);
+  await assert.rejects(session.declareQueue(queueRequest('q')), refusal('configure'));
+  assert.throws(() => session.queueForDeleting('q'), refusal('configure'));
+  assert.throws(() => session.queueForReading('q'), refusal('read'));
   await session.declareQueue(queueRequest('q', { isPassive: true }));
 });
 
 test('behaviour 143: a dead-letter exchange needs read on the queue and write on the exchange', async () => {
   const cases = [
-    ['read q', `queue 'q'`],
-    ['write dlx', `exchange 'dlx'`],
+    ['read q', `read access to queue 'q'`],
+    ['write dlx', `write access to exchange 'dlx'`],
   ] as const;
   for (const [permission, named] of cases) {
     const world = new World();
     world.rights.denied.add(permission);
     const request = queueRequest('q', { arguments: [['x-dead-letter-exchange', text('dlx')]] });
-    const refusal = denied(`access to ${named} in vhost '/' refused for user 'guest'`);
+    const refusal = denied(`${named} in vhost '/' refused for user 'guest'`);
     await assert.rejects(world.session().declareQueue(request), refusal);
   }
 });
@@ -206,7 +206,7 @@ test('behaviour 144: a server-named queue is checked under its generated name', 
   const world = new World();
   const name = `amq.gen-${Buffer.alloc(16, 2).toString('base64url')}`; // the second random value; the first is the seed
   world.rights.denied.add(`configure ${name}`);
-  const refusal = denied(`access to queue '${name}' in vhost '/' refused for user 'guest'`);
+  const refusal = denied(`configure access to queue '${name}' in vhost '/' refused for user 'guest'`);
   await assert.rejects(world.session().declareQueue(queueRequest('')), refusal);
 });
 

@@ -102,7 +102,7 @@ test('access is refused if the server denies it or gives no valid answer', async
   server.answer = (question) => (question.includes('name=secret') ? 'deny' : 'allow');
   const client = await connect(broker.address, { user: 'curious', password: 'x' });
   const channel = await client.openChannel();
-  const text = "ACCESS_REFUSED - access to queue 'secret' in vhost '/' refused for user 'curious'";
+  const text = "ACCESS_REFUSED - configure access to queue 'secret' in vhost '/' refused for user 'curious'";
   await channel.refused('queue.declare', { queue: 'secret' }, 403, text);
   await client.close();
 });

@@ -94,7 +94,7 @@ export function checkSubscription({ broker, clientId }: SessionRequest, { bindin
   checkPermission(identity, 'read', 'exchange', source);
   if (identity.rights.isTopicAllowed(vhost, source, 'read', routingKey, clientId)) return;
   const topic = `topic '${routingKey}' in ${resourceText('exchange', source, vhost)}`;
-  throw new Refusal('access-refused', `access to ${topic} refused for user '${identity.user}'`);
+  throw new Refusal('access-refused', `read access to ${topic} refused for user '${identity.user}'`);
 }
 
 /**

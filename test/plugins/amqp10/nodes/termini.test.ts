@@ -147,7 +147,7 @@ test('a link needs exactly the permissions for what it does', async () => {
       ['receiver', '/topic/k', 'configure write read'],
     ] as const) {
       const link = limited[role](terminus);
-      if (needed.includes(missing)) await assert.rejects(link, /unauthorized-access: access to/);
+      if (needed.includes(missing)) await assert.rejects(link, new RegExp(`unauthorized-access: ${missing} access to`));
       else (await link).close();
     }
   }
@@ -161,7 +161,7 @@ test('topic permissions apply to the key in an address, and to a subject', async
   const limited = new NodeClient(port, 'topics');
   for (const role of ['sender', 'receiver'] as const) {
     (await limited[role]('/topic/own')).close();
-    await assert.rejects(limited[role]('/topic/other'), /unauthorized-access: access to topic 'other'/);
+    await assert.rejects(limited[role]('/topic/other'), /unauthorized-access: (read|write) access to topic 'other'/);
   }
   const sender = await limited.sender('/exchange/amq.topic');
   sender.send({ subject: 'other', body: '' });

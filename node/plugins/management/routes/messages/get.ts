@@ -88,5 +88,5 @@ function fieldsOf(taken: TakenMessage): MessageFields {
 function getError({ kind, message }: Refusal): ApiError | null {
   if (kind === 'not-found') return new ApiError(404, 'not_found', 'queue_not_found');
   if (kind === 'resource-locked') return badRequest(`405 RESOURCE_LOCKED - ${message}`);
-  return kind === 'access-refused' ? notAuthorised(`ACCESS_REFUSED - read ${message}`) : null;
+  return kind === 'access-refused' ? notAuthorised(`ACCESS_REFUSED - ${message}`) : null;
 }

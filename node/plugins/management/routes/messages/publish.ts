@@ -60,5 +60,5 @@ function publishError({ kind, message }: Refusal): ApiError | null {
   if (kind === 'not-found') return new ApiError(404, 'not_found', 'exchange_not_found');
   if (kind === 'precondition-failed') return badRequest(`406 PRECONDITION_FAILED - ${message}`);
   if (kind !== 'access-refused') return null;
-  return badRequest(`403 ACCESS_REFUSED - ${message.replace(/^access to/, 'write access to')}`);
+  return badRequest(`403 ACCESS_REFUSED - ${message}`);
 }
