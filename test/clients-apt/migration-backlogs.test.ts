@@ -30,8 +30,6 @@ const rabbit = await RabbitNode.start(
 after(() => rabbit.stop());
 const old = new ApiClient(httpPort);
 const url = `http://guest:guest@127.0.0.1:${httpPort}`;
-/** Earlier versions have no MQTT 5, list no stored offsets, and are too old for the stream client. */
-const isRecent = /^(3\.13|[4-9])/.test((await old.ok('GET', '/api/overview')).rabbitmq_version);
 
 async function startWarren(context: TestContext) {
   const started = await startStreamNode(context, { 'mqtt.listeners.tcp.1': `127.0.0.1:${await freePort()}` });
@@ -91,7 +89,7 @@ function read(port: number, stream: string, last: string) {
 
 async function subscriber(context: TestContext, port: number) {
   const options = { clientId: 'sensor', clean: false, reconnectPeriod: 0, username: 'guest', password: 'guest' };
-  const version = isRecent ? ({ protocolVersion: 5, properties: { sessionExpiryInterval: 3600 } } as const) : {};
+  const version = { protocolVersion: 5, properties: { sessionExpiryInterval: 3600 } } as const;
   const client = mqtt.connect(`mqtt://127.0.0.1:${port}`, { ...options, ...version });
   context.after(() => client.endAsync(true));
   const seen: string[] = [];
@@ -105,14 +103,14 @@ async function subscriber(context: TestContext, port: number) {
 }
 
 async function publishMqtt(port: number, ...topics: readonly string[]): Promise<void> {
-  const login = { username: 'guest', password: 'guest', protocolVersion: isRecent ? 5 : 4 } as const;
+  const login = { username: 'guest', password: 'guest', protocolVersion: 5 } as const;
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${port}`, login);
   const properties = { responseTopic: 're/ply', userProperties: { a: 'b' } };
   for (const topic of topics) await client.publishAsync(topic, 'm', { qos: 1, properties });
   await client.endAsync();
 }
 
-const delivered = (...topics: readonly string[]) => topics.map((it) => `${it} m 1 ${isRecent ? 're/ply b' : '- -'}`);
+const delivered = (...topics: readonly string[]) => topics.map((it) => `${it} m 1 re/ply b`);
 
 test('streams and sessions move, and what is added on Warren returns', async (context) => {
   const { ports, start, end, api } = await startWarren(context);
@@ -179,7 +177,7 @@ test('streams and sessions move, and what is added on Warren returns', async (co
   ]);
 });
 
-test('the messages, stored offsets and publishing ids of stream clients move', { skip: !isRecent }, async (context) => {
+test('the messages, stored offsets and publishing ids of stream clients move', async (context) => {
   const { ports, start, end } = await startWarren(context);
   const before = await streamClient(context, streamPort);
   await before.createStream({ stream: 'events' });
@@ -224,7 +222,7 @@ test('without the stream protocol, a stream moves over AMQP with its offsets', a
   );
   await append(there, '', 'log', texts(40));
   // RabbitMQ cannot deliver its annotations over AMQP.
-  if (isRecent) await old.ok('DELETE', '/api/queues/%2F/events');
+  await old.ok('DELETE', '/api/queues/%2F/events');
   assert.match(await start(onlyAmqp), /Without the old broker's stream port.*\n.*'log'/);
   await end('finish');
   assert.deepEqual(await read(ports.amqp, 'log', 'message 39'), await read(there, 'log', 'message 39'));

@@ -1,5 +1,5 @@
 /**
- * Runs the same session with the rabbitmqadmin that a node serves and with the one of Debian's rabbitmq-server, each
+ * Runs the same session with the rabbitmqadmin that a node serves and with the one of RabbitMQ 3.13, each
  * against its own node. Output and exit codes must be the same.
  */
 import assert from 'node:assert/strict';
@@ -8,11 +8,13 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
+import { rabbitmqVersion } from '../../node/base/version.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
+import { rabbitRelease } from '../support/broker/rabbit-release.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { PYTHON } from './program.ts';
 
-const RABBITMQ_SCRIPT = '/usr/bin/rabbitmqadmin';
+const RABBITMQ_SCRIPT = join(rabbitRelease(rabbitmqVersion).www, 'cli/rabbitmqadmin');
 
 /** One command per line. `!` marks the commands that must fail. */
 const SESSION = `

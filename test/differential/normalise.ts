@@ -59,8 +59,7 @@ export function withoutTag(method: Method): string {
 /** Returns the properties without a delivery count of 0, which RabbitMQ sometimes omits. */
 function propertiesOf(method: Method): Record<string, unknown> {
   const properties: Record<string, unknown> = method.properties.toObject();
-  // RabbitMQ 3.10 does not have the headers of the last death.
-  const headers = Object.entries(method.properties.typedHeaders).filter(([key]) => !key.startsWith('x-last-death-'));
+  const headers = Object.entries(method.properties.typedHeaders);
   const kept = headers.filter(([key, field]) => key !== 'x-delivery-count' || String(field.value) !== '0');
   if (kept.length > 0) return { ...properties, headers: Object.fromEntries(kept) };
   const { headers: _headers, ...others } = properties;

@@ -85,7 +85,7 @@ const oddExchange = method(
   'exchange.declare',
   fieldsOf({
     exchange: exchangeName,
-    // No unknown types: RabbitMQ 3.10 closes the connection for them, and Warren the channel (behaviour 46).
+    // No unknown types: RabbitMQ has two texts for them.
     type: fc.constantFrom(...EXCHANGE_TYPES),
     passive: rarely(5),
     durable: fc.boolean(),

@@ -1,19 +1,20 @@
 /**
- * RabbitMQ's own web UI on Warren's API. The files are those of Debian's package rabbitmq-server, or of the folder in
+ * RabbitMQ's own web UI on Warren's API. The files are those of RabbitMQ 3.13, or of the folder in
  * WARREN_RABBITMQ_UI. That UI has no labels, so the test finds fields by their names.
  */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { connect } from 'amqplib';
+import { rabbitmqVersion } from '../../node/base/version.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
+import { rabbitRelease } from '../support/broker/rabbit-release.ts';
 import { eventually } from '../support/wait-for.ts';
 import { OauthProvider } from './support/oauth-provider.ts';
 import { launchChromium } from './support/ui.ts';
 
-const folder = process.env['WARREN_RABBITMQ_UI'] ?? debianFolder();
+const folder = process.env['WARREN_RABBITMQ_UI'] ?? rabbitRelease(rabbitmqVersion).www;
 const config = { 'management.rabbitmq_ui_dir': folder, collect_statistics_interval: 1000 };
 const { api, amqpUrl, node } = await startApiNode({ after }, { config });
 const browser = await launchChromium();
@@ -30,13 +31,6 @@ await page.locator('#main h1').waitFor();
 // Opens all sections, and stops the updates that would replace a form.
 await page.addStyleTag({ content: '.hider { display: block !important }' });
 await page.evaluate('set_timer_interval(null); $.fx.off = true');
-
-function debianFolder(): string {
-  const lib = '/usr/lib/rabbitmq/lib';
-  assert.ok(existsSync(lib), 'expected the package rabbitmq-server, or the folder priv/www in WARREN_RABBITMQ_UI');
-  const [server = ''] = readdirSync(lib);
-  return join(lib, server, 'plugins', server.replace('server', 'management'), 'priv/www');
-}
 
 /** Renders a page again, and records template errors and missing values. */
 async function open(path: string): Promise<void> {

@@ -33,6 +33,8 @@ const HEADER_MATCHES: readonly {
   binding: TableObject;
   matches: readonly TableObject[];
   misses: readonly TableObject[];
+  /** Headers that match only in Warren. */
+  extras?: readonly TableObject[];
 }[] = [
   {
     binding: { 'x-match': 'all', a: 1, b: 'two' },
@@ -58,7 +60,8 @@ const HEADER_MATCHES: readonly {
   // Numbers of different widths can be equal, and a byte array is equal to a string.
   {
     binding: { a: 1 },
-    matches: [{ a: typed('l', 1) }, { a: typed('d', 1) }, { a: typed('T', 1) }],
+    matches: [{ a: typed('l', 1) }],
+    extras: [{ a: typed('d', 1) }, { a: typed('T', 1) }],
     misses: [{ a: true }],
   },
   { binding: { a: typed('d', 1.5) }, matches: [{ a: typed('f', 1.5) }], misses: [{ a: 1 }] },
@@ -115,18 +118,18 @@ describe('binding', { concurrency: true }, () => {
     });
   }
 
-  for (const { binding, matches, misses } of HEADER_MATCHES) {
+  for (const { binding, matches, misses, extras = [] } of HEADER_MATCHES) {
     test(`[95] the headers binding ${JSON.stringify(binding)} matches the right headers`, async (t) => {
       const channel = await broker.channel(t);
       const exchange = await channel.declareExchange('headers');
       const queue = await channel.declareQueue();
       await channel.bind(queue, exchange, '', binding);
-      for (const headers of [...misses, ...matches]) {
+      for (const headers of [...misses, ...matches, ...extras]) {
         channel.publish({ exchange, properties: { headers }, body: JSON.stringify(headers) });
       }
       assert.deepEqual(
         await channel.drain(queue),
-        matches.map((headers) => JSON.stringify(headers)),
+        [...matches, ...broker.expected({ warren: extras, rabbit: [] })].map((headers) => JSON.stringify(headers)),
       );
     });
   }

@@ -38,16 +38,10 @@ describe('exchanges', { concurrency: true }, () => {
     await channel.declareExchange('topic', { exchange: 'amq.rabbitmq.trace', durable: true, internal: true });
   });
 
-  test('[46] an unknown exchange type closes the channel, and the connection of RabbitMQ 3.10', async (t) => {
+  test('[46] an unknown exchange type closes the channel', async (t) => {
     const channel = await broker.channel(t);
     const fields = { exchange: uniqueName('exchange'), type: 'nope' };
-    const text = "unknown exchange type 'nope'";
-    if (broker.kind === 'warren') {
-      await channel.refused('exchange.declare', fields, 406, `PRECONDITION_FAILED - ${text}`);
-    } else {
-      channel.send('exchange.declare', fields);
-      await channel.connection.expectClose(503, `COMMAND_INVALID - ${text}`, 'exchange.declare');
-    }
+    await channel.refused('exchange.declare', fields, 406, "PRECONDITION_FAILED - unknown exchange type 'nope'");
   });
 
   test('[47] a new exchange with a reserved name prefix is refused', async (t) => {

@@ -156,12 +156,13 @@ describe('dead letters', { concurrency: true }, () => {
 
     const letter = await nextFrom(channel, letters);
     const { 'x-death': deaths, ...others } = letter.properties.headers;
-    const last = { 'x-last-death-exchange': source, 'x-last-death-queue': queue, 'x-last-death-reason': 'rejected' };
     assert.deepEqual(others, {
       'x-first-death-exchange': source,
       'x-first-death-queue': queue,
       'x-first-death-reason': 'rejected',
-      ...broker.expected<object>({ warren: last, rabbit: {} }), // RabbitMQ has them since 3.13
+      'x-last-death-exchange': source,
+      'x-last-death-queue': queue,
+      'x-last-death-reason': 'rejected',
     });
     assert.ok(Array.isArray(deaths));
     const [death, ...rest] = deaths;
@@ -273,7 +274,7 @@ describe('dead letters', { concurrency: true }, () => {
     channel.reject((await channel.mustGet(queue)).deliveryTag, { requeue: false });
     const letter = await nextFrom(channel, letters);
     assert.equal(letter.text('routingKey'), 'dead');
-    assert.equal('CC' in letter.properties.headers, false);
+    assert.deepEqual(letter.properties.headers['CC'], broker.expected({ warren: undefined, rabbit: ['carbon'] }));
     assert.equal(await channel.get(byCc), null);
   });
 

@@ -80,11 +80,11 @@ describe('declaring', { concurrency: true }, () => {
 
 describe('publishing', { concurrency: true }, () => {
   for (const deliveryMode of [0, 3, 255]) {
-    test(`[101] delivery mode ${deliveryMode} is refused`, async (t) => {
+    test(`[101] delivery mode ${deliveryMode} is delivered unchanged`, async (t) => {
       const channel = await broker.channel(t);
-      channel.publish({ routingKey: await channel.declareQueue(), properties: { deliveryMode } });
-      const text = `PRECONDITION_FAILED - invalid message: {delivery_mode_unknown,${deliveryMode}}`;
-      await channel.expectClose(406, text, 'basic.publish');
+      const queue = await channel.declareQueue();
+      channel.publish({ routingKey: queue, properties: { deliveryMode } });
+      assert.equal((await channel.mustGet(queue)).properties.get('deliveryMode'), deliveryMode);
     });
   }
 
@@ -124,7 +124,10 @@ describe('consuming', { concurrency: true }, () => {
       const queue = await channel.declareQueue({ durable: true, arguments: { 'x-queue-type': type } });
       t.after(() => channel.send('queue.delete', { queue }));
       const refusal = `PRECONDITION_FAILED - invalid arg '${name}' for queue '${queue}' in vhost '/'${text}`;
-      await channel.refused('basic.consume', { queue, arguments: { [name]: value } }, 406, refusal);
+      const fields = { queue, arguments: { [name]: value } };
+      // RabbitMQ 4 has no mirrored queues, and does not know their argument.
+      if (broker.isRabbit4 && name === 'x-cancel-on-ha-failover') await channel.call('basic.consume', fields);
+      else await channel.refused('basic.consume', fields, 406, refusal);
     });
   }
 

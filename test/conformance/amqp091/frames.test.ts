@@ -14,6 +14,9 @@ const EXPECTED_METHOD = 'UNEXPECTED_FRAME - expected method frame, got non metho
 const broker = await startBroker();
 after(() => broker.stop());
 
+/** The smallest frame_max that the broker accepts, and the frames of a body of 10,000 bytes with it. */
+const [FRAME_MAX, SPLIT_BODY] = broker.isRabbit4 ? [8192, [8184, 1816]] : [4096, [4088, 4088, 1824]];
+
 describe('frames', { concurrency: true }, () => {
   for (const { where, number } of [
     { where: 'an open channel', number: 1 },
@@ -43,37 +46,41 @@ describe('frames', { concurrency: true }, () => {
   });
 
   test('[34] the payload of a body frame may have frame_max bytes, but not one more', async (t) => {
-    const channel = await broker.channel(t, { frameMax: 4096 });
+    const channel = await broker.channel(t, { frameMax: FRAME_MAX });
     const { connection, number } = channel;
     const queue = await channel.declareQueue();
     channel.send('basic.publish', { routingKey: queue });
-    connection.sendFrame(FrameType.header, number, encodeContentHeader(60, 4096, {}));
-    connection.sendFrame(FrameType.body, number, Buffer.alloc(4096));
-    assert.equal((await channel.mustGet(queue, { noAck: true })).content.body.length, 4096);
+    connection.sendFrame(FrameType.header, number, encodeContentHeader(60, FRAME_MAX, {}));
+    connection.sendFrame(FrameType.body, number, Buffer.alloc(FRAME_MAX));
+    assert.equal((await channel.mustGet(queue, { noAck: true })).content.body.length, FRAME_MAX);
 
     channel.send('basic.publish', { routingKey: queue });
-    connection.sendFrame(FrameType.header, number, encodeContentHeader(60, 4097, {}));
-    connection.sendFrame(FrameType.body, number, Buffer.alloc(4097));
-    await connection.expectClose(501, 'FRAME_ERROR - type 3, all octets = <<>>: {frame_too_large,4097,4088}', null);
+    connection.sendFrame(FrameType.header, number, encodeContentHeader(60, FRAME_MAX + 1, {}));
+    connection.sendFrame(FrameType.body, number, Buffer.alloc(FRAME_MAX + 1));
+    await connection.expectClose(
+      501,
+      `FRAME_ERROR - type 3, all octets = <<>>: {frame_too_large,${FRAME_MAX + 1},${FRAME_MAX - 8}}`,
+      null,
+    );
   });
 
   test('[35] bodies are sent in frames of at most frame_max - 8', async (t) => {
-    const channel = await broker.channel(t, { frameMax: 4096 });
+    const channel = await broker.channel(t, { frameMax: FRAME_MAX });
     const queue = await channel.declareQueue();
     channel.publish({ routingKey: queue, body: Buffer.alloc(10_000, 7) });
     const message = await channel.mustGet(queue);
-    assert.deepEqual(message.content.bodyFrameBytes, [4088, 4088, 1824]);
+    assert.deepEqual(message.content.bodyFrameBytes, SPLIT_BODY);
     assert.deepEqual(message.content.body, Buffer.alloc(10_000, 7));
   });
 
   test('[35] a body is split again for a reader with a smaller frame_max', async (t) => {
     const writer = await broker.channel(t);
-    const reader = await broker.channel(t, { frameMax: 4096 });
+    const reader = await broker.channel(t, { frameMax: FRAME_MAX });
     const queue = await writer.declareQueue();
     writer.publish({ routingKey: queue, body: Buffer.alloc(10_000, 7) });
     await writer.inspect(queue);
     await reader.consume(queue);
-    assert.deepEqual((await reader.nextDelivery()).content.bodyFrameBytes, [4088, 4088, 1824]);
+    assert.deepEqual((await reader.nextDelivery()).content.bodyFrameBytes, SPLIT_BODY);
   });
 
   test('[36] an empty body has no body frame', async (t) => {

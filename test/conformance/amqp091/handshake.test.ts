@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
+import { RABBIT_VERSION } from '../../support/broker/rabbit-release.ts';
 import { uniqueName } from '../../support/raw-client/channel.ts';
 import {
   PROTOCOL_HEADER,
@@ -17,6 +18,7 @@ import {
 import { DEFAULT_WAIT_MS, type RawConnection } from '../../support/raw-client/connection.ts';
 import { plain } from '../../support/raw-client/table.ts';
 
+const SASL_HEADER = 'AMQP\x03\x01\0\0';
 const LOGIN_REFUSED =
   'ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN. For details see the broker logfile.';
 
@@ -28,7 +30,8 @@ describe('handshake', { concurrency: true }, () => {
     const method = await start(await broker.dial(t));
     assert.equal(method.number('versionMajor'), 0);
     assert.equal(method.number('versionMinor'), 9);
-    assert.deepEqual(method.text('mechanisms').split(' ').sort(), ['AMQPLAIN', 'PLAIN']);
+    const mechanisms = broker.isRabbit4 ? ['AMQPLAIN', 'ANONYMOUS', 'PLAIN'] : ['AMQPLAIN', 'PLAIN'];
+    assert.deepEqual(method.text('mechanisms').split(' ').sort(), mechanisms);
     assert.equal(method.text('locales'), 'en_US');
   });
 
@@ -38,7 +41,7 @@ describe('handshake', { concurrency: true }, () => {
       assert.ok(key in properties, `server property ${key} is missing`);
     }
     assert.equal(properties['product'], 'RabbitMQ');
-    assert.match(String(properties['version']), broker.expected({ rabbit: /^3\.10\.8$/, warren: /^3\.13\.7$/ }));
+    assert.equal(properties['version'], broker.expected({ rabbit: RABBIT_VERSION, warren: '3.13.7' }));
     assert.equal(typeof properties['platform'], 'string');
   });
 
@@ -73,7 +76,9 @@ describe('handshake', { concurrency: true }, () => {
     test(`[5] header ${name} is answered with AMQP 0 0 9 1, and the socket is closed`, async (t) => {
       const connection = await broker.dial(t);
       connection.send(header);
-      assert.equal(await connection.protocolHeaders.take('a protocol header', DEFAULT_WAIT_MS), PROTOCOL_HEADER);
+      // RabbitMQ 4 proposes AMQP 1.0, unless the client has asked for 0-9.
+      const expected = broker.isRabbit4 && !header.startsWith('AMQP') ? SASL_HEADER : PROTOCOL_HEADER;
+      assert.equal(await connection.protocolHeaders.take('a protocol header', DEFAULT_WAIT_MS), expected);
       await connection.expectDropped();
     });
   }
@@ -81,21 +86,23 @@ describe('handshake', { concurrency: true }, () => {
   test('[6] the old forms of the 0-9 and 0-8 headers are accepted', async (t) => {
     const asNine = await start(await broker.dial(t), 'AMQP\x01\x01\0\x09');
     assert.deepEqual([asNine.number('versionMajor'), asNine.number('versionMinor')], [0, 9]);
-    const asEight = await start(await broker.dial(t), 'AMQP\x01\x01\x08\0');
+    const starting = start(await broker.dial(t), 'AMQP\x01\x01\x08\0');
+    if (broker.isRabbit4) return assert.rejects(starting, /closed the socket/); // it has no AMQP 0-8
+    const asEight = await starting;
     assert.deepEqual([asEight.number('versionMajor'), asEight.number('versionMinor')], [8, 0]);
     assert.deepEqual(plain(asEight.table('serverProperties'))['capabilities'], {});
   });
 
   for (const { name, header } of [
     { name: 'AMQP 0 1 0 0', header: 'AMQP\0\x01\0\0' },
-    { name: 'AMQP 3 1 0 0', header: 'AMQP\x03\x01\0\0' },
+    { name: 'AMQP 3 1 0 0', header: SASL_HEADER },
   ]) {
     test(`[7] header ${name} of AMQP 1.0 is answered with a header`, async (t) => {
       const connection = await broker.dial(t);
       connection.send(Buffer.from(header, 'latin1'));
       const answer = await connection.protocolHeaders.take('a protocol header', DEFAULT_WAIT_MS);
-      // RabbitMQ 3.10 speaks AMQP 1.0 only with a plugin.
-      assert.equal(answer, broker.kind === 'rabbit' ? PROTOCOL_HEADER : 'AMQP\x03\x01\0\0');
+      // RabbitMQ 3.13 speaks AMQP 1.0 only with a plugin.
+      assert.equal(answer, broker.kind === 'rabbit' && !broker.isRabbit4 ? PROTOCOL_HEADER : SASL_HEADER);
       if (answer !== header) await connection.expectDropped();
     });
   }

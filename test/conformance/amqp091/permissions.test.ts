@@ -51,7 +51,12 @@ describe('permissions', { concurrency: true }, () => {
       const name = `${prefix}-${uniqueName('resource')}`;
       if (resource === 'queue') await guest.declareQueue({ queue: name });
       else await guest.declareExchange('direct', { exchange: name });
-      await channel.refused(method, fields(name), 403, accessRefused(resource, name));
+      await channel.refused(
+        method,
+        fields(name),
+        403,
+        accessRefused(prefix === 'wr' ? 'configure' : 'read', resource, name),
+      );
     });
   }
 
@@ -60,10 +65,10 @@ describe('permissions', { concurrency: true }, () => {
     const channel = await broker.channel(t, { user, password: PASSWORD });
     const exchange = await guest.declareExchange('fanout', { exchange: `cr-${uniqueName('exchange')}` });
     channel.publish({ exchange, body: 'a' });
-    await channel.expectClose(403, accessRefused('exchange', exchange), 'basic.publish');
+    await channel.expectClose(403, accessRefused('write', 'exchange', exchange), 'basic.publish');
     await channel.reopen();
     channel.publish({ routingKey: 'anything', body: 'a' });
-    await channel.expectClose(403, accessRefused('exchange', 'amq.default'), 'basic.publish');
+    await channel.expectClose(403, accessRefused('write', 'exchange', 'amq.default'), 'basic.publish');
   });
 
   test('[142] binding needs the write permission for the destination and the read permission for the source', async (t) => {
@@ -73,12 +78,17 @@ describe('permissions', { concurrency: true }, () => {
     for (const exchange of [readable, unreadable]) await guest.declareExchange('fanout', { exchange });
     for (const queue of [writable, unwritable]) await guest.declareQueue({ queue });
     for (const method of ['queue.bind', 'queue.unbind']) {
-      await channel.refused(method, { queue: unwritable, exchange: readable }, 403, accessRefused('queue', unwritable));
+      await channel.refused(
+        method,
+        { queue: unwritable, exchange: readable },
+        403,
+        accessRefused('write', 'queue', unwritable),
+      );
       await channel.refused(
         method,
         { queue: writable, exchange: unreadable },
         403,
-        accessRefused('exchange', unreadable),
+        accessRefused('read', 'exchange', unreadable),
       );
       await channel.call(method, { queue: writable, exchange: readable });
     }
@@ -108,8 +118,18 @@ describe('permissions', { concurrency: true }, () => {
     const [unreadable, readable] = [`cw-${uniqueName('queue')}`, `cr-${uniqueName('queue')}`];
     const [writable, unwritable] = [`w-${uniqueName('dlx')}`, `cr-${uniqueName('dlx')}`];
     const declare = (queue: string, dlx: string) => ({ queue, arguments: { 'x-dead-letter-exchange': dlx } });
-    await channel.refused('queue.declare', declare(unreadable, writable), 403, accessRefused('queue', unreadable));
-    await channel.refused('queue.declare', declare(readable, unwritable), 403, accessRefused('exchange', unwritable));
+    await channel.refused(
+      'queue.declare',
+      declare(unreadable, writable),
+      403,
+      accessRefused('read', 'queue', unreadable),
+    );
+    await channel.refused(
+      'queue.declare',
+      declare(readable, unwritable),
+      403,
+      accessRefused('write', 'exchange', unwritable),
+    );
     await channel.call('queue.declare', declare(readable, writable));
   });
 
@@ -126,13 +146,13 @@ describe('permissions', { concurrency: true }, () => {
       'exchange.declare',
       declare(unreadable, writable),
       403,
-      accessRefused('exchange', unreadable),
+      accessRefused('read', 'exchange', unreadable),
     );
     await channel.refused(
       'exchange.declare',
       declare(readable, unwritable),
       403,
-      accessRefused('exchange', unwritable),
+      accessRefused('write', 'exchange', unwritable),
     );
     await channel.call('exchange.declare', declare(readable, writable));
   });
@@ -144,7 +164,7 @@ describe('permissions', { concurrency: true }, () => {
     assert.equal(close.number('replyCode'), 403);
     assert.match(
       close.text('replyText'),
-      /^ACCESS_REFUSED - access to queue 'amq\.gen-[A-Za-z0-9_-]{22}' in vhost '\/' refused for user '.*'$/,
+      /^ACCESS_REFUSED - configure access to queue 'amq\.gen-[A-Za-z0-9_-]{22}' in vhost '\/' refused for user '.*'$/,
     );
   });
 
@@ -157,13 +177,13 @@ describe('permissions', { concurrency: true }, () => {
     await broker.admin.setTopicPermissions(topicUser, '/', exchange, '^{username}\\.w', '^{vhost}r');
     const channel = await broker.channel(t, { user: topicUser, password: PASSWORD });
     const queue = await channel.declareQueue({ exclusive: true });
-    const refusal = (topic: string) =>
-      `ACCESS_REFUSED - access to topic '${topic}' in exchange '${exchange}' in vhost '/' refused for user '${topicUser}'`;
-    await channel.refused('queue.bind', { queue, exchange, routingKey: 'bad.1' }, 403, refusal('bad.1'));
+    const refusal = (permission: string) =>
+      `ACCESS_REFUSED - ${permission} access to topic 'bad.1' in exchange '${exchange}' in vhost '/' refused for user '${topicUser}'`;
+    await channel.refused('queue.bind', { queue, exchange, routingKey: 'bad.1' }, 403, refusal('read'));
     await channel.bind(queue, exchange, '/r.#');
     await channel.bind(queue, exchange, '/r');
     channel.publish({ exchange, routingKey: 'bad.1', body: 'a' });
-    await channel.expectClose(403, refusal('bad.1'), 'basic.publish');
+    await channel.expectClose(403, refusal('write'), 'basic.publish');
     await channel.reopen();
     channel.publish({ exchange, routingKey: `${topicUser}.w`, body: 'a' });
     await channel.expectSilence();
@@ -194,7 +214,7 @@ describe('permissions', { concurrency: true }, () => {
     fresh.send('basic.get', { queue });
     await fresh.expectClose(
       403,
-      `ACCESS_REFUSED - access to queue '${queue}' in vhost '/' refused for user '${changing}'`,
+      `ACCESS_REFUSED - read access to queue '${queue}' in vhost '/' refused for user '${changing}'`,
       'basic.get',
     );
   });
@@ -276,8 +296,8 @@ describe('connections closed by an administrative change', { concurrency: true }
   });
 });
 
-function accessRefused(resource: string, name: string): string {
-  return `ACCESS_REFUSED - access to ${resource} '${name}' in vhost '/' refused for user '${user}'`;
+function accessRefused(permission: string, resource: string, name: string): string {
+  return `ACCESS_REFUSED - ${permission} access to ${resource} '${name}' in vhost '/' refused for user '${user}'`;
 }
 
 /**

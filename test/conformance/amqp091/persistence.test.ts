@@ -30,6 +30,7 @@ test('[149] [154] a restart notifies clients and keeps durable queues and messag
   const published = [
     { routingKey: durable, properties: PERSISTENT, body: 'persistent 1' },
     { routingKey: durable, properties: TRANSIENT, body: 'transient' },
+    { routingKey: durable, properties: { deliveryMode: 3 }, body: 'unknown mode' },
     { routingKey: durable, properties: PERSISTENT, body: 'persistent 2' },
     { routingKey: durable, properties: PERSISTENT, body: 'persistent 3' },
     { routingKey: quorum, properties: TRANSIENT, body: 'quorum keeps all' },
@@ -38,6 +39,7 @@ test('[149] [154] a restart notifies clients and keeps durable queues and messag
   await channel.expectAcks(published.length);
   channel.ack((await channel.mustGet(durable)).deliveryTag);
   assert.equal((await channel.mustGet(durable)).body, 'transient');
+  assert.equal((await channel.mustGet(durable)).body, 'unknown mode');
   assert.equal((await channel.mustGet(durable)).body, 'persistent 2');
   await channel.inspect(durable);
 
@@ -62,12 +64,11 @@ test('[149] [154] a restart notifies clients and keeps durable queues and messag
   assert.equal(await later.get(durable), null);
   assert.deepEqual(await later.drain(quorum), ['quorum keeps all']);
   for (const queue of [transient, exclusive]) await expectNoQueue(later, queue);
-  await later.refused(
-    'exchange.declare',
-    { exchange: transientExchange, type: 'topic', passive: true },
-    404,
-    `NOT_FOUND - no exchange '${transientExchange}' in vhost '/'`,
-  );
+  const asked = { exchange: transientExchange, type: 'topic', passive: true };
+  // RabbitMQ 4.2 stores every exchange.
+  if (broker.isRabbit4) await later.call('exchange.declare', asked);
+  else
+    await later.refused('exchange.declare', asked, 404, `NOT_FOUND - no exchange '${transientExchange}' in vhost '/'`);
   later.publish({ exchange, routingKey: 'key', body: 'bound' });
   later.publish({ exchange, routingKey: 'inner', body: 'bound through' });
   assert.deepEqual((await later.drain(durable)).sort(), ['bound', 'bound through']);

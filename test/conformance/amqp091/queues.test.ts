@@ -217,7 +217,9 @@ describe('queues', { concurrency: true }, () => {
       { queue, durable: true, arguments: { 'x-queue-type': 'quorum' } },
       406,
       `PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue '${queue}' in vhost '/': ` +
-        "received the value 'quorum' of type 'longstr' but current is none",
+        (broker.isRabbit4
+          ? "received 'quorum' but current is 'classic'"
+          : "received the value 'quorum' of type 'longstr' but current is none"),
     );
   });
 

@@ -11,12 +11,13 @@ const broker = await startBroker();
 after(() => broker.stop());
 
 describe('quorum queues', { concurrency: true }, () => {
-  test('[137] a message from basic.get contains its delivery count, starting from 0', async (t) => {
+  test('[137] a message from basic.get contains its delivery count; RabbitMQ adds it only after the first requeue', async (t) => {
     const { channel, queue } = await quorumQueue(t);
     await channel.publishConfirmed(1, { routingKey: queue, body: 'a' });
+    const first = broker.expected<unknown>({ rabbit: undefined, warren: 0 });
     for (const count of [0, 1, 2, 3]) {
       const message = await channel.mustGet(queue);
-      assert.equal(message.properties.headers['x-delivery-count'], count);
+      assert.equal(message.properties.headers['x-delivery-count'], count || first);
       assert.equal(message.flag('redelivered'), count > 0);
       channel.nack(message.deliveryTag, { requeue: true });
     }
@@ -63,7 +64,8 @@ describe('quorum queues', { concurrency: true }, () => {
     channel.nack(first.deliveryTag, { requeue: true });
     const bodies = [];
     for (let count = 0; count < 3; count += 1) bodies.push((await channel.mustGet(queue)).body);
-    assert.deepEqual(bodies, ['2', '3', '1']);
+    // In RabbitMQ 4, every quorum queue has a delivery limit by default.
+    assert.deepEqual(bodies, broker.isRabbit4 ? ['1', '2', '3'] : ['2', '3', '1']);
   });
 
   test('[138] with a delivery limit, a returned message keeps its place', async (t) => {

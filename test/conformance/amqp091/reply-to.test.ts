@@ -86,18 +86,19 @@ describe('direct reply-to', { concurrency: true }, () => {
   test('[127] a mandatory reply to an old or malformed address is returned', async (t) => {
     const { asker, server, address } = await conversation(t);
     await asker.close();
-    for (const routingKey of [address, `${address}x`, `${REPLY_TO}.damaged`]) {
+    // RabbitMQ 4.2 does not check whether the client of a well-formed address is still there.
+    for (const routingKey of [...(broker.isRabbit4 ? [] : [address, `${address}x`]), `${REPLY_TO}.damaged`]) {
       server.publish({ routingKey, mandatory: true, body: 'too late' });
       const returned = await server.expect('basic.return');
       assert.deepEqual([returned.number('replyCode'), returned.text('routingKey')], [312, routingKey]);
     }
   });
 
-  test('[127] a mandatory reply to a valid address arrives; only RabbitMQ returns it as well', async (t) => {
+  test('[127] a mandatory reply to a valid address arrives; only RabbitMQ 3 returns it as well', async (t) => {
     const { asker, server, address } = await conversation(t);
     server.publish({ routingKey: address, mandatory: true, body: 'in time' });
     assert.equal((await asker.nextDelivery()).body, 'in time');
-    if (broker.kind === 'rabbit') await server.expect('basic.return');
+    if (broker.kind === 'rabbit' && !broker.isRabbit4) await server.expect('basic.return');
     await server.expectSilence();
   });
 });

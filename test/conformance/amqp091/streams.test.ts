@@ -7,6 +7,8 @@ import { type TableInput, typed } from '../../support/raw-client/table.ts';
 
 const broker = await startBroker();
 after(() => broker.stop());
+/** Warren's streams follow RabbitMQ 4. */
+const isRabbit3 = broker.kind === 'rabbit' && !broker.isRabbit4;
 
 const STREAM = { 'x-queue-type': 'stream' };
 
@@ -17,8 +19,8 @@ describe('streams', { concurrency: true }, () => {
     ['first', 'first', 'abcd'],
     ['last', 'last', 'cd'],
     ['an offset', 1, 'bcd'],
-    // RabbitMQ 3.10 waits for that offset. Version 4 and Warren do not.
-    ...(broker.kind === 'rabbit' ? [] : [['an offset beyond the end', 1000, 'd'] as const]),
+    // RabbitMQ 3 waits for that offset. Version 4 and Warren do not.
+    ...(isRabbit3 ? [] : [['an offset beyond the end', 1000, 'd'] as const]),
     ['a time in the past', typed('T', 1_000_000_000n), 'abcd'],
     ['a time in the future', typed('T', 4_000_000_000n), 'd'],
     ['an age', '1h', 'abcd'],
@@ -52,10 +54,7 @@ describe('streams', { concurrency: true }, () => {
 
   test('[140] a consumer needs a prefetch', async (t) => {
     const { consumer, queue } = await streamWith(t);
-    const where = broker.expected({
-      rabbit: `'queue '${queue}' in vhost '/''`,
-      warren: `stream queue '${queue}' in vhost '/'`,
-    });
+    const where = isRabbit3 ? `'queue '${queue}' in vhost '/''` : `stream queue '${queue}' in vhost '/'`;
     await consumer.refused(
       'basic.consume',
       { queue },
@@ -70,7 +69,7 @@ describe('streams', { concurrency: true }, () => {
     ['queue.purge', {}, 'queue.purge not supported by stream queues'],
   ] as const) {
     // The texts are those of RabbitMQ 4.
-    test(`[140] ${text}`, { skip: broker.kind === 'rabbit' }, async (t) => {
+    test(`[140] ${text}`, { skip: isRabbit3 }, async (t) => {
       const { consumer, queue } = await streamWith(t);
       await consumer.qos(1);
       consumer.send(method, { queue, ...fields });

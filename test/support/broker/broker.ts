@@ -16,6 +16,7 @@ import { RawConnection as Connection } from '../raw-client/connection.ts';
 import type { BrokerAdmin } from './admin.ts';
 import { WarrenControl } from './command-admin.ts';
 import { RabbitControl, RabbitNode } from './rabbit.ts';
+import { RABBIT_VERSION } from './rabbit-release.ts';
 import { startWarren } from './warren-node.ts';
 
 /** The part of a test context that is needed here. */
@@ -43,12 +44,15 @@ interface Running {
 
 export class TestBroker {
   readonly kind: BrokerKind;
+  /** True for RabbitMQ 4, which differs on purpose from 3.13, the version that Warren follows. */
+  readonly isRabbit4: boolean;
   readonly address: BrokerAddress;
   readonly admin: BrokerAdmin;
   private readonly running: Running;
 
   constructor(kind: BrokerKind, running: Running) {
     this.kind = kind;
+    this.isRabbit4 = kind === 'rabbit' && RABBIT_VERSION.startsWith('4.');
     this.address = running.address;
     this.admin = running.admin;
     this.running = running;

@@ -150,6 +150,7 @@ function environmentOf(folder: string): NodeJS.ProcessEnv {
     RABBITMQ_CONFIG_FILE: join(folder, 'rabbitmq.conf'),
     RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, 'enabled_plugins'),
     ERL_EPMD_ADDRESS: '127.0.0.1',
+    ERL_CRASH_DUMP: join(folder, 'erl_crash.dump'),
     // RabbitMQ checks acknowledgement time-outs once a minute, which is too slow for tests. Erlang's busy waiting
     // would take processor time from them.
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-rabbit channel_tick_interval 1000 +sbwt none +sbwtdcpu none +sbwtdio none',
