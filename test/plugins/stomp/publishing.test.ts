@@ -112,10 +112,7 @@ test('permissions and topic permissions apply, also when they change', async () 
   ] as const) {
     const client = await connect(login);
     client.send(command, { destination, id: 0 });
-    assert.match(
-      await client.error(),
-      /^access_refused: ACCESS_REFUSED - \w+ access to .* refused for user 'limited'/,
-    );
+    assert.match(await client.error(), /^access_refused: ACCESS_REFUSED - \w+ access to .* refused for user 'limited'/);
   }
   assert.deepEqual((await api.ok('GET', '/api/queues?page=1&name=stomp-subscription')).items, []);
 
