@@ -3,6 +3,7 @@
  * WARREN_RABBITMQ_UI. That UI has no labels, so the test finds fields by their names.
  */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';

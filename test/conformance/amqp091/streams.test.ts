@@ -19,8 +19,8 @@ describe('streams', { concurrency: true }, () => {
     ['first', 'first', 'abcd'],
     ['last', 'last', 'cd'],
     ['an offset', 1, 'bcd'],
-    // RabbitMQ 3 waits for that offset. Version 4 and Warren do not.
-    ...(isRabbit3 ? [] : [['an offset beyond the end', 1000, 'd'] as const]),
+    // RabbitMQ waits for that offset.
+    ...(broker.kind === 'rabbit' ? [] : [['an offset beyond the end', 1000, 'd'] as const]),
     ['a time in the past', typed('T', 1_000_000_000n), 'abcd'],
     ['a time in the future', typed('T', 4_000_000_000n), 'd'],
     ['an age', '1h', 'abcd'],
