@@ -19,8 +19,8 @@ import { resourceText } from '../../proto/base/resource-text.ts';
 import { hashMistake } from '../access/password-hash.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
 import { checkQueueArguments } from './queue/arguments.ts';
+import { ineffectiveSettings } from './queue/ineffective-settings.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
-import { invalidWorkArguments, isExemptFromWork, workArguments } from './queue/work-settings.ts';
 import { Refusal } from './refusal.ts';
 
 /** Tables whose rows can have a problem, with the check of a row. */
@@ -35,7 +35,7 @@ export const definitionChecks: {
     | 'topicPermissions']: (row: MetadataTables[T], types: ExchangeTypes) => string | null;
 } = {
   exchanges: exchangeProblem,
-  queues: (queue) => queueProblem(queue) ?? ignoredArgument(queue) ?? ignoredWorkArgument(queue),
+  queues: (queue) => queueProblem(queue) ?? ignoredArgument(queue),
   policies: (policy, types) => policyProblem(policy, false, types.policyKeys),
   operatorPolicies: (policy, types) => policyProblem(policy, true, types.policyKeys),
   users: userProblem,
@@ -67,20 +67,11 @@ export function queueProblem(queue: QueueDefinition): string | null {
   }
 }
 
-/** The queue works, but its clients rely on a part of rabbitmq_message_deduplication that Warren lacks. */
+/** The queue works and can be declared again, but without something that its arguments ask for. */
 function ignoredArgument(queue: QueueDefinition): string | null {
-  const value = findField(queue.arguments, 'x-message-deduplication');
-  if (value === null || (value.t === 't' && !value.v)) return null;
-  return 'the argument x-message-deduplication has no effect; use an exchange of that type';
-}
-
-/** The queue works and can be declared again, but without a retry, group or limit that its arguments ask for. */
-function ignoredWorkArgument(queue: QueueDefinition): string | null {
-  const [key] = Object.keys(workArguments(queue.arguments));
-  if (key === undefined) return null;
-  if (isExemptFromWork(queue)) return `the argument x-${key} has no effect on streams and the queues of subscriptions`;
-  const [invalid] = invalidWorkArguments(queue.arguments);
-  return invalid === undefined ? null : `the argument ${invalid[0]} has no effect: ${invalid[1]}`;
+  if (queue.arguments.length === 0) return null;
+  const ignored = ineffectiveSettings(queue, {}, null).find(({ isSerious }) => isSerious);
+  return ignored === undefined ? null : `the argument ${ignored.name} has no effect: ${ignored.reason}`;
 }
 
 /** Policy keys of RabbitMQ's plugins. They have no effect here, and exports may contain them. */

@@ -71,7 +71,7 @@ export function commandOf(operation: Description & Partial<CoreOperation>): CliC
       const input = inputOf(args, options);
       if (method === undefined) printResult(context, JSON.parse(await call(link, name, input)));
       else if (isDryRun(options)) printPreview(context, await link.call(`Preview${method}`, input));
-      else await link.call(method, input);
+      else printWarnings(context, await link.call(method, input));
     },
   });
 }
@@ -113,6 +113,10 @@ function printResult(context: CommandContext, result: Json): void {
   if (context.isJson) context.print(`${JSON.stringify(result)}\n`);
   else if (rows.length === items.length) printRows(context, [...new Set(rows.flatMap(Object.keys))], rows);
   else if (result !== null) context.print(items.map((item) => `${tableCell(item)}\n`).join(''));
+}
+
+function printWarnings({ world }: CommandContext, reply: Fields): void {
+  for (const text of textsOf(reply, 'warnings')) world.writeErr(`Warning: ${tableCell(text)}\n`);
 }
 
 function printPreview({ print, say, isJson }: CommandContext, reply: Fields): void {

@@ -138,7 +138,10 @@ function setPolicy(isOperator: boolean, summary: string): CoreOperation {
     banner: ({ vhost, name, pattern, definition, priority }) =>
       `Setting ${what} "${name}" for pattern "${pattern}" to "${hideSecretMembers(definition)}" with priority "${priority}" for vhost "${vhost}" ...`,
     method: isOperator ? 'SetOperatorPolicy' : 'SetPolicy',
-    run: (policy, { policies }) => policies.set({ ...policy, applyTo: policy.applyTo || 'all' }, isOperator),
+    run: async (policy, { policies }) => {
+      await policies.set({ ...policy, applyTo: policy.applyTo || 'all' }, isOperator);
+      return { warnings: await policies.warningsOf(policy.vhost, policy.name, isOperator) };
+    },
   });
 }
 

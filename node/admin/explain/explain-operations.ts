@@ -19,8 +19,10 @@ import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { policyProblem } from '../../broker/definition-problems.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
+import { ineffectiveSettings } from '../../broker/queue/ineffective-settings.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Vhost } from '../../broker/vhost.ts';
+import { ineffectiveKeys } from '../objects/ineffective-keys.ts';
 import type { Report } from '../peers/peer-questions.ts';
 import type { Cell } from '../table.ts';
 import { oneConnection } from '../tables/report-answers.ts';
@@ -43,6 +45,7 @@ import { permissionOf, publisherOf } from './permission-facts.ts';
 import { explainPolicy } from './policy/explain-policy.ts';
 import { policyStateOf } from './policy/policy-facts.ts';
 import { DeadLetterStores } from './queue/dead-letter-stores.ts';
+import { explainIneffective } from './queue/explain-policies.ts';
 import { explainQueue } from './queue/explain-queue.ts';
 import { consumerStateColumns, numberColumns, queueStateOf, verdictsOf } from './queue/queue-facts.ts';
 import { walkDeadLetters } from './route/dead-letter-walk.ts';
@@ -117,7 +120,8 @@ export class NodeExplainOperations implements ExplainOperations {
     });
     const tasks = explanation.findings.some(blamesConsumer) ? await this.parts.tasks({ skipsGauges: true }) : [];
     const findings = explanation.findings.map((found) => blameTask(found, definition, tasks, clock.wallMs()));
-    return nameApplications({ ...explanation, findings }, this.parts.objects);
+    findings.push(...explainIneffective(ineffectiveSettings(definition, effective.definition, view)));
+    return nameApplications(explanationOf(explanation.subject, findings), this.parts.objects);
   }
 
   async connection(name: string): Promise<Explanation> {
@@ -174,6 +178,7 @@ export class NodeExplainOperations implements ExplainOperations {
       findings.push(
         ...explainPolicy({
           ...objects,
+          ineffective: await ineffectiveKeys(policy, isOperator, view),
           definitionProblem: policyProblem(policy, isOperator, this.parts.topology.exchangeTypes.policyKeys),
         }),
       );

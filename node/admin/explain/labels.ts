@@ -74,6 +74,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'features-disabled': 'Upgrade open',
     'group-blocked': 'Slow',
     'no-credit': 'No credit',
+    'no-effect': 'No effect',
     'not-examined': 'Incomplete',
     prefetch: 'Slow',
     'slow-acknowledgement': 'Slow',
@@ -83,7 +84,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'zone-loss': 'Needs one zone',
     'zone-majority': 'Needs one zone',
   },
-  note: { 'dead-letters-waiting': 'Dead letters', 'session-offline': 'Offline' },
+  note: { 'dead-letters-waiting': 'Dead letters', 'no-effect': 'No effect', 'session-offline': 'Offline' },
 };
 
 export function labelOf(severity: Severity, code: string): string {

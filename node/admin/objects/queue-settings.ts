@@ -8,10 +8,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
-import { isKeyForType } from '../../../cluster/metadata/policy-rules.ts';
 import { slowerOf, stricterLimit } from '../../../cluster/metadata/work-keys.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { queueArguments } from '../../broker/queue/arguments.ts';
+import { ineffectiveSettings } from '../../broker/queue/ineffective-settings.ts';
 import { workArguments } from '../../broker/queue/work-settings.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 
@@ -27,10 +28,16 @@ export interface SourcedSetting extends SourcedValue {
   readonly name: string;
   /** The values of the other sources. */
   readonly overridden: readonly SourcedValue[];
+  /** Why the setting has no effect on this queue. Absent if it has one. */
+  readonly no_effect?: string;
 }
 
-export function sourcedSettings(queue: QueueDefinition, policies: EffectivePolicy): readonly SourcedSetting[] {
-  const keys = Object.keys(policies.definition).filter((key) => isKeyForType(key, queue.type));
+export function sourcedSettings(
+  queue: QueueDefinition,
+  policies: EffectivePolicy,
+  view: MetadataView,
+): readonly SourcedSetting[] {
+  const keys = Object.keys(policies.definition);
   const settings = new Map(keys.map((name) => [name, policySetting(name, policies)]));
   for (const [argument, value] of Object.entries(plainTable(queue.arguments))) {
     const isFilterSize = queue.type === 'stream' && argument === 'x-stream-filter-size-bytes';
@@ -43,7 +50,13 @@ export function sourcedSettings(queue: QueueDefinition, policies: EffectivePolic
     else
       settings.set(key, withArgument(key, declared, settings.get(key), overridesArgument(queue, key, value, policies)));
   }
-  return [...settings.values()];
+  const ineffective = ineffectiveSettings(queue, policies.definition, view);
+  return [...settings].map(([key, setting]) => {
+    const isDeclared = setting.source === 'declared';
+    const given = isDeclared && key === setting.name ? `x-${key}` : setting.name;
+    const found = ineffective.find(({ name, isArgument }) => name === given && isArgument === isDeclared);
+    return found === undefined ? setting : { ...setting, no_effect: found.reason };
+  });
 }
 
 function policySetting(name: string, { policy, operatorPolicy, definition }: EffectivePolicy): SourcedSetting {

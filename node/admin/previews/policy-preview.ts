@@ -4,13 +4,15 @@
  * one with higher precedence.
  */
 
-import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
 import { withBehaviour } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
 import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
 import { alternateExchangeOf } from '../../broker/policies.ts';
+import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
+import { noEffectTexts } from '../objects/ineffective-keys.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
 import {
   type Comparison,
@@ -69,6 +71,7 @@ const TOTALS: readonly (readonly [Effect['severity'], code: string, Total])[] = 
   ['warning', 'ungrouped', (all) => `${countedByKind(all)} will not have message groups any more.`],
   ['warning', 'endless-group', (all) => `${countedByKind(all)} will have message groups without a delivery limit.`],
   ['warning', 'unmirrored', (all) => `${countedByKind(all)} will not be mirrored any more.`],
+  ['warning', 'no-effect', (all) => `Some keys have no effect on ${countedByKind(all)}.`],
   ['warning', 'too-complex', (all) => `The pattern takes too many steps for ${count(all.length, 'name')}.`],
   ['note', 'overruled', (all) => `Another policy wins for ${count(all.length, 'matching object')}.`],
 ];
@@ -113,7 +116,8 @@ async function compareObjects(
         before: withBehaviour(match.before, queue, before),
         after: withBehaviour(match.after, queue, after),
       };
-      objects.push(combined(match, queueOutcome(queue, policy, contents[index]!, hasExchange)));
+      const effects = [...match.effects, ...noEffects(queue, match.after, before)];
+      objects.push(combined({ ...match, effects }, queueOutcome(queue, policy, contents[index]!, hasExchange)));
       await slices.pause();
     }
   }
@@ -129,6 +133,13 @@ async function compareObjects(
     objects.push(combined(match, { changes, effects: [], dropped_messages: 0 }));
   }
   return objects;
+}
+
+function noEffects(queue: QueueDefinition, policy: Settings, view: MetadataView): Effect[] {
+  const keys = ineffectiveSettings(queue, policy, view).filter(
+    ({ name, isArgument }) => !isArgument && !isForExchanges(name),
+  );
+  return noEffectTexts(keys).map(({ text }) => effect('warning', 'no-effect', `${text}.`));
 }
 
 async function outcomeOf(objects: readonly PreviewedObject[], { slices }: Comparison): Promise<Outcome> {

@@ -9,8 +9,8 @@ import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queu
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count, duration } from '../../base/words.ts';
-import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
 import { effectiveSettings, type QueueSettings, streamSettings } from '../../broker/queue/arguments.ts';
+import { ineffectiveSettings } from '../../broker/queue/ineffective-settings.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
@@ -141,12 +141,9 @@ function lossOf(
 }
 
 /** Returns the values that apply to the queue. */
-function byPolicyKey({ type }: QueueDefinition, policy: Settings, settings: QueueSettings): Settings {
-  const applies = (key: string): boolean =>
-    key !== 'alternate-exchange' &&
-    !isPluginPolicyKey(key) &&
-    isKeyForType(key, type) &&
-    (type === 'classic' || !key.startsWith('ha-'));
+function byPolicyKey(queue: QueueDefinition, policy: Settings, settings: QueueSettings): Settings {
+  const ineffective = ineffectiveSettings(queue, policy, null);
+  const applies = (key: string): boolean => !ineffective.some(({ name, isArgument }) => name === key && !isArgument);
   return {
     ...Object.fromEntries(Object.entries(policy).filter(([key]) => applies(key))),
     'max-length': settings.maxLength,

@@ -209,7 +209,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     paused: (row) => row.definition.isPaused === true,
     held_by: (row) => row.status?.work?.heldBy ?? null,
     work: (row) => withPrintableKey(row.status?.work),
-    effective_settings: (row) => sourcedSettings(row.definition, row.policies),
+    effective_settings: (row) => sourcedSettings(row.definition, row.policies, row.view),
     replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
     sync_messages: syncMessagesOf,
     sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,

@@ -159,7 +159,7 @@ export class BrokerTableOperations implements LocalTables {
   }
 
   private queueRow(definition: QueueDefinition, queue: LiveQueue | null, nodeName: string): QueueRow {
-    return new LazyQueueRow(this.policyNames, this.replicas, definition, queue, nodeName);
+    return new LazyQueueRow(this.view, this.policyNames, this.replicas, definition, queue, nodeName);
   }
 
   private *exchangeRows(vhost: string): Generator<ExchangeRow> {
@@ -232,6 +232,7 @@ export class BrokerTableOperations implements LocalTables {
 
 /** Finds policies and replicas when the first column needs them. */
 class LazyQueueRow implements QueueRow {
+  readonly view: MetadataView;
   readonly definition: QueueDefinition;
   readonly queue: LiveQueue | null;
   readonly status: QueueStatus | null;
@@ -242,12 +243,14 @@ class LazyQueueRow implements QueueRow {
   private foundReplicas: QueueReplicas | null = null;
 
   constructor(
+    view: MetadataView,
     policyNames: PolicyNames,
     replicaRows: ReplicaRows | null,
     definition: QueueDefinition,
     queue: LiveQueue | null,
     nodeName: string,
   ) {
+    this.view = view;
     this.definition = definition;
     this.queue = queue;
     this.status = queue?.status() ?? null;

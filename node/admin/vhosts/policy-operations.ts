@@ -13,6 +13,7 @@ import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
+import { ineffectiveKeys } from '../objects/ineffective-keys.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 
 const SERVER_KEY = /[-_](host|port|url|uri|ssl|scheme)$/;
@@ -53,6 +54,13 @@ export class PolicyOperations {
     if (missing !== null) throw validationFailed(missing);
     const reply = await propose(this.metadata, { type: 'put-policy', policy, isOperator });
     if (reply.type === 'not-found') throw noVhost(vhost);
+  }
+
+  /** Returns sentences about the keys of a policy that have no effect. */
+  async warningsOf(vhost: string, name: string, isOperator: boolean): Promise<readonly string[]> {
+    const { view } = this.metadata;
+    const policy = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(vhost, name));
+    return policy === null ? [] : ineffectiveKeys(policy, isOperator, view);
   }
 
   /** @throws AdminRefusal no-vhost, no-parameter */

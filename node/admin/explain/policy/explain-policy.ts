@@ -25,6 +25,8 @@ export interface PolicyState {
   readonly isOperator: boolean;
   /** The error in its definition, or null. */
   readonly definitionProblem: string | null;
+  /** Sentences about its keys that have no effect. */
+  readonly ineffective: readonly string[];
   readonly queues: ObjectList;
   readonly exchanges: ObjectList;
   /** The pattern matches, but apply-to excludes this kind of object. */
@@ -36,7 +38,8 @@ export interface PolicyState {
 }
 
 export function explainPolicy(state: PolicyState): (Finding | null)[] {
-  return [invalid(state), applies(state), ...overruled(state), excluded(state), merged(state)];
+  const ineffective = state.ineffective.map((sentence) => warning('no-effect', `${sentence}.`));
+  return [invalid(state), applies(state), ...ineffective, ...overruled(state), excluded(state), merged(state)];
 }
 
 function kindOf({ isOperator, policy }: PolicyState): string {

@@ -1,7 +1,10 @@
 /**
- * Explains which policies apply to a queue and why others do not, and what a user may do with it. Pure.
+ * Explains which policies apply to a queue and why others do not, which of its settings have no effect, and what a
+ * user may do with it. Pure.
  */
 import { capital } from '../../../base/words.ts';
+import type { IneffectiveSetting } from '../../../broker/queue/ineffective-settings.ts';
+import { noEffectTexts } from '../../objects/ineffective-keys.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { PolicyVerdict, QueueState } from './queue-state.ts';
 
@@ -18,6 +21,11 @@ export function explainPolicies(policies: readonly PolicyVerdict[]): Finding | n
   const merged = applied.length > 1 ? ' Where both set a limit, the stricter value counts.' : '';
   const verb = applied.length > 1 ? 'apply' : 'applies';
   return note('policy', `${capital(applied.join(' and '))} ${verb} to the queue.${merged}`, evidence);
+}
+
+/** Returns one finding for each reason. */
+export function explainIneffective(settings: readonly IneffectiveSetting[]): Finding[] {
+  return noEffectTexts(settings).map(({ text, isSerious }) => (isSerious ? warning : note)('no-effect', `${text}.`));
 }
 
 function nameOf({ name, isOperator }: PolicyVerdict): string {

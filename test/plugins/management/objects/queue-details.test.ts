@@ -60,7 +60,7 @@ test('additional keys of queues', async (context) => {
         },
         { name: 'overflow', ...declared('drop-head'), overridden: [policy('reject-publish')] },
         { name: 'expires', ...policy(900_000), overridden: [] },
-        { name: 'expires', ...declared(1), overridden: [] },
+        { name: 'expires', ...declared(1), overridden: [], no_effect: 'it is not a known argument' },
       ]),
     );
   });

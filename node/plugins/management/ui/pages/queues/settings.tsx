@@ -1,4 +1,4 @@
-/** The settings that apply to a queue, each with its source and with the values that it overrides. */
+/** The settings that apply to a queue, each with its source, the values that it overrides, and why it has no effect. */
 import { Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Pairs } from '../../components/text.tsx';
@@ -56,6 +56,11 @@ function Sources({ vhost, setting }: { readonly vhost: string; readonly setting:
   return (
     <>
       {sourceOf(setting)}
+      {setting.no_effect !== undefined && (
+        <div>
+          <strong>No effect:</strong> {setting.no_effect}
+        </div>
+      )}
       {setting.overridden.map((other) => (
         <div class="dim" key={other.source}>
           overrides <bdi>{valueText(setting.name, other.value)}</bdi>, {sourceOf(other)}

@@ -70,4 +70,5 @@ export interface SourcedValue {
 export interface Setting extends SourcedValue {
   readonly name: string;
   readonly overridden: readonly SourcedValue[];
+  readonly no_effect?: string;
 }
