@@ -7,6 +7,7 @@
  */
 import type { MoveLeader, Placement, SetReplicas } from '../metadata/commands.ts';
 import type { Change, QueueDefinition } from '../metadata/definitions.ts';
+import { hasFeature } from '../metadata/features.ts';
 import { type MemberChange, memberStep } from '../metadata/members.ts';
 import {
   leaderLocatorOf,
@@ -65,7 +66,7 @@ export class QueuePlacement implements MetadataListener {
     }
   }
 
-  /** Adds `by` to the load of the queue's nodes. Ignores exclusive and transient queues, which are never placed. */
+  /** Adds `by` to the load of the queue's nodes. Ignores queues that stay on the node of their owner. */
   private count({ owner, leader, replication }: QueueDefinition, by: number): void {
     if (owner !== null) return;
     loadOf(this.loads, leader).leaders += by;
@@ -74,6 +75,13 @@ export class QueuePlacement implements MetadataListener {
     if (replication?.move === undefined) return;
     this.moveCount += by;
     if (replicas.includes(replication.move.to)) this.begunMoveCount += by;
+  }
+
+  /** Returns true for an exclusive queue, and for a transient one that no policy has given replicas. */
+  private staysWithOwner(queue: QueueDefinition): boolean {
+    if (queue.owner === null) return false;
+    if (queue.isExclusive || !hasFeature(this.view, 'mirrored_transient_queues')) return true;
+    return replicationWish(queue, this.policies.ofQueue(queue)) === null;
   }
 
   nodes(): PlacementNode[] {
@@ -96,11 +104,11 @@ export class QueuePlacement implements MetadataListener {
   }
 
   /**
-   * Returns the placement for `declare-queue`. Returns null for exclusive and transient queues, and in a cluster of one
-   * node. Such a queue lives on `nodeId` and has no record.
+   * Returns the placement for `declare-queue`. Returns null for a queue that stays with its owner, and in a cluster of
+   * one node. Such a queue lives on `nodeId` and has no record.
    */
   ofNew(queue: QueueDefinition, nodeId: string): Placement | null {
-    if (queue.owner !== null || this.view.size('nodes') < 2) return null;
+    if (this.view.size('nodes') < 2 || this.staysWithOwner(queue)) return null;
     const policy = this.policies.ofQueue(queue);
     const nodes = this.nodes();
     const leader = locateLeader(nodes, nodeId, leaderLocatorOf(queue, policy, this.usualLocator));
@@ -116,7 +124,7 @@ export class QueuePlacement implements MetadataListener {
    * @param nodes the current nodes. Callers that check many queues in one turn compute them once
    */
   nextStep(queue: QueueDefinition, nodes = this.nodes(), mayBeginMove = true): SetReplicas | MoveLeader | null {
-    if (queue.owner !== null) return null;
+    if (this.staysWithOwner(queue)) return null;
     return nextStep(queue, replicationWish(queue, this.policies.ofQueue(queue)), nodes, mayBeginMove);
   }
 

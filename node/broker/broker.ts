@@ -304,6 +304,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
     this.led?.retire(local);
     const client = new QueueClient(definition, policy, remote.leader, owner, this.hasFeature);
+    if (local instanceof LocalQueue && !definition.isDurable) passHolders(local, client, remote);
     if (!(queue instanceof StreamClient)) return client;
     queue.upstream = client;
     return queue;
@@ -415,6 +416,16 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   /** Runs the due deadlines. Returns the monotonic time of the next call, or Infinity. */
   advance(monotonicMs: number): number {
     return this.deadlines.advance(monotonicMs);
+  }
+}
+
+/** Lets the clients of this node keep their unsettled messages. Other nodes report theirs to the new leader. */
+function passHolders(local: LocalQueue, client: QueueClient, remote: RemotePeers): void {
+  const served = new Set(remote.forgetHolders(local.id));
+  local.successor = client;
+  for (const { id, items } of local.unsettled.all()) {
+    if (served.has(id)) continue;
+    for (const item of items.values()) client.holders.open(id).hold(item.epoch, item.position, item.deliveryCount);
   }
 }
 

@@ -16,6 +16,9 @@ is: \`{"max-length":100}\`. As an argument of a declaration, put \`x-\` before i
 The second column has the queue types that accept the argument. "Operator" means that an operator policy can set the key
 too. Times are in milliseconds. Unknown arguments are ignored, and unknown policy keys are refused.
 
+If a key or argument has no effect on a queue, \`explain queue\` and the queue's page give the reason. \`set_policy\` and
+\`explain policy\` do so for all queues of a policy.
+
 | key | argument of | policy | meaning |
 | --- | --- | --- | --- |
 `;

@@ -141,11 +141,8 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   }
 
   append(item: QueuedMessage): void {
-    invariant(
-      item.isPersistent && item.position > this.appended,
-      'appended messages are persistent, their positions rise',
-    );
-    this.appended = item.position;
+    invariant(item.isPersistent, 'appended messages are persistent');
+    if (item.position > this.appended) this.appended = item.position;
     this.isConcerned = true;
     const chain = this.laneOf(item.lane).persistent;
     chain.add(item);

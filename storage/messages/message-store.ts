@@ -93,7 +93,7 @@ export interface QueueLog {
 
   /**
    * Adds a persistent message to the next commit. The log reads `item` when that commit begins, so a message that is
-   * settled earlier is never written. Positions must increase from call to call.
+   * settled earlier is never written. Positions must increase within each lane.
    */
   append(item: QueuedMessage): void;
 

@@ -61,12 +61,13 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   const { isAlone = false, hasDepartures, isPeaceful = false, hasDamage = false, hasSingleCopies = false } = variant;
   const random = new Random(seed, 21);
   const largeOneIn = random.pick([50, 1000, 1_000_000, 1_000_000]);
+  const hasTransient = seed % 4 === 3 && !hasSingleCopies && !hasDamage && !isPeaceful;
   const world = new BrokerWorld(seed, {
     replicaLagMaxMs: random.pick([500, 2000]),
     tailBytesMax: random.pick([500, 5000, 1_000_000]),
     // A queue keeps one message in memory, whatever its size.
     windowBytesMax: largeOneIn > 1000 ? random.pick([3000, 30_000, 1_000_000]) : 1_000_000,
-    isLevel: random.oneIn(40) || isAlone || hasDamage,
+    isLevel: random.oneIn(40) || isAlone || hasDamage || (hasTransient && seed % 3 === 0),
   });
   world.ledger.isCalm = (random.oneIn(3) && !variant.hasIsolation) || isPeaceful;
   world.ledger.isPeaceful = isPeaceful;
@@ -79,12 +80,13 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   const isServing = (): boolean => world.isAtRest(nodes) && nodes.every((node) => world.brokerOf(node) !== null);
   if (isAlone) await world.liveUntil(() => world.brokerOf(nodes[0]!) !== null, 15_000, 'founding alone');
   else await world.liveUntil(isServing, 15_000, 'founding');
-  await declareAll(world, random, more, hasSingleCopies);
+  await declareAll(world, random, more, hasSingleCopies, hasTransient);
   if (hasSingleCopies && seed % 2 === 1) world.persistentOneIn = 50;
   const clients = startClients(world, random, largeOneIn, variant.hasCredit === true);
   const logs = variant.hasStreams ? new SimStreams(world, new Random(seed, 27)) : null;
   await logs?.start();
   if (isAlone) await join(world, nodes, isServing);
+  else if (hasTransient) world.after(300, () => world.plans.map((plan) => world.setPolicy(plan)));
   world.watchReplicas();
   const untilMs = world.nowMs + 3000;
   const leavers = new SimDepartures(world, new Random(seed, 24), nodes);
@@ -114,7 +116,13 @@ async function join(world: BrokerWorld, nodes: readonly SimNode[], isServing: ()
   world.tally('queues from before the cluster');
 }
 
-async function declareAll(world: BrokerWorld, random: Random, more: Random, hasSingleCopies: boolean): Promise<void> {
+async function declareAll(
+  world: BrokerWorld,
+  random: Random,
+  more: Random,
+  hasSingleCopies: boolean,
+  hasTransient: boolean,
+): Promise<void> {
   const count = 2 + random.below(3);
   for (let i = 0; i < count; i++) world.plans.push(planOf(random, `q${i}`));
   if (world.plans.some(({ deadLetters }) => deadLetters !== null)) world.plans.push(deadPlan());
@@ -122,7 +130,9 @@ async function declareAll(world: BrokerWorld, random: Random, more: Random, hasS
     if (hasSingleCopies && plan.name !== 'dead') plan.policy = null;
     plan.mayLose = plan.policy !== null && plan.name !== 'dead' && more.oneIn(10);
     if (plan.mayLose) plan.policy = { ...plan.policy, 'ha-promote-on-failure': 'always' };
-    world.setPolicy(plan);
+    plan.isTransient = hasTransient && plan.policy !== null && plan.name !== 'dead';
+    // With the database format, such a queue gets its policy while it is in use. The fast store cannot adopt a log.
+    if (!plan.isTransient || !world.options.isLevel || world.serving.length === 1) world.setPolicy(plan);
   }
   await world.live(50);
   await declareMissing(world);
@@ -337,7 +347,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
       plan.policy = random.pick([
         { 'ha-mode': 'all', ...sync },
         { 'ha-mode': 'exactly', 'ha-params': 1 + random.below(3), ...sync },
-        null,
+        plan.isTransient && !world.options.isLevel ? { 'ha-mode': 'exactly', 'ha-params': 1 } : null,
       ]);
       world.setPolicy(plan);
     },

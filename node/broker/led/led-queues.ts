@@ -6,11 +6,12 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { CommitListener, FollowedLog, LeadershipListener } from '../../../cluster/replicas/leaderships.ts';
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
+import { Bound } from '../../../cluster/replication/bound.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
-import type { LocalQueue } from '../queue/local-queue.ts';
+import { LocalQueue } from '../queue/local-queue.ts';
 import type { QueueReply } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
 import type { QueueClient } from '../remote/queue-client.ts';
@@ -51,6 +52,8 @@ export class LedQueues implements LeadershipListener {
   private readonly queues = new Map<number, LedQueue>();
   /** Queues that are being converted to replicated queues. */
   private readonly retiring = new Map<number, LocalQueue | StreamLeader>();
+  /** What a converted queue that is not durable had handed out. Its first leader logs this (rule 36). */
+  private readonly firstBounds = new WeakMap<object, { readonly epoch: number; readonly bound: Bound }>();
   /** Waiting `lead` requests, by queue id. */
   private readonly asks = new Map<number, Ask[]>();
   private readonly addresses = new AddressCache();
@@ -71,6 +74,11 @@ export class LedQueues implements LeadershipListener {
   release(queueId: number, done: () => void): void {
     const queue = this.retiring.get(queueId);
     this.retiring.delete(queueId);
+    if (queue instanceof LocalQueue && queue.successor !== null) {
+      const lanes = new Map(queue.contents.lanes.all().map(({ lane, handedOutBelow }) => [lane, handedOutBelow]));
+      const { epoch } = queue.successor.definition;
+      this.firstBounds.set(queue.successor, { epoch, bound: new Bound(false, false, lanes) });
+    }
     if (queue === undefined) done();
     else queue.closeForReplication(done);
   }
@@ -87,6 +95,8 @@ export class LedQueues implements LeadershipListener {
       this.begin(client, new LedQueue(stream, leader, null, queues.deadlines, []), null);
       return stream;
     }
+    const first = this.firstBounds.get(client);
+    if (first?.epoch === leader.epoch) leader.bound(first.bound.toNumbers());
     const mayRequeue = (): boolean => queues.cluster.hasFeature('work_queues');
     const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses, mayRequeue);
     const store: QueueContext['store'] = {

@@ -73,6 +73,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return this.items.size;
   }
 
+  values(): Iterable<QueuedMessage> {
+    return this.items.values();
+  }
+
   get bytes(): number {
     return this.totalBytes;
   }

@@ -22,6 +22,7 @@ import { ConsumerCapacity } from './capacity.ts';
 import { ackTimeoutOf } from './consumer-arguments.ts';
 import { Contents, type ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
+import { storeAll } from './conversion.ts';
 import { CreditQuestions } from './credit-questions.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
@@ -35,6 +36,7 @@ import {
   type Modification,
   PublishOutcome,
   type PublishSink,
+  type Queue,
   QueueCounters,
   type QueueReplySink,
   type QueueStatus,
@@ -70,6 +72,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   isOpening = false;
   /** Lets the user of an internal queue reject publishes. Null for other queues. */
   admit: ((message: Message) => boolean) | null = null;
+  /** Replaces this object when a queue that is not durable gets replicas. It has the holders of this node. */
+  successor: Queue | null = null;
   private isRetired = false;
   private readonly upkeep: Upkeep;
   readonly waiters: Waiters;
@@ -196,7 +200,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       this.stopLeading();
       done();
     };
-    this.contents.log.barrier({ onBarrier: end }, 0);
+    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.successor === null) this.contents.log.barrier({ onBarrier: end }, 0);
+    else storeAll(this.contents, this.unsettled, end);
   }
 
   /** Ends this node's leadership. Clients are not informed: their nodes switch to the next leader. */
@@ -299,7 +305,10 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
     const held = this.unsettled.holder(holder);
-    if (held === null) return;
+    if (held === null) {
+      this.successor?.settle(holder, epoch, position, outcome, change);
+      return;
+    }
     const item = this.unsettled.take(held, epoch, position);
     if (item === null) return;
     if (!this.isDirty) this.wake();
@@ -326,6 +335,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   release(holder: HolderId, isCutOff = false): void {
+    this.successor?.release(holder);
     if (this.isDeleted) return;
     const consumer = this.scheduler.remove(holder);
     this.waiters.dropGets(holder);
@@ -441,7 +451,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   barrier(sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    if (this.definition.isDurable) this.waiters.addBarrier(this.contents.log, sink, token);
+    const { isDurable, replication } = this.definition;
+    if (isDurable || replication !== null) this.waiters.addBarrier(this.contents.log, sink, token);
     else sink.onQueueReply(this, token, { type: 'stored' });
   }
 

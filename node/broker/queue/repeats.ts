@@ -45,7 +45,8 @@ export class Repeats {
 
   /** Confirms a repetition when the original is safe. */
   confirm(sink: PublishSink, token: number): PublishOutcome {
-    if (!this.queue.definition.isDurable) return PublishOutcome.accepted;
+    const { isDurable, replication } = this.queue.definition;
+    if (!isDurable && replication === null) return PublishOutcome.accepted;
     this.queue.barrier({ onQueueReply: (queue, _, reply) => sink.onPublished(queue, token, outcomeOf(reply)) }, token);
     return PublishOutcome.pending;
   }

@@ -125,6 +125,8 @@ export class QueueClient implements LiveQueue {
     const { leader, definition, leaderOf } = this;
     if (!leader.isDown) return false;
     const members = definition.replication?.inSync ?? [];
+    // A queue that is not durable gets a leader, or is deleted, soon after its last member has ended (rule 53).
+    if (!definition.isDurable && definition.replication?.inSync.length === 0) return false;
     return members.every((nodeId) => nodeId === definition.leader || leaderOf(nodeId).isDown);
   }
 

@@ -307,6 +307,11 @@ export class RemotePeers implements PeerListener {
     for (const served of this.served.values()) served.forgetQueue(queueId);
   }
 
+  /** Forgets only the holders, and returns their local ids. */
+  forgetHolders(queueId: number): HolderId[] {
+    return [...this.served.values()].flatMap((served) => served.forgetHolders(queueId));
+  }
+
   private readonly features: SessionFeatures = {
     // Hot path. The answer is cached, because a feature stays enabled.
     mayShare: () => {

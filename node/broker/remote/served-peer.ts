@@ -149,7 +149,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   forgetQueue(queueId: number): void {
     this.publishers.delete(queueId);
     this.settles.delete(queueId);
-    for (const holder of [...this.holders.ofQueue(queueId)]) this.holders.remove(holder);
+    this.forgetHolders(queueId);
+  }
+
+  /** Returns their local ids. */
+  forgetHolders(queueId: number): HolderId[] {
+    const holders = [...this.holders.ofQueue(queueId)];
+    for (const holder of holders) this.holders.remove(holder);
+    return holders.map(({ localId }) => localId);
   }
 
   reply(queueId: number, request: number, reply: QueueReply): void {

@@ -86,6 +86,12 @@ export class LocalCluster {
     return nodes;
   }
 
+  /** Sends a signal to a node, and waits until its process has ended. */
+  async end({ pid }: LocalNode, signal: NodeJS.Signals): Promise<void> {
+    process.kill(pid, signal);
+    await eventually(false, () => isRunning(pid));
+  }
+
   /** Restarts the nodes whose processes have ended. */
   startEnded(): void {
     this.child?.kill('SIGUSR2');
@@ -105,6 +111,14 @@ export class LocalCluster {
     if (child === null || child.exitCode !== null || child.signalCode !== null) return;
     child.kill('SIGTERM');
     await once(child, 'exit');
+  }
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false; // expected: there is no such process
   }
 }
 

@@ -24,6 +24,7 @@ import { SimConnection } from './sim-connection.ts';
 import type { NodePart, SimNode } from './sim-node.ts';
 import type { ClientWorld } from './sim-publisher.ts';
 import { statesOf } from './sim-replicas.ts';
+import { SimTransient } from './sim-transient.ts';
 
 const LOOK_EVERY_MS = 5;
 const CHECK_EVERY_MS = 100;
@@ -60,6 +61,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   /** By node: the id of the newest dead-letter queue that the node knows. */
   private readonly deadLetterQueueAt = new Map<string, number>();
   private lastNoted = 0;
+  private readonly transient = new SimTransient(this);
   private readonly brokers = new Map<SimNode, BrokerPart>();
   private readonly connections = new Set<SimConnection>();
   private readonly promises = new Map<Promise<unknown>, BrokerPart>();
@@ -190,19 +192,18 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     const hasDeparted = changes.some(({ table, key, after }) => table === 'nodes' && !after && this.departed.has(key));
     for (const { table, before, after } of changes) {
       if (table !== 'queues') continue;
-      if (hasDeparted) this.check(() => assert.notEqual(after, null, 'a queue is gone with a node that left'));
-      this.noteMembers(before as QueueDefinition | null, after as QueueDefinition | null, index);
-      const { name } = (after ?? before) as QueueDefinition;
-      if (before !== null && before.replication === null && after?.replication) this.noteAdopted(name);
+      if (hasDeparted && before?.isDurable)
+        this.check(() => assert.notEqual(after, null, 'a queue is gone with a node that left'));
+      this.noteMembers(before, after, index);
+      const { name } = (after ?? before)!;
+      if (before?.isDurable && before.replication === null && after?.replication) this.noteAdopted(name);
+      if ((this.newest.get(name)?.index ?? 0) < index) this.transient.onChange(before, after);
       // The queue's only node has restarted before the cluster noticed that it was down.
       const isNextLife = before !== null && after?.replication === null && after.epoch > before.epoch;
       if (isNextLife) this.ledger.awayAtMs.set(name, this.nowMs);
       this.noteReplaced(name, after === null, index);
-      if (name === 'dead' && after !== null)
-        this.noteDeadLetterQueue(part.process.nodeId, (after as QueueDefinition).id);
-      if ((this.newest.get(name)?.index ?? 0) <= index) {
-        this.newest.set(name, { index, definition: after as QueueDefinition | null });
-      }
+      if (name === 'dead' && after !== null) this.noteDeadLetterQueue(part.process.nodeId, after.id);
+      if ((this.newest.get(name)?.index ?? 0) <= index) this.newest.set(name, { index, definition: after });
     }
     const { view } = part.member.metadata;
     for (const { name } of this.plans) {
@@ -295,7 +296,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     const made = connection.session.declareQueue({
       name: plan.name,
       isPassive: false,
-      isDurable: true,
+      isDurable: plan.isTransient !== true,
       isExclusive: false,
       isAutoDelete: false,
       arguments: [
@@ -348,7 +349,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   checkReplicas(): void {
     if (this.options.isLevel) return;
     for (const plan of this.plans) {
-      if (plan.isLossy || plan.mayLose === true || plan.deadLetters !== null) continue;
+      if (plan.isLossy || plan.mayLose || plan.isTransient || plan.deadLetters !== null) continue;
       const definition = this.definitionOf(plan.name);
       if (definition === null || definition.replication === null) continue;
       const due = this.ledger.copies.filter(

@@ -29,6 +29,8 @@ export interface QueuePlan {
   readonly isLossy: boolean;
   /** The operator prefers availability: a replica that lacks messages may lead. */
   mayLose?: boolean;
+  /** The queue is not durable. `SimTransient` says when it may lose messages; the end of a process is no excuse. */
+  isTransient?: boolean;
   /** The queue for dead letters. */
   readonly deadLetters: string | null;
   /** Messages that were published before this time may have been purged. */
@@ -304,6 +306,7 @@ export class Ledger {
       const isThere =
         ready.get(name)?.has(copy) === true || (deadLetters !== null && ready.get(deadLetters)?.has(copy) === true);
       if (isThere) continue;
+      if (copy.plan.isTransient === true && deadLetters === null) assert.fail(`lost in memory: ${copy}`);
       if (isExcused(copy)) {
         this.tally('lost with the last process that had it');
         continue;
