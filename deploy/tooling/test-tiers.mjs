@@ -70,6 +70,7 @@ export const nightlyTests = [
   'upgrade/stored-returns',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
+  'clients-apt/oslo-messaging',
   'deploy/help',
   'clustered/scale-down',
   'discovery/stateful-set',
@@ -88,6 +89,7 @@ export const nightlyTests = [
   'clustered/lost-writes',
   'clustered/second-copy',
   'clustered/stream-loss',
+  'clustered/transient-queues',
   'plugins/http-publish/kill',
 
   // Real processes. Kept: host/process, pack/pack, fixtures/data-formats, and the same features inside the test process.

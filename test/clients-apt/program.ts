@@ -52,6 +52,10 @@ export class Program {
   async finish(): Promise<string[]> {
     const [code] = await this.ended;
     if (code !== 0) throw new Error(`the program ended with ${String(code)}: ${this.errors.join('\n')}`);
+    return this.unreadLines();
+  }
+
+  unreadLines(): Promise<string[]> {
     return this.nextLines(this.lines.size);
   }
 

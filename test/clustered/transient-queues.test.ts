@@ -68,7 +68,8 @@ test('a policy mirrors queues that are not durable', async (context) => {
     await setPolicy('running', { 'ha-mode': 'all' });
     await untilMirrored(nodes[0]!, 'running', 2);
 
-    getter.ack(got as ConsumeMessage);
+    assert.ok(got);
+    getter.ack(got);
     local.ack(here[0]!);
     await eventually(3, () => here.length);
     remote.ack(there[0]!);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { withSyncMessages } from '../../../node/admin/objects/cluster-survey.ts';
 import type { QueueRow } from '../../../node/admin/objects/queue-row.ts';
 import type { QueueReplicas } from '../../../node/admin/objects/replica-rows.ts';
@@ -38,6 +39,7 @@ function rowOf({
   }));
   const known: QueueReplicas = { rows, minInSync: Math.floor(rows.length / 2) + 1, isShort, isSyncStopped };
   return {
+    view: new MetadataState(),
     definition: { id: 7, name: 'q', type, owner: null } as QueueDefinition, // only the members that the columns read
     queue: null,
     status: { state: 'idle', ready: 9, unsettled: 1 } as QueueStatus,
