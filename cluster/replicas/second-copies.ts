@@ -130,6 +130,8 @@ export class SecondCopies {
   withUnfit(queue: QueueDefinition, nodes: PlacementNode[]): PlacementNode[] {
     if (this.troubles.size === 0 || !needsTwo(queue, this.options)) return nodes;
     return nodes.map((node) => {
+      // A replica that was not compared may have confirmed messages that all others lack (rule 43).
+      if (queue.replication?.uncompared?.includes(node.nodeId) === true) return node;
       const wasLeader =
         this.deposed.get(node.nodeId)?.queueIds.has(queue.id) === true && this.isOutOfOrder(node.nodeId);
       return wasLeader || this.troubles.get(node.nodeId)?.isUnfit === true ? { ...node, isUnfit: true } : node;

@@ -225,9 +225,10 @@ test('a mirror that pauses again and again is replaced', async () => {
 
 test('a sick node replaces no mirror', async () => {
   const cluster = await serve(EXACTLY);
-  FAULTS['has a full disk'](cluster.third, cluster);
   cluster.mirror.pause();
-  await cluster.world.live(15_000);
+  await cluster.world.live(8000);
+  FAULTS['has a full disk'](cluster.third, cluster);
+  await cluster.world.live(7000);
   assert.equal(cluster.copies(), 'leader mirror');
 });
 
