@@ -78,10 +78,11 @@ export function noteLostSubscription(state: MetadataState, binding: BindingDefin
 /**
  * Returns the transient queues of the subscribers on a node, which are deleted when it is down. Otherwise they would
  * reject every publish to their topics until `end-life`. If the node is only isolated, it disconnects these subscribers
- * when it returns.
+ * when it returns. With `silent_nodes`, publishers wait instead, and the queues last until the node has ended.
  */
 export function cleanSessionQueues(state: MetadataState, nodeId: string): readonly QueueDefinition[] {
-  return hasFeature(state, 'mqtt_sessions') ? [...state.queuesByOwner.list(nodeId)].filter(isSubscriptionQueue) : [];
+  if (!hasFeature(state, 'mqtt_sessions') || hasFeature(state, 'silent_nodes')) return [];
+  return [...state.queuesByOwner.list(nodeId)].filter(isSubscriptionQueue);
 }
 
 /** Returns whether the consumers of a protocol, named as in metrics, use only subscription queues. */

@@ -169,6 +169,7 @@ export const longTests = [
   'sim/metadata',
   'sim/older-copies',
   'sim/second-copy',
+  'sim/silences',
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
   'cli/tools/every-command',
@@ -189,6 +190,7 @@ export const longTests = [
   'clustered/credit',
   'clustered/management-objects',
   'clustered/members',
+  'clustered/paused-node',
   'clustered/queues-that-end',
   'clustered/replicated',
   'clustered/sick-node',

@@ -11,6 +11,7 @@ import { type FeatureName, hasFeature } from '../../cluster/metadata/features.ts
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
 import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
+import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
@@ -228,6 +229,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
         const nodes = [...metadata.view.rows('nodes')];
         return nodes.filter((node) => node.isUp !== false).map((node) => node.nodeId);
       },
+      silentNodes: () =>
+        [...metadata.view.rows('nodes')].map(({ nodeId }) => nodeId).filter((id) => isOnlySilent(metadata.view, id)),
       onLeading: (queue) => this.internalQueues.onLeading(queue),
       forgetClients: (queueId) => remote.forgetQueue(queueId),
       onFollowing: (queueId, followed) => {
@@ -256,6 +259,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       onReply: (message) => this.session.replies.deliver(message),
       nameOf: (nodeId) => nodeNameOf(metadata.view, nodeId),
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
+      isOnlySilent: (nodeId) => isOnlySilent(metadata.view, nodeId),
       hasFeature: this.hasFeature,
     });
   }

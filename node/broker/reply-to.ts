@@ -38,7 +38,7 @@ export interface ReplyTarget {
 export interface DistantReplies {
   /** The id of this node. */
   readonly nodeId: string;
-  /** Returns a function that sends replies to a node, or null if there is no link to it. */
+  /** Returns a function that sends replies to a node, or null if they cannot reach it. */
   senderTo(nodeId: string): ((message: Message) => void) | null;
 }
 
@@ -141,7 +141,7 @@ export class ReplyDirectory {
     return destination;
   }
 
-  /** Returns null if the address is unknown on this node and belongs to no linked node. */
+  /** Returns null if the address is unknown on this node and belongs to no node that can be reached. */
   find(address: string): ReplyTarget | null {
     const here = this.byAddress.get(address);
     if (here !== undefined || this.distant === null) return here ?? null;

@@ -112,7 +112,8 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
         (fields.isExclusive ? 2 : 0) |
         (fields.isFlowOpen ? 4 : 0) |
         (fields.hasCredit ? 8 : 0) |
-        (fields.isComplete ? 16 : 0),
+        (fields.isComplete ? 16 : 0) |
+        (fields.wasActive ? 32 : 0),
     );
     out.f64(fields.priority);
     out.u32(fields.prefetch);

@@ -82,7 +82,7 @@ export type QueueQuestion = (typeof QueueQuestion)[keyof typeof QueueQuestion];
 
 /**
  * Used instead of a queue id for a message to a reply consumer, which the routing key identifies. Real queue ids begin
- * at 1. Such a publish gets no answer.
+ * at 1. The answer to such a publish covers all earlier ones. Releases without `kept_deliveries` send none.
  */
 export const REPLY_QUEUE_ID = 0;
 
@@ -136,6 +136,8 @@ export interface SubscribeFields {
   readonly held: readonly HeldMessage[];
   /** The client has seen none of the holder's other messages. Needs the feature `kept_deliveries`. */
   readonly isComplete: boolean;
+  /** The holder has had a delivery since its last `subscribe`. Needs the feature `silent_nodes`. */
+  readonly wasActive: boolean;
 }
 
 /** Implemented by the leader's node, and by the writer of the frames that carry the calls there. */

@@ -31,7 +31,7 @@ const CLAIMS_MAX = 200_000;
 
 type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
-  Partial<Pick<LocalQueue, 'claim' | 'startServing' | 'contents'> & Pick<StreamLeader, 'onResumed'>>;
+  Partial<Pick<LocalQueue, 'claim' | 'startServing' | 'contents' | 'lifetime'> & Pick<StreamLeader, 'onResumed'>>;
 
 interface Claim {
   readonly epoch: number;
@@ -59,6 +59,8 @@ export class LedQueue implements DeadlineItem {
   private readonly unheard: Set<string>;
   /** Nodes whose repeated publishes may have originals that this queue has taken, but not written yet. */
   private readonly unsure = new Set<string>();
+  /** Nodes that have neither reported nor ended. The queue may have consumers there (rule 61). */
+  private absent = new Set<string>();
   /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
   /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
@@ -90,11 +92,19 @@ export class LedQueue implements DeadlineItem {
 
   /** Starts the opening. Call it after the queue was registered in LedQueues. */
   begin(nowMs: number): void {
-    if (this.log === null || this.log.recovered.lanes.length === 0) this.open([], new Map());
+    // The consumers of an empty queue hold nothing, but one of them may be the single active consumer.
+    const hasActive = this.epoch > 1 && this.queue.settings.isSingleActive;
+    if (this.log === null || (this.log.recovered.lanes.length === 0 && !hasActive)) this.open([], new Map());
     else {
       const { groups, maxUnacked } = this.queue.settings;
       this.deadlines.set(this, nowMs + (groups === null && maxUnacked === null ? GATHER_MS : EXACT_GATHER_MS));
     }
+  }
+
+  /** Keeps the queue from deleting itself as unused until these nodes have reported or ended. */
+  awaitConsumers(nodes: Iterable<string>, untilMs: number): void {
+    this.absent = new Set(nodes);
+    this.queue.lifetime?.keepUntil(untilMs);
   }
 
   get isOpen(): boolean {
@@ -180,11 +190,12 @@ export class LedQueue implements DeadlineItem {
     // A publish that was refused can be repeated once more, if the answer is lost.
     const isLast = unheard.delete(nodeId) && unheard.size === 0;
     if (isLast && queue.settings.overflow === 'drop-head') queue.contents?.lookAhead?.endDoubt();
-    this.stopAwaiting(nodeId);
+    this.stopAwaiting(nodeId, false);
   }
 
-  /** Opens the queue without the claims of this node. */
-  stopAwaiting(nodeId: string): void {
+  /** Opens the queue without the claims of this node. @param isOnlySilent the node may still report consumers */
+  stopAwaiting(nodeId: string, isOnlySilent: boolean): void {
+    if (!isOnlySilent && this.absent.delete(nodeId) && this.absent.size === 0) this.queue.lifetime?.keepUntil(0);
     if (this.awaited.delete(nodeId) && this.awaited.size === 0) this.lookUp();
   }
 

@@ -12,7 +12,7 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
 import { LocalQueue } from '../queue/local-queue.ts';
-import type { QueueReply } from '../queue/queue.ts';
+import { type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
 import type { QueueClient } from '../remote/queue-client.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
@@ -27,6 +27,8 @@ export interface LedQueuesContext {
   policyOf(definition: QueueDefinition): EffectivePolicy;
   /** Returns the ids of the nodes that are not considered dead. */
   liveNodes(): Iterable<string>;
+  /** Returns the ids of the nodes that are down, but may only be paused or cut off. */
+  silentNodes(): Iterable<string>;
   onLeading(queue: LocalQueue): void;
   /** Forgets the queue's holders and publishers at the end of a leadership. */
   forgetClients(queueId: number): void;
@@ -118,7 +120,12 @@ export class LedQueues implements LeadershipListener {
     led.queue.start();
     client.led = led.queue;
     if (local !== null) this.context.onLeading(local);
-    led.begin(this.context.queues.clock.monotonicMs());
+    const { context } = this;
+    const nowMs = context.queues.clock.monotonicMs();
+    if (led.epoch > 1 && (client.definition.isAutoDelete || led.queue.settings.expiresMs !== null)) {
+      led.awaitConsumers([...context.liveNodes(), ...context.silentNodes()], nowMs + UNREACHABLE_MS_MAX);
+    }
+    led.begin(nowMs);
     this.answer(client.id);
   }
 
@@ -183,7 +190,7 @@ export class LedQueues implements LeadershipListener {
     }
   }
 
-  onNodeDown(nodeId: string): void {
-    for (const led of this.queues.values()) if (!led.isOpen) led.stopAwaiting(nodeId);
+  onNodeDown(nodeId: string, isOnlySilent: boolean): void {
+    for (const led of this.queues.values()) led.stopAwaiting(nodeId, isOnlySilent);
   }
 }

@@ -31,6 +31,7 @@ export class Lifetime {
   private underWay = 0;
   /** The time at which a failed deletion is proposed again. */
   private retryAtMs = Number.POSITIVE_INFINITY;
+  private keptUntilMs = 0;
 
   constructor(queue: LifetimeQueue, context: QueueContext) {
     this.queue = queue;
@@ -67,6 +68,13 @@ export class Lifetime {
   onDeclared(): void {
     this.isDeclaredAgain = true;
     this.retryAtMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Postpones automatic deletions, because other nodes may have consumers that are not known yet. 0 ends the delay. */
+  keepUntil(untilMs: number): void {
+    if (this.retryAtMs === this.keptUntilMs) this.retryAtMs = untilMs;
+    this.keptUntilMs = untilMs;
+    this.queue.wake();
   }
 
   /** Called when the last consumer of an auto-delete queue has ended. */
@@ -135,6 +143,10 @@ export class Lifetime {
 
   private ask(reason: 'unused' | 'expired'): void {
     if (this.isAsked) return;
+    if (this.clock.monotonicMs() < this.keptUntilMs) {
+      this.retryAtMs = this.keptUntilMs;
+      return;
+    }
     this.isAsked = true;
     this.isDeclaredAgain = false;
     this.requestDelete(reason, (failure) => {

@@ -248,6 +248,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, ackTimeoutOf(request, this.settings));
     else if (consumer.settlesOnArrival !== undefined) this.unsettled.open(request.holder, subscription, 0);
     this.scheduler.add(subscription);
+    if (this.isOpening && request.wasActive === true) this.scheduler.restore(subscription);
     this.touch();
     sink.onQueueReply(this, token, { type: 'subscribed' });
   }

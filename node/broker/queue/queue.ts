@@ -34,7 +34,7 @@ export type { CreditQuestion, Modification };
  * - rejected: the queue is full (nack)
  * - moved: the message was not kept; publish it to the new leader
  * - gone: the queue was deleted. The message counts as routed, as in RabbitMQ
- * - unavailable: all possible leaders are considered dead. A pending message may still have been stored
+ * - unavailable: all possible leaders have ended. A pending message may still have been stored
  */
 export const PublishOutcome = { pending: 0, accepted: 1, rejected: 2, moved: 3, gone: 4, unavailable: 5 } as const;
 export type PublishOutcome = (typeof PublishOutcome)[keyof typeof PublishOutcome];
@@ -66,6 +66,8 @@ export interface SubscribeRequest {
   readonly prefetch: number;
   /** The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. */
   readonly hasCredit?: boolean;
+  /** The consumer had deliveries from the previous leader. A single active consumer then keeps its role (rule 61). */
+  readonly wasActive?: boolean;
   /** Longest time that a delivery may stay unsettled, 0 for no limit. See `ackTimeoutOf` and `onAckTimeout`. */
   readonly ackTimeoutMs: number;
   /** Only for a stream. Absent: the consumer gets all new messages. */
@@ -131,6 +133,9 @@ export const FAILURE: Modification = { isFailed: true, annotations: null };
  * Further messages are settled without their annotations.
  */
 export const WAITING_ANNOTATIONS_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Longer than the minute after which a silent node has ended. Only a node without a majority waits this long. */
+export const UNREACHABLE_MS_MAX = 70_000;
 
 export interface QueueCounts {
   readonly ready: number;
@@ -312,6 +317,9 @@ export interface Queue {
   readonly counters: QueueCounters;
   /** Read it with `behaviourOf`. */
   readonly settings?: { readonly behaviour: Behaviour };
+
+  /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 61). */
+  readonly isUnreachable?: boolean;
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;

@@ -147,6 +147,11 @@ export class Scheduler {
     this.update(consumer);
   }
 
+  /** Makes the previous leader's active consumer active again. Call it only before the first delivery. */
+  restore(consumer: QueueConsumer): void {
+    if (this.active !== null && this.active.request.wasActive !== true) this.activate(consumer);
+  }
+
   /** Returns false if exclusive use forbids the subscription (behaviours 114 and 122). */
   canSubscribe(isExclusive: boolean): boolean {
     if (this.exclusive !== null) return false;

@@ -6,12 +6,14 @@
  * sends them again in order. It also reports which messages its clients hold. Clients only see a pause. Other requests
  * that were in flight are answered `moved`, and their callers repeat them.
  *
- * If the leader is considered dead and no replica can take over, the queue is unavailable: publishes are refused,
- * consumers are cancelled, and requests get an error that names the node. The queue can still be deleted.
+ * If the leader is down and no replica can take over, clients wait as long as one of these nodes is only silent. After
+ * that, publishes are refused, consumers are cancelled, and requests get an error that names the node. The queue can be
+ * deleted in both states.
  *
- * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35.
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 61.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { NO_LEADER } from '../../../cluster/metadata/election.ts';
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
@@ -120,14 +122,23 @@ export class QueueClient implements LiveQueue {
     return this.isLeading ? (this.leader.session?.laneOf(this.id, bodyBytes) ?? null) : null;
   }
 
-  /** True if the leader and all in-sync replicas are considered dead. */
+  get isUnreachable(): boolean {
+    return this.leader.session === null && this.definition.leader !== NO_LEADER && this.hasFeature('silent_nodes');
+  }
+
   private get isAway(): boolean {
-    const { leader, definition, leaderOf } = this;
-    if (!leader.isDown) return false;
-    const members = definition.replication?.inSync ?? [];
+    return this.leader.isDown && this.areAllMembers('isDown');
+  }
+
+  private get isUnavailable(): boolean {
+    return this.leader.hasEnded && this.areAllMembers('hasEnded');
+  }
+
+  private areAllMembers(state: 'isDown' | 'hasEnded'): boolean {
+    const { isDurable, replication } = this.definition;
     // A queue that is not durable gets a leader, or is deleted, soon after its last member has ended (rule 53).
-    if (!definition.isDurable && definition.replication?.inSync.length === 0) return false;
-    return members.every((nodeId) => nodeId === definition.leader || leaderOf(nodeId).isDown);
+    if (!isDurable && replication?.inSync.length === 0) return false;
+    return replication?.inSync.every((nodeId) => this.leaderOf(nodeId)[state]) ?? true;
   }
 
   // Topology
@@ -172,7 +183,8 @@ export class QueueClient implements LiveQueue {
     this.led?.onDeleted();
     this.isDeleted = true;
     this.leader.removeQueue(this);
-    this.endPublishes(PublishOutcome.gone);
+    // A queue that has ended with its node never got these messages, so they are not confirmed.
+    this.endPublishes(this.isUnreachable ? PublishOutcome.unavailable : PublishOutcome.gone);
     this.holders.endAll('queue-deleted');
     this.parked.runAll();
   }
@@ -181,7 +193,7 @@ export class QueueClient implements LiveQueue {
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isDeleted) return PublishOutcome.gone;
-    if (this.isAway) return PublishOutcome.unavailable;
+    if (this.isUnavailable) return PublishOutcome.unavailable;
     const session = this.laneFor(message.bodyBytes);
     const isAccepted = this.publishes.add(message, sink, token, session);
     if (this.isFull(session)) this.pausePublisher(sink);
@@ -358,7 +370,7 @@ export class QueueClient implements LiveQueue {
 
   private isGone(sink: QueueReplySink, token: number): boolean {
     if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
-    else if (this.isAway)
+    else if (this.isUnavailable)
       sink.onQueueReply(this, token, { type: 'refused', refusal: downRefusal(this.definition, this.leader.name) });
     else return false;
     return true;
@@ -423,7 +435,7 @@ export class QueueClient implements LiveQueue {
 
   /** Fails publishes and cancels consumers if no node can lead the queue. */
   onLeaderDown(): void {
-    if (!this.isAway) return;
+    if (!this.isUnavailable) return;
     this.endPublishes(PublishOutcome.unavailable);
     this.holders.endAll('unavailable');
   }

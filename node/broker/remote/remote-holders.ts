@@ -8,11 +8,19 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
-import { type CancelReason, type HolderId, type Modification, type QueueReply, SettleOutcome } from '../queue/queue.ts';
+import {
+  type CancelReason,
+  type HolderId,
+  type Modification,
+  type QueueReply,
+  SettleOutcome,
+  type SubscribeRequest,
+} from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';
 import { RemoteSettles } from './remote-settles.ts';
+import { isTakenOver } from './taken-over.ts';
 
 /** Above this number of unanswered settles, consumers without acknowledgements use up their windows and wait. */
 export const UNANSWERED_SETTLES_MAX = 100_000;
@@ -21,6 +29,8 @@ export class RemoteHolders {
   private readonly queue: QueueClient;
   private readonly holders = new Map<HolderId, RemoteHolder>();
   private readonly settles: RemoteSettles;
+  /** The epochs of the messages whose acknowledgements the last `repeat` has sent, by position. */
+  private accepted: Map<number, number> | null = null;
 
   constructor(queue: QueueClient) {
     this.queue = queue;
@@ -59,6 +69,7 @@ export class RemoteHolders {
       description: JSON.stringify(request.description),
       held: holder.list(this.settles.of(id)),
       isComplete: this.isComplete(holder),
+      wasActive: holder.wasActive && this.queue.hasFeature('silent_nodes'),
     });
   }
 
@@ -90,6 +101,8 @@ export class RemoteHolders {
     if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
       return;
     const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
+    holder.wasActive = true;
+    if (isRedelivered && this.absorb(id, holder, request, item)) return;
     if (!request.isAutoAck) holder.hold(epoch, position, deliveryCount);
     else if (holder.settlesOnArrival) {
       const isUnwanted = sink.isEnded === true && this.queue.hasFeature('kept_deliveries');
@@ -97,6 +110,21 @@ export class RemoteHolders {
       if (isUnwanted) return;
     }
     sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+  }
+
+  /**
+   * A leader that was elected while this node was silent delivers messages again that clients of this node have.
+   * Returns true if the consumer holds the message or a client has acknowledged it, so that it is not passed on.
+   */
+  private absorb(id: HolderId, holder: RemoteHolder, request: SubscribeRequest, item: QueuedMessage): boolean {
+    const { epoch, position } = item;
+    const isHeld = holder.held.get(position) === epoch;
+    if (!isHeld && this.accepted?.get(position) !== epoch) return false;
+    // The leader has used up credit for the delivery, so a consumer with credit must see it.
+    if (request.hasCredit === true || isTakenOver(this.queue.definition, request.description.user)) return false;
+    if (isHeld) holder.hold(epoch, position, item.deliveryCount);
+    else this.send(id, epoch, position, SettleOutcome.accept);
+    return true;
   }
 
   /** Handles the answer to a `get`, before the client sees it. */
@@ -193,6 +221,7 @@ export class RemoteHolders {
 
   /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
   repeat(requests: QueueRequestHandler): void {
+    this.accepted = this.settles.count === 0 ? null : this.settles.accepted();
     const requeuing = this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
     for (const [id, holder] of this.holders) {
       holder.mayHaveRequeued ||= requeuing.has(id);
@@ -209,6 +238,7 @@ export class RemoteHolders {
       onAnswer: (reply) => {
         if (reply.type === 'subscribed') {
           holder.mayHaveRequeued = false;
+          holder.wasActive = false;
           this.holders.get(id)?.sink?.onResubscribed?.(id);
           return;
         }

@@ -10,8 +10,10 @@ export interface RemoteLeader {
   readonly session: QueueSession | null;
   /** Whether the node has confirmed on this link that it accepts requests for queues without replicas. */
   readonly isServing: boolean;
-  /** The node is considered dead. */
+  /** The node has no link and is considered dead, but may only be silent. */
   readonly isDown: boolean;
+  /** The node is down, and clients no longer wait for it (rule 61). */
+  readonly hasEnded: boolean;
   /** Registers a request and returns its number. `asker` gets the answer. */
   ask(queue: QueueClient, asker: RemoteAsker): number;
   /** Routes the deliveries for this holder to `queue`. */

@@ -5,13 +5,14 @@
  * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
  * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
  */
+import { levelOf } from '../../../cluster/metadata/features.ts';
 import type { PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
-import { type QueueAnswerHandler, QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import { type QueueAnswerHandler, QueueQuestion, REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
 import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, HolderId, PublishOutcome, QueueReply } from '../queue/queue.ts';
 import type { DistantReplies } from '../reply-to.ts';
@@ -35,6 +36,8 @@ export interface RemotePeersContext extends ServedPeerContext {
   nameOf(nodeId: string): string;
   /** Returns whether the metadata considers the node dead. */
   isDown(nodeId: string): boolean;
+  /** Returns whether the node is down, but may only be paused or cut off. */
+  isOnlySilent(nodeId: string): boolean;
 }
 
 /** A node that leads queues. */
@@ -44,6 +47,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   readonly nodeId: string;
   session: QueueSession | null = null;
   isServing = false;
+  readonly replies = new RepliesOut(this, () => this.context()?.hasFeature('kept_deliveries') === true);
   private readonly context: () => RemotePeersContext | null;
   private readonly queues = new Map<number, QueueClient>();
   private readonly holders = new Map<HolderId, QueueClient>();
@@ -65,8 +69,13 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     return this.session === null && this.context()?.isDown(this.nodeId) === true;
   }
 
+  get hasEnded(): boolean {
+    return this.isDown && this.context()?.isOnlySilent(this.nodeId) === false;
+  }
+
   attach(session: QueueSession): void {
     this.session = session;
+    this.replies.repeat(session);
     for (const queue of this.queues.values()) queue.onLink();
     this.askWhetherItServes(session);
   }
@@ -99,7 +108,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     for (const { asker } of askers) asker.onAnswer({ type: 'moved' });
   }
 
-  onDown(): void {
+  onEnded(): void {
     for (const queue of [...this.queues.values()]) queue.onLeaderDown();
   }
 
@@ -161,6 +170,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void {
+    if (queueId === REPLY_QUEUE_ID) this.replies.onArrived(firstSequence);
     // The outcome comes from a member of the cluster and is not checked.
     this.queues.get(queueId)?.onPublished(outcome as PublishOutcome, firstSequence, count);
   }
@@ -250,7 +260,7 @@ export class RemotePeers implements PeerListener {
    * @param nodeId the id of this node
    */
   repliesOf(nodeId: string): DistantReplies {
-    return new RepliesOut(nodeId, (to) => this.leaders.get(to)?.session ?? null);
+    return { nodeId, senderTo: (to) => this.leaders.get(to)?.replies.sender ?? null };
   }
 
   readonly leader = (nodeId: string): RemoteLeader => this.peer(nodeId);
@@ -282,11 +292,12 @@ export class RemotePeers implements PeerListener {
     link.session.end();
     this.leaders.get(nodeId)?.detach();
     this.served.get(nodeId)?.detach();
-    if (this.removed.delete(nodeId) || this.context?.isDown(nodeId) === true) this.onNodeDown(nodeId, false);
+    const isRemoved = this.removed.delete(nodeId);
+    if (isRemoved || this.context?.isDown(nodeId) === true) this.onNodeDown(nodeId, isRemoved);
   }
 
   /**
-   * Called when a node is considered dead. If it still has a link, its clients are served until the link breaks.
+   * Called when a node is considered dead, and again when it has ended. If it still has a link, its clients are served until the link breaks.
    * @param isRemoved the node has left the cluster
    */
   onNodeDown(nodeId: string, isRemoved: boolean): void {
@@ -295,11 +306,17 @@ export class RemotePeers implements PeerListener {
       if (isRemoved) this.removed.add(nodeId);
       return; // this node always has a session with itself
     }
-    this.context?.led.onNodeDown(nodeId);
+    const isOnlySilent = this.context?.isOnlySilent(nodeId) === true;
+    this.context?.led.onNodeDown(nodeId, isOnlySilent);
+    if (isOnlySilent) {
+      served?.onSilent();
+      return;
+    }
     served?.end();
-    this.served.delete(nodeId);
-    const leader = this.leaders.get(nodeId);
-    if (leader?.isDown === true) leader.onDown();
+    if (isRemoved) this.served.delete(nodeId);
+    this.leaders.get(nodeId)?.replies.clear();
+    // The node may also have been the last in-sync replica of a queue whose leader has ended before.
+    for (const leader of this.leaders.values()) if (leader.hasEnded) leader.onEnded();
   }
 
   /** Forgets the holders and publishers of a queue that was deleted or has another leader. */
@@ -330,11 +347,16 @@ export class RemotePeers implements PeerListener {
     return peer;
   }
 
-  private servedPeer({ nodeId, incarnation }: PeerIdentity): ServedPeer {
+  private servedPeer({ nodeId, incarnation, protocolVersion }: PeerIdentity): ServedPeer {
     const known = this.served.get(nodeId);
     if (known !== undefined && known.incarnation === incarnation) return known;
     known?.end();
-    const served = new ServedPeer(this.boundContext, nodeId, incarnation);
+    const served = new ServedPeer(
+      this.boundContext,
+      nodeId,
+      incarnation,
+      protocolVersion >= levelOf('kept_deliveries'),
+    );
     this.served.set(nodeId, served);
     return served;
   }

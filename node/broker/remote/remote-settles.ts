@@ -120,6 +120,16 @@ export class RemoteSettles {
     return found;
   }
 
+  /** Returns the epochs of the accepted messages, by position. */
+  accepted(): Map<number, number> {
+    const epochs = new Map<number, number>();
+    for (let i = 0; i < this.runs.length; i++) {
+      const { epoch, position, count, outcome } = this.runs.at(i);
+      if (outcome === SettleOutcome.accept) for (let j = 0; j < count; j++) epochs.set(position + j, epoch);
+    }
+    return epochs;
+  }
+
   /**
    * Drops the settles that return a message. Call it before `repeat`. The leader requeues unclaimed messages
    * anyway, and may already have delivered them again. A requeue with a change stays, unless its holder has received the

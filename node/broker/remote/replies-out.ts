@@ -1,41 +1,62 @@
 /**
- * Sends direct replies to clients of other nodes, at most once. Their publishers cannot be paused, so replies are
- * dropped if too many wait for a slow link.
+ * Sends direct replies to the clients of one other node. A reply is kept until that node has it, and sent again on the
+ * next link (rule 60). Publishers cannot be paused, so replies are dropped if too many wait for a slow or broken link.
  */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
-import { type DistantReplies, HELD_REPLY_BYTES_MAX } from '../reply-to.ts';
+import { HELD_REPLY_BYTES_MAX } from '../reply-to.ts';
 import type { QueueSession } from './queue-session.ts';
+import type { RemoteLeader } from './remote-leader.ts';
 
-export class RepliesOut implements DistantReplies {
-  readonly nodeId: string;
-  private readonly sessionTo: (nodeId: string) => QueueSession | null;
+export class RepliesOut {
+  private readonly node: Pick<RemoteLeader, 'session' | 'hasEnded'>;
+  private readonly isKeeping: () => boolean;
+  /** The replies that the node has not answered. The last one has the number `sequence`. */
+  private readonly kept = new RingQueue<Message>();
   private sequence = 0;
-  /** For each link, the bytes that were written to it since it became full. */
-  private readonly excessBytes = new WeakMap<QueueSession, number>();
+  /** The bytes that were accepted since the link became full or broke. */
+  private excessBytes = 0;
 
-  /**
-   * @param nodeId the id of this node
-   * @param sessionTo returns the session with a node, or null if there is no link
-   */
-  constructor(nodeId: string, sessionTo: (nodeId: string) => QueueSession | null) {
-    this.nodeId = nodeId;
-    this.sessionTo = sessionTo;
+  /** @param isKeeping returns whether all nodes answer replies */
+  constructor(node: RepliesOut['node'], isKeeping: () => boolean) {
+    this.node = node;
+    this.isKeeping = isKeeping;
   }
 
-  senderTo(nodeId: string): ((message: Message) => void) | null {
-    const session = this.sessionTo(nodeId);
-    return session === null ? null : (message) => this.send(session, message);
+  /** The function that sends a reply, or null if no reply can reach the node. */
+  get sender(): ((message: Message) => void) | null {
+    return this.node.session !== null || (this.isKeeping() && !this.node.hasEnded) ? this.send : null;
   }
 
-  private send(session: QueueSession, message: Message): void {
-    if (session.laneOf(REPLY_QUEUE_ID).isOpen) this.excessBytes.delete(session);
-    else {
-      const bytes = (this.excessBytes.get(session) ?? 0) + message.memoryBytes;
-      if (bytes > HELD_REPLY_BYTES_MAX) return;
-      this.excessBytes.set(session, bytes);
-    }
-    const { requests } = session.laneOf(REPLY_QUEUE_ID, message.bodyBytes);
-    requests.onPublish(REPLY_QUEUE_ID, ++this.sequence, false, message, false);
+  private readonly send = (message: Message): void => {
+    const { session } = this.node;
+    if (session?.laneOf(REPLY_QUEUE_ID).isOpen === true) this.excessBytes = 0;
+    else if (this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX) return;
+    else this.excessBytes += message.memoryBytes;
+    this.sequence++;
+    if (this.isKeeping()) this.kept.push(message);
+    if (session === null) message.own();
+    else write(session, this.sequence, message);
+  };
+
+  /** Forgets the replies up to this number. */
+  onArrived(through: number): void {
+    while (this.kept.length > this.sequence - through) this.kept.shift();
   }
+
+  repeat(session: QueueSession): void {
+    const { kept } = this;
+    for (let i = 0; i < kept.length; i++) write(session, this.sequence - kept.length + 1 + i, kept.at(i));
+  }
+
+  /** Called when the node has ended. */
+  clear(): void {
+    this.kept.clear();
+    this.excessBytes = 0;
+  }
+}
+
+function write(session: QueueSession, sequence: number, message: Message): void {
+  session.laneOf(REPLY_QUEUE_ID, message.bodyBytes).requests.onPublish(REPLY_QUEUE_ID, sequence, false, message, false);
 }

@@ -14,6 +14,7 @@ import {
   type QueueReply,
   type QueueReplySink,
   SettleOutcome,
+  type SubscribeRequest,
 } from '../queue/queue.ts';
 import { DeliveryWindow, type SharedWindow } from './delivery-window.ts';
 import type { QueueLane, QueueSession } from './queue-session.ts';
@@ -39,8 +40,8 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   isSubscribed = false;
   /** Whether the subscription, or the last `get`, needs no acknowledgements. */
   isAutoAck = false;
-  /** Whether the holder has ever had a subscription. Otherwise it belongs to basic.get. */
-  private isConsumer = false;
+  /** The user of the subscription, also after its end. Null for basic.get. */
+  user: string | null = null;
   /** Whether the client can accept more deliveries. */
   isFlowOpen = true;
   /** Whether the client's node has reported this holder on the current link. */
@@ -80,10 +81,14 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
   }
 
+  subscribe(request: SubscribeRequest, token: number): void {
+    this.user = request.description.user;
+    this.queue.subscribe(request, this, this, token);
+  }
+
   /** Records that a subscription has begun. The queue treats a new subscription as open for deliveries. */
   began(): void {
     this.isSubscribed = true;
-    this.isConsumer = true;
     this.deliveredCount = 0;
     this.creditBase = 0;
     this.isQueueOpen = true;
@@ -186,7 +191,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
 
   /** Called when the client's node releases the holder. That node has settled all deliveries that it passed on. */
   returnKept(): void {
-    if (this.isConsumer && this.isAutoAck) this.keepOnly([], true);
+    if (this.user !== null && this.isAutoAck) this.keepOnly([], true);
   }
 
   /** Forgets and returns the messages that are not in `held`. */

@@ -35,16 +35,17 @@ import {
 import { isUpstream } from '../stream/questions.ts';
 import { LinkAsker } from './link-asker.ts';
 import { Loopback } from './loopback.ts';
-import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
+import { encodeReply, TOUCH_DECLARED } from './questions.ts';
 import type { QueueSession } from './queue-session.ts';
 import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
 import { ServedHolders } from './served-holders.ts';
 import { ServedPublisher } from './served-publisher.ts';
-import { settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
+import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
+import { isTakenOver } from './taken-over.ts';
 
-/** How long holders keep their messages without a link, unless their node is considered dead earlier. */
-export const GRACE_MS = 10_000;
+/** How long holders keep their subscriptions and messages without a link, unless their node ends earlier (rule 61). */
+export const GRACE_MS = 60_000;
 
 export interface ServedPeerContext {
   /** Returns the queue with this id as this node's own clients use it, or null if there is none. */
@@ -73,11 +74,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   private readonly publishers = new Map<number, ServedPublisher>();
   private readonly holders = new ServedHolders();
   private readonly settles = new Map<number, SettleAnswers>();
-  private isKeeping = false;
+  private isKeeping: boolean;
+  private lastReply = 0;
   private asker = new LinkAsker(this);
   private readonly currentSession = (): QueueSession | null => this.session;
 
-  constructor(context: () => ServedPeerContext | null, nodeId: string, incarnation: number) {
+  /** @param isKeeping the node's release settles deliveries on arrival, even before the feature is enabled */
+  constructor(context: () => ServedPeerContext | null, nodeId: string, incarnation: number, isKeeping = false) {
+    this.isKeeping = isKeeping;
     this.context = context;
     this.nodeId = nodeId;
     this.incarnation = incarnation;
@@ -130,6 +134,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     this.publishers.clear();
   }
 
+  /** Called when the node is down but may return. Only holders whose work moves to another node are released. */
+  onSilent(): void {
+    for (const holder of [...this.holders.all()])
+      if (isTakenOver(holder.queue.definition, holder.user)) this.drop(holder);
+    // A stream must see that repeated offsets are late, because another reader may have stored newer ones.
+    for (const [id, { queue }] of this.publishers) if (queue.definition.type === 'stream') this.publishers.delete(id);
+  }
+
   private endAsker(): void {
     this.asker.isAway = true;
     this.asker = new LinkAsker(this);
@@ -177,7 +189,9 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void {
     message.isRepeated = isRedelivered; // rule 22 may have set the flag for another queue
     if (queueId === REPLY_QUEUE_ID) {
-      this.context()?.onReply(message);
+      if (sequence > this.lastReply) this.context()?.onReply(message);
+      this.lastReply = Math.max(this.lastReply, sequence);
+      this.session?.laneOf(queueId).outcomes.onPublished(queueId, PublishOutcome.accepted, sequence, 1);
       return;
     }
     const queue = this.find(queueId);
@@ -240,7 +254,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       this.reply(fields.queueId, fields.request, { type: 'subscribed' });
       return;
     }
-    queue.subscribe(subscribeRequestOf(fields, holder.localId), holder, holder, fields.request);
+    holder.subscribe(subscribeRequestOf(fields, holder.localId), fields.request);
   }
 
   onAttach(queueId: number, holderId: number, held: readonly HeldMessage[], isComplete = false): void {
@@ -385,26 +399,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       if (typeof queue !== 'string') queue.touch((flags & TOUCH_DECLARED) !== 0);
       return;
     }
-    if (typeof queue === 'string') {
-      this.reply(queueId, request, { type: queue });
-      return;
-    }
-    switch (question) {
-      case QueueQuestion.counts:
-        queue.counts(this.asker, request);
-        break;
-      case QueueQuestion.purge:
-        queue.purge(this.asker, request);
-        break;
-      case QueueQuestion.remove: {
-        const conditions = { ifUnused: (flags & REMOVE_IF_UNUSED) !== 0, ifEmpty: (flags & REMOVE_IF_EMPTY) !== 0 };
-        queue.remove(conditions, this.asker, request);
-        break;
-      }
-      case QueueQuestion.barrier:
-        queue.barrier(this.asker, request);
-        break;
-    }
+    if (typeof queue === 'string') this.reply(queueId, request, { type: queue });
+    else putQuestion(queue, question, flags, this.asker, request);
   }
 
   onAsk(request: number, queueId: number, holderId: number, text: string): void {

@@ -5,7 +5,7 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import { notFound } from '../declare/names.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
-import type { HolderId, QueueReply, QueueReplySink } from '../queue/queue.ts';
+import { type HolderId, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';
 import {
   type Answers,
@@ -86,7 +86,8 @@ export class LeaderCalls implements DeadlineItem {
   ): Promise<QueueReply> {
     const { owner, context } = this;
     const { name, vhost } = owner.upstream.definition;
-    const untilMs = isLimited ? context.clock.monotonicMs() + MOVING_MS_MAX : Infinity;
+    let untilMs = isLimited ? context.clock.monotonicMs() + MOVING_MS_MAX : Infinity;
+    const latestMs = untilMs + UNREACHABLE_MS_MAX;
     return new Promise((resolve, reject) => {
       const attempt = (): void => {
         if (!this.open.has(sink)) return;
@@ -96,6 +97,9 @@ export class LeaderCalls implements DeadlineItem {
       };
       const sink: QueueReplySink = {
         onQueueReply: (_queue, _token, reply) => {
+          if (isLimited && owner.upstream.isUnreachable === true) {
+            untilMs = Math.min(latestMs, context.clock.monotonicMs() + MOVING_MS_MAX);
+          }
           if (reply.type === 'moved' && context.clock.monotonicMs() < untilMs) return this.retry(attempt);
           this.open.delete(sink);
           if (reply.type === 'moved') reject(new Refusal('unavailable', `stream '${name}' has no leader`));

@@ -66,6 +66,10 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     return this.upstream.definition;
   }
 
+  get isUnreachable(): boolean {
+    return this.upstream.isUnreachable === true;
+  }
+
   get settings(): QueueSettings {
     return this.upstream.settings;
   }

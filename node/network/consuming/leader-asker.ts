@@ -8,7 +8,7 @@
 
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Timers } from '../../base/timers.ts';
-import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
+import { type Queue, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 
@@ -34,6 +34,8 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   private readonly onAnswer: (reply: QueueReply, question: Question) => void;
   private token = 0;
   private movedCount = 0;
+  /** The time spent waiting for a leader without a link. These attempts do not count. */
+  private unreachableMs = 0;
   private isStopped = false;
 
   /** @param onAnswer gets the final reply, which is never `moved`. It can be called before `ask` returns */
@@ -75,12 +77,16 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   private answer(reply: QueueReply, question: Question): void {
     this.question = null;
     this.movedCount = 0;
+    this.unreachableMs = 0;
     this.token++;
     this.onAnswer(reply, question);
   }
 
   private askAgain(question: Question): void {
-    if (++this.movedCount === 1) this.findAndAsk(question);
+    if (question.queue.isUnreachable === true && this.unreachableMs < UNREACHABLE_MS_MAX) {
+      this.unreachableMs += MOVED_RETRY_MS;
+      this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
+    } else if (++this.movedCount === 1) this.findAndAsk(question);
     else if (this.movedCount <= this.retriesMax) this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
     else {
       const { name, vhost } = question.queue.definition;

@@ -8,6 +8,7 @@
  * A node of an older release answers null, so it is treated as unreachable.
  */
 
+import { isOnlySilent } from '../../../cluster/metadata/state.ts';
 import { REPORT_TIMEOUT_MS, type Report } from '../../admin/peers/peer-questions.ts';
 import { type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
@@ -84,9 +85,11 @@ export class Settling {
     if (nodeId === this.context.nodeId) return this.settleHere(owner, tokens, outcome);
     const { gone, unconfirmed } = (await this.ask(nodeId, { action: 'settle', ...owner, tokens, outcome })) ?? {};
     if (isTexts(gone) && isTexts(unconfirmed)) return { gone, unconfirmed };
-    // The leader of a queue requeues the messages of a node that is considered dead.
-    const node = this.context.view.get('nodes', nodeId);
-    return node === null || node.isUp === false ? { gone: tokens, unconfirmed: [] } : { gone: [], unconfirmed: tokens };
+    // The leader of a queue requeues the messages of a node that has ended.
+    const { view } = this.context;
+    const node = view.get('nodes', nodeId);
+    const hasEnded = node === null || (node.isUp === false && !isOnlySilent(view, nodeId));
+    return hasEnded ? { gone: tokens, unconfirmed: [] } : { gone: [], unconfirmed: tokens };
   }
 
   private async settleHere(owner: Owner, tokens: readonly string[], outcome: Outcome): Promise<Settlement> {

@@ -19,6 +19,7 @@ class Leader implements RemoteLeader {
   readonly name = 'rabbit@a';
   isServing = true;
   readonly isDown = false;
+  readonly hasEnded = false;
   private readonly holders = new Map<HolderId, QueueClient>();
   readonly said: string[] = [];
   readonly askers: RemoteAsker[] = [];

@@ -61,15 +61,26 @@ test('a reconnect on another node cancels a delayed will', async () => {
   assert.deepEqual(await receiveTexts(watcher, 1), ['second']);
 });
 
-test('a frozen node does not block a takeover, and disconnects its clients when it continues', async () => {
-  const watcher = await subscriberOf(a, 'frozen');
-  const old = [await connect5(b, { clientId: 'frozen' }), await connect5(b, { will: willOf('frozen', 'will') })];
+test('a frozen node does not block a takeover, and its other clients keep their sessions and wills', async () => {
+  const watcher = await subscriberOf(a, 'frozen/will');
+  const replaced = await subscriberOf(b, 'frozen/old', { clientId: 'frozen' });
+  const patient = await subscriberOf(b, 'frozen/news', { will: willOf('frozen/will', 'will') });
   process.kill(second.pid, 'SIGSTOP');
-  const client = await receiveTexts(watcher, 1)
-    .then(() => connect5(a, { clientId: 'frozen' }))
-    .finally(() => process.kill(second.pid, 'SIGCONT'));
-  await Promise.all(old.map((each) => each.closed()));
-  await client.ping();
+  let published: Promise<unknown>;
+  try {
+    const api = new ApiClient(first.ports.management);
+    const isDown = (node: { name: string; running: boolean }) => node.name === second.nodeName && !node.running;
+    await eventually(true, async () => (await api.ok('GET', '/api/nodes')).some(isDown));
+    const client = await subscriberOf(a, 'frozen/new', { clientId: 'frozen' });
+    published = client.publish('frozen/news', 'waited', { qos: 1 });
+  } finally {
+    process.kill(second.pid, 'SIGCONT');
+  }
+  await Promise.all([replaced.closed(), published]);
+  assert.deepEqual(await receiveTexts(patient, 1), ['waited']);
+  await patient.disconnect();
+  await publishAll(b, 'frozen/will', 'no will');
+  assert.deepEqual(await receiveTexts(watcher, 1), ['no will']);
 });
 
 test('the other nodes take over the wills, sessions and shared subscriptions of a killed node', async () => {

@@ -138,6 +138,7 @@ test('every request is read as it was written, with consecutive publishes to one
               isFlowOpen: r[2],
               hasCredit: !r[2],
               isComplete: r[2],
+              wasActive: !r[2],
               priority: -3,
               prefetch: 7,
               ackTimeoutMs: 8,

@@ -9,11 +9,13 @@
  * in-sync replicas have all confirmed messages on disk, and that settled messages do not return. At the end, the
  * replicas of a queue must be equal, and its counts must match its contents.
  */
+
 import assert from 'node:assert/strict';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { type Change, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { policy } from '../../cluster/builders.ts';
+import { tableOf } from '../../support/queues/test-bench.ts';
 import type { SimReplicaLog, SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 import { BrokerPart, type BrokerPartEvents, type BrokerPartOptions } from './broker-part.ts';
 import { HandOuts } from './hand-outs.ts';
@@ -299,12 +301,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       isDurable: plan.isTransient !== true,
       isExclusive: false,
       isAutoDelete: false,
-      arguments: [
-        ['x-queue-type', { t: 'S', v: plan.type }],
-        ...plan.arguments.map(([name, value]) =>
-          typeof value === 'number' ? ([name, { t: 'I', v: value }] as const) : ([name, { t: 'S', v: value }] as const),
-        ),
-      ],
+      arguments: [['x-queue-type', { t: 'S', v: plan.type }], ...tableOf(Object.fromEntries(plan.arguments))],
     });
     this.onPromise(connection.part, made);
     return made;

@@ -24,7 +24,7 @@ export interface QueuePlan {
   readonly type: 'classic' | 'quorum' | 'stream';
   /** The policy of the queue. Null: one replica. */
   policy: Readonly<Record<string, unknown>> | null;
-  readonly arguments: readonly (readonly [name: string, value: number | string])[];
+  readonly arguments: readonly (readonly [name: string, value: number | string | true])[];
   /** Whether the queue may drop messages without dead-lettering them. */
   readonly isLossy: boolean;
   /** The operator prefers availability: a replica that lacks messages may lead. */

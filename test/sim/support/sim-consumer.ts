@@ -213,6 +213,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     const { connection } = this;
     if (connection === null || this.consumer !== consumer) return;
     this.world.tally('consumer cancelled by the broker');
+    if (!consumer.request.isCancelledOnFailover) this.world.tally('consumer lost its queue');
     if (!this.isStopped) connection.later(AGAIN_MS, () => this.begin(connection));
   }
 

@@ -10,6 +10,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { isOnlySilent } from '../../../../cluster/metadata/state.ts';
 import { BrokerClock } from '../../../base/broker-clock.ts';
 import { DeadlineHeap } from '../../../broker/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
@@ -146,7 +147,10 @@ export class OfflineSessions {
     if (stored === null) return Infinity;
     if (metadata.view.get('nodes', nodeId)?.isUp === false) return Infinity;
     const node = metadata.view.get('nodes', stored.owner.nodeId);
-    const isOwnerAlive = node?.incarnation === stored.owner.incarnation && node.isUp !== false;
+    // The client of a silent node may still be connected.
+    const mayRun =
+      node?.isUp !== false || (stored.disconnectedAtMs === null && isOnlySilent(metadata.view, node.nodeId));
+    const isOwnerAlive = node?.incarnation === stored.owner.incarnation && mayRun;
     if (isOwnerAlive && node.nodeId !== nodeId) return Infinity;
     return stored.disconnectedAtMs === null || this.unsaved.has(key) ? 0 : dueAtMs(stored) - time.nowMs();
   }

@@ -53,8 +53,8 @@ test('a node that returns from a pause publishes no wills, and ignores the CONNE
       clientId: 'device0',
     });
     impatient.socket.end();
-    assert.deepEqual(await receiveTexts(watcher, ids.length), Array(ids.length).fill('offline'));
     const moved = await Promise.all(ids.map((id) => connect5(c, deviceOf(id))));
+    assert.deepEqual(await receiveTexts(watcher, ids.length), Array(ids.length).fill('offline'));
     for (const [i, client] of moved.entries())
       await client.publish(`state/${ids[i]}`, 'online', { qos: 1, retain: true });
     return moved;

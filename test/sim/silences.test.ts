@@ -1,0 +1,139 @@
+/**
+ * Goal: a node that pauses or is cut off for less than a minute causes only a wait (rules 60 and 61).
+ *
+ * Method: simulated brokers. Random lives have queues of all kinds and no other faults, so the ledger excuses nothing
+ * that depends on a death. Two stories show what a new leader must keep for consumers that it does not know yet.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ConsumerSink } from '../../node/broker/queue/queue.ts';
+import { message } from '../broker/support/messages.ts';
+import { Random } from '../fuzz/core/random.ts';
+import { caseCount } from '../support/case-count.ts';
+import { repair } from './broker-scenario.ts';
+import type { BrokerWorld } from './support/broker-world.ts';
+import type { Copy, QueuePlan } from './support/ledger.ts';
+import { serveQueues } from './support/pulsed-cluster.ts';
+import { SimConsumer, SimGetter } from './support/sim-consumer.ts';
+import type { SimNode } from './support/sim-node.ts';
+import { SimPublisher } from './support/sim-publisher.ts';
+
+const LIVES = caseCount({ short: 2, long: 12 });
+
+async function declare(
+  world: BrokerWorld,
+  node: SimNode,
+  own: Partial<QueuePlan> & { name: string },
+): Promise<QueuePlan> {
+  const plain = { policy: null, arguments: [], isLossy: false, deadLetters: null, purgedUntilMs: -1 };
+  const plan: QueuePlan = { type: 'classic', ...plain, ...own };
+  world.plans.push(plan);
+  void world.declare(plan, world.connectTo(world.brokerOf(node)!));
+  await world.live(200);
+  return plan;
+}
+
+async function silence(world: BrokerWorld, node: SimNode, isPause: boolean, forMs: number): Promise<void> {
+  if (isPause) node.pause();
+  for (const { name } of isPause ? [] : world.nodes.filter((other) => other !== node)) {
+    world.network.block(node.name, name);
+    world.network.block(name, node.name);
+  }
+  await world.live(forMs);
+  await repair(world, world.nodes);
+}
+
+test('pauses and partitions cause no loss, nack or refusal', async () => {
+  for (let seed = 1; seed <= LIVES; seed++) {
+    const random = new Random(seed, 28);
+    const seeded = (): Random => new Random(random.next(), 22);
+    const { world, nodes } = await serveQueues(seed, 3);
+    for (const node of nodes) await declare(world, node, { name: `one of ${node.name}` });
+    const publishers = Array.from({ length: 4 }, () => new SimPublisher(world, seeded(), 1_000_000));
+    const takers = world.plans.flatMap((plan) => [
+      new SimConsumer(world, seeded(), plan),
+      new SimGetter(world, seeded(), plan),
+    ]);
+    for (const client of [...publishers, ...takers]) client.start();
+    for (const forMs of [3000, 8000]) {
+      await world.live(300);
+      await silence(world, random.pick(nodes), random.oneIn(2), forMs);
+    }
+    for (const publisher of publishers) publisher.stop();
+    await world.liveUntil(() => publishers.every(({ isIdle }) => isIdle), 6000, 'confirms');
+    for (const taker of takers) taker.stop();
+    await world.live(1300);
+    world.isResting = true;
+    const ready = new Map<string, Set<Copy>>();
+    for (const plan of world.plans) ready.set(plan.name, await world.drain(plan));
+    world.ledger.checkEnd(
+      ready,
+      (name) => world.definitionOf(name)!.id,
+      () => false,
+    );
+    const errors = ['publish refused', 'get: refused', 'transaction: refused', 'consumer lost its queue'];
+    assert.deepEqual(
+      errors.filter((what) => world.counts.has(what)),
+      [],
+      `seed ${seed}`,
+    );
+    assert.ok(world.counts.has('delivery without acknowledgement'));
+  }
+});
+
+/** Subscribes a consumer without acknowledgements, which notes its name for each delivery or cancel. */
+function consume(world: BrokerWorld, node: SimNode, name: string, events: string[]): void {
+  const connection = world.connectTo(world.brokerOf(node)!);
+  const sink: ConsumerSink = {
+    onDelivery: () => events.push(node.name),
+    onCancelled: () => events.push(`${node.name} cancelled`),
+    onAckTimeout: () => {},
+  };
+  const description = { connectionName: 'c', channelNumber: 1, user: 'guest', arguments: {} };
+  const flags = { isAutoAck: true, isExclusive: false, isCancelledOnFailover: false };
+  const request = { holder: connection.nextHolderId, consumerTag: 't', priority: 0, prefetch: 0, ackTimeoutMs: 0 };
+  connection.ask(
+    connection.find(name)!,
+    (queue, asker, token) => queue.subscribe({ ...request, ...flags, description }, sink, asker, token),
+    () => {},
+  );
+}
+
+async function publish(world: BrokerWorld, node: SimNode, name: string): Promise<void> {
+  const sink = { onPublished: () => {}, onFlow: () => {} };
+  world
+    .connectTo(world.brokerOf(node)!)
+    .find(name)!
+    .publish(message('', name, { deliveryMode: 2, body: 'm' }), sink, 1);
+  await world.live(500);
+}
+
+test('a queue with x-expires outlasts the pause of the node that has its leader and its consumer', async () => {
+  const { world, nodes } = await serveQueues(1, 3);
+  const [paused, other] = nodes as [SimNode, SimNode];
+  await declare(world, paused, { name: 'q', type: 'quorum', arguments: [['x-expires', 1000]] });
+  await declare(world, paused, { name: 'unused', type: 'quorum', arguments: [['x-expires', 3000]] });
+  const events: string[] = [];
+  consume(world, paused, 'q', events);
+  await world.live(100);
+  await silence(world, paused, true, 8000);
+  await publish(world, other, 'q');
+  assert.deepEqual([events, world.definitionOf('unused')], [[paused.name], null]);
+});
+
+for (const activeIndex of [1, 2]) {
+  test(`the single active consumer on node ${activeIndex} keeps its role when the leader pauses`, async () => {
+    const { world, nodes } = await serveQueues(1, 3);
+    const active = nodes[activeIndex]!;
+    await declare(world, nodes[0]!, { name: 'q', type: 'quorum', arguments: [['x-single-active-consumer', true]] });
+    const events: string[] = [];
+    for (const node of [active, nodes[3 - activeIndex]!]) {
+      consume(world, node, 'q', events);
+      await world.live(100);
+    }
+    await publish(world, active, 'q');
+    await silence(world, nodes[0]!, true, 3000);
+    await publish(world, active, 'q');
+    assert.deepEqual(events, [active.name, active.name]);
+  });
+}
