@@ -3,6 +3,7 @@ import type { BrokerWorld } from './broker-world.ts';
 import type { SimNode } from './sim-node.ts';
 
 const ISOLATED_MS = 4500;
+const GET_MS = 100;
 
 export async function isolate(world: BrokerWorld, node: SimNode, isPaused: boolean): Promise<void> {
   await world.live(500); // the queues fill
@@ -16,5 +17,21 @@ export async function isolate(world: BrokerWorld, node: SimNode, isPaused: boole
   }
   await world.live(ISOLATED_MS);
   node.resume();
+  await getFromAll(world, node);
   world.network.unblockAll();
+}
+
+/** Asks each queue for a message through `node`, and returns it. `HandOuts` sees which leader delivers. */
+async function getFromAll(world: BrokerWorld, node: SimNode): Promise<void> {
+  const part = world.brokerOf(node);
+  if (part === null) return;
+  const connection = world.connectTo(part);
+  for (const { name } of world.plans) {
+    const queue = connection.find(name);
+    const holder = connection.nextHolderId;
+    world.handOuts.unread.delete(name);
+    queue?.get(holder, false, { onQueueReply: () => {} }, 0);
+    connection.later(GET_MS, () => queue?.release(holder));
+  }
+  await world.live(GET_MS);
 }
