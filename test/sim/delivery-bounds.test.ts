@@ -222,3 +222,18 @@ for (const plan of [QUORUM, MIRRORED]) {
     assert.deepEqual([reader.bodies, reader.marked], [numbers(0, COUNT), []]);
   });
 }
+
+test('a loop of basic.get waits for a commit only a few times', async () => {
+  const life = await Backlog.begin(MIRRORED, COUNT);
+  for (const node of life.nodes) node.diskDelayMs = 10;
+  const reader = life.reader(life.leader);
+  let waitCount = 0;
+  for (let count = 1; count <= COUNT; count++) {
+    reader.get();
+    await life.world.live(1);
+    if (reader.replies.length < count) waitCount++;
+    await life.until(() => reader.replies.length === count);
+  }
+  assert.ok(reader.replies.every(({ type }) => type === 'got'));
+  assert.ok(waitCount < 12, `${waitCount} of ${COUNT} have waited`);
+});
