@@ -54,8 +54,8 @@ test('when the node of a queue dies, clients on other nodes get errors, and its 
   const cancelled = new Promise<void>((resolve) => {
     onCancelled = resolve;
   });
-  await onSecond.channel.consume('q', (message) => {
-    if (message === null) onCancelled();
+  await new Promise((onDelivered) => {
+    void onSecond.channel.consume('q', (message) => (message === null ? onCancelled() : onDelivered(message)));
   });
   process.kill(first!.pid, 'SIGKILL');
   await cancelled;

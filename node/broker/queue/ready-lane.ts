@@ -114,9 +114,8 @@ export class ReadyLane {
     const { head, gap, tail, handedOutBelow } = this;
     if (count === 0) return handedOutBelow;
     if (count >= this.count - this.requeued.length) return Number.POSITIVE_INFINITY;
-    const rest = count - head.length;
-    const behind = (gap.count > 0 ? gap.first : (tail.peek()?.position ?? 0)) + rest;
-    return Math.max(handedOutBelow, rest > 0 ? behind : head.at(count - 1).position + 1);
+    const behind = (gap.count > 0 ? gap.first : (tail.peek()?.position ?? 0)) + count - head.length;
+    return Math.max(handedOutBelow, count > head.length ? behind : head.at(count - 1).position + 1);
   }
 
   get leavingMemoryBytes(): number {

@@ -57,7 +57,7 @@ test('settles that are too many or too large for the head get their own rows, an
 
 test('a new publisher displaces an idle one from a full head, and a start finds the latest row of each', async () => {
   const disk = await LevelReplicaDisk.open();
-  const publisherIds = [1, 2, 3, 4, 5, 6, 6, 7, 1, 7, 7, 7];
+  const publisherIds = [1, 2, 3, 4, 8, 9, 5, 6, 6, 7, 1, 7, 7, 7];
   const latest = new Map<number, unknown>();
   const changed: number[] = [];
   for (const [at, publisherId] of publisherIds.entries()) {
@@ -68,8 +68,8 @@ test('a new publisher displaces an idle one from a full head, and a start finds 
     await disk.written();
     changed.push(disk.store.database.keysChanged - before);
   }
-  assert.deepEqual(changed.slice(4), [4, 6, 4, 6, 4, 6, 4, 4]);
-  disk.log.commit(11, [{ publisherId: 1, sequence: -1, position: -1 }]);
+  assert.deepEqual(changed.slice(6), [4, 6, 4, 6, 4, 6, 4, 4]);
+  disk.log.commit(13, [{ publisherId: 1, sequence: -1, position: -1 }]);
   latest.delete(1);
   await disk.written();
   assert.deepEqual(new Set((await disk.crash(false)).log.recovered.publishers), new Set(latest.values()));
