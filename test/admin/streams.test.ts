@@ -63,15 +63,17 @@ test('a policy overrides the arguments of a stream, and its preview counts only 
   await declare('kept', bodies(10), { 'x-max-age': '1h' });
   const definition = { 'max-age': '2h', 'consumer-timeout': 1 };
   const preview = (policy: object) => control(`set_policy kept ^kept$ ${JSON.stringify(policy)} --dry-run`);
-  assert.match((await preview(definition)).out, /max-age 1h -> 2h\.\nChanges 1 queue\.\nThis was/);
+  assert.match((await preview(definition)).out, /max-age 1h -> 2h\. consumer-timeout has no effect.*\nChanges 1 queue/);
   assert.match((await preview({ 'max-age': '1m' })).out, /expire after 1 minute, including 10 stored messages/);
   assert.match((await preview({ 'max-length-bytes': 1 })).out, /Drops about 10 of 10 messages/);
   assert.match((await preview({ 'max-length': 1 })).out, /does not apply: streams do not support its key max-length/);
   await api.ok('PUT', '/api/policies/%2F/kept', { pattern: '^kept$', definition });
   const { effective_settings } = await api.ok('GET', '/api/queues/%2F/kept?columns=effective_settings');
   const declared = { source: 'declared', policy: null };
+  const no_effect = 'streams do not support it';
   assert.deepEqual(effective_settings, [
     { name: 'max-age', value: '2h', source: 'policy', policy: 'kept', overridden: [{ value: '1h', ...declared }] },
+    { name: 'consumer-timeout', value: 1, source: 'policy', policy: 'kept', overridden: [], no_effect },
     { name: 'x-queue-type', value: 'stream', ...declared, overridden: [] },
   ]);
   const retention = (await findingsOf(api, 'queue/%2F/kept')).find(({ code }) => code === 'retention');

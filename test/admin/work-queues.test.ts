@@ -144,7 +144,10 @@ test('a preview says what the keys of work queues will do', async (context) => {
     `Begins to honour delivery-limit, although it is a classic queue: it ${fate} a message that is returned more than 3 times.`;
   const groups = 'Delivers 1 message at a time for each value of routing-key.';
   for (const [definition, ...expected] of [
-    [{ 'delivery-limit': 2 }],
+    [
+      { 'delivery-limit': 2 },
+      'delivery-limit has no effect: a classic queue has a delivery limit only together with delayed retries or message groups.',
+    ],
     [{ 'delivery-limit': 3, ...RETRY }, 'Returned messages wait 1 hour for their retry.', honoured('drops')],
     [
       { 'delivery-limit': 3, 'message-group-by': 'routing-key', 'dead-letter-exchange': '' },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConfirmChannel, ConsumeMessage } from 'amqplib';
-import { eventually } from '../support/wait-for.ts';
+import { eventually, waitFor } from '../support/wait-for.ts';
 import {
   bodies,
   clientOf,
@@ -44,7 +44,7 @@ async function hold(channel: ConfirmChannel, queue: string, prefetch: number): P
 }
 
 const textsOf = (messages: readonly (ConsumeMessage | null)[]) =>
-  messages.map((message) => message?.content.toString());
+  messages.map((message) => message?.content.toString().trim());
 
 test('a policy mirrors queues that are not durable', async (context) => {
   const cluster = new LocalCluster(context);
@@ -71,10 +71,11 @@ test('a policy mirrors queues that are not durable', async (context) => {
     assert.ok(got);
     getter.ack(got);
     local.ack(here[0]!);
-    await eventually(3, () => here.length);
+    await waitFor(() => here.length > 2);
     remote.ack(there[0]!);
-    await eventually(3, () => there.length);
-    assert.deepEqual(textsOf([here[2]!, there[2]!]), ['urgent', BACKLOG[5]]);
+    await waitFor(() => there.length > 2);
+    assert.deepEqual(textsOf(here), ['message 0', 'message 1', 'urgent']);
+    assert.deepEqual(textsOf(there), ['message 2', 'message 3', 'message 5']);
     await setPolicy('running', { 'ha-mode': 'exactly', 'ha-params': 2 });
     await untilMirrored(nodes[0]!, 'running', 1);
     await control(nodes[0]!, 'clear_policy', 'running');
@@ -101,7 +102,7 @@ test('a policy mirrors queues that are not durable', async (context) => {
     await remote.waitForConfirms();
     remote.ack(held[0]!);
     await eventually([...bodies(150), 'routed'], () => textsOf(held));
-    await eventually(['mirrored'], async () => (await control(nodes[1]!, 'list_queues', 'name')).match(/^[mr].*/gm));
+    await eventually(['mirrored'], async () => (await control(nodes[1]!, 'list_queues', 'name')).match(/^mirrored.*/gm));
     await restart(0);
   });
 

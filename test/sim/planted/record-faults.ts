@@ -275,4 +275,25 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     to: '',
     by: { test: 'sim/second-copy.test.js' },
   },
+  {
+    name: 'the replica of a queue that is not durable leaves the set with its process (rule 53)',
+    file: ELECTION,
+    from: 'if (isDurable || !replication.inSync.includes(node.nodeId))',
+    to: 'if (true)',
+    by: { test: 'cluster/metadata/transient-copies.test.js' },
+  },
+  {
+    name: 'an empty replica of a queue that is not durable is not promoted (rule 53)',
+    file: 'cluster/replicas/promotions.js',
+    from: 'reports.filter(hasLog)',
+    to: 'reports',
+    by: { test: 'sim/transient-queues.test.js' },
+  },
+  {
+    name: 'a leader that stops waits for a complete replica of a queue that is not durable (rule 54)',
+    file: 'cluster/replicas/queue-copy.js',
+    from: 'if (queue.isDurable || this.leader === null',
+    to: 'if (true || this.leader === null',
+    by: { test: 'sim/transient-queues.test.js' },
+  },
 ];

@@ -1,0 +1,108 @@
+/** Mirrored queues that are not durable (replication rules 53 and 54), on simulated brokers with the database format. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FeatureUpgrade } from '../../cluster/drivers/feature-upgrade.ts';
+import { Backlog, MIRRORED, MIRRORS, SINGLE } from './support/sim-backlog.ts';
+import type { SimNode } from './support/sim-node.ts';
+
+const TRANSIENT = { ...MIRRORED, isTransient: true };
+const PAIR = { ...TRANSIENT, policy: { 'ha-mode': 'nodes', 'ha-params': ['a@h', 'b@h'] } };
+/** More than the memory window of the queue. */
+const BACKLOG_COUNT = 8000;
+
+const numbers = (from: number, until: number): string[] =>
+  Array.from({ length: until - from }, (_, i) => `${from + i}`);
+const recordOf = ({ world }: Backlog) => world.definitionOf(TRANSIENT.name)?.replication;
+const untilMirrored = (life: Backlog): Promise<void> => life.until(() => recordOf(life)?.inSync.length === 3);
+
+/** Subscribes again after a failover, as a channel does. */
+function consumer(life: Backlog, node: SimNode, prefetch: number) {
+  const reader = life.reader(node);
+  reader.onCancelled = () => void reader.consume(prefetch);
+  return reader.consume(prefetch);
+}
+
+async function stop(life: Backlog, node: SimNode): Promise<void> {
+  let isOver = false;
+  life.world.brokerOf(node)!.driver.handOver(() => {
+    isOver = true;
+  });
+  await life.until(() => isOver);
+  node.kill();
+}
+
+test('a policy mirrors a running queue: holders keep their messages, and the backlog survives unmarked', async () => {
+  const plan = { ...SINGLE, isTransient: true };
+  const life = await Backlog.begin(plan, BACKLOG_COUNT);
+  const { world, leader } = life;
+  const readers = [consumer(life, leader, 2), consumer(life, life.others[0]!, 2)];
+  const getter = life.reader(leader).get();
+  await world.live(100);
+  world.setPolicy({ ...plan, policy: MIRRORS });
+  await untilMirrored(life);
+  for (const reader of readers) {
+    assert.equal(reader.deliveries.length, 2);
+    reader.settleAll();
+    await world.live(100);
+  }
+  assert.deepEqual(readers.flatMap(({ bodies }) => bodies.slice(2)).sort(), numbers(5, 9));
+
+  for (const reader of [...readers, getter]) reader.close();
+  await world.live(100);
+  await stop(life, leader);
+  const rest = await life.read(life.others.find(({ isRunning }) => isRunning)!, BACKLOG_COUNT - 4);
+  assert.deepEqual(rest.bodies.slice(5), numbers(9, BACKLOG_COUNT));
+  assert.deepEqual(rest.marked, rest.bodies.slice(0, 5));
+});
+
+test('a queue gets the replicas of its policy when the feature is enabled', async (context) => {
+  const held = context.mock.method(FeatureUpgrade.prototype, 'tick', () => {});
+  const life = new Backlog();
+  const { world, nodes } = life;
+  await life.start();
+  await life.declare(TRANSIENT, nodes[0]!);
+  await life.fill(10);
+  assert.equal(recordOf(life), null);
+  held.mock.restore();
+  await untilMirrored(life);
+  life.leader.kill();
+  assert.deepEqual((await life.read(nodes[1]!, 10)).bodies, numbers(0, 10));
+});
+
+test('in a rolling restart, a leader waits until the restarted replica is complete', async () => {
+  const life = await Backlog.begin(PAIR, BACKLOG_COUNT);
+  const { world, nodes } = life;
+  await life.until(() => life.confirmedCount === BACKLOG_COUNT);
+  const reader = life.reader(nodes[2]!);
+  await stop(life, nodes[1]!);
+  for (const [started, stopped] of [nodes.slice(0, 2).reverse(), nodes]) {
+    world.start(started!, nodes);
+    await life.until(() => world.brokerOf(started!) !== null);
+    assert.deepEqual(recordOf(life)!.inSync, [stopped!.nodeId]);
+    await stop(life, stopped!);
+  }
+  reader.consume();
+  await life.until(() => reader.deliveries.length === BACKLOG_COUNT);
+  assert.deepEqual(reader.bodies, numbers(0, BACKLOG_COUNT));
+});
+
+test('an incomplete replica leads when the complete ones have ended, and consumers stay', async () => {
+  const life = await Backlog.begin({ ...PAIR, policy: { ...PAIR.policy, 'ha-min-in-sync': 1 } }, 10);
+  const { world, nodes } = life;
+  const reader = life.reader(nodes[2]!).consume();
+  nodes[1]!.pause();
+  await life.until(() => recordOf(life)!.inSync.length === 1);
+  nodes[0]!.kill();
+  nodes[1]!.resume();
+  await life.until(() => life.leader === nodes[1]);
+  await life.fill(1);
+  await life.until(() => reader.bodies.includes('10'));
+  assert.equal(world.definitionOf(PAIR.name)!.replication!.loss?.nodeName, 'b@h');
+});
+
+test('a queue ends when no replica has kept running', async () => {
+  const life = await Backlog.begin(TRANSIENT, 10);
+  for (const node of life.nodes) node.kill();
+  await life.start();
+  await life.until(() => life.world.definitionOf(TRANSIENT.name) === null);
+});
