@@ -426,6 +426,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 /** Lets the clients of this node keep their unsettled messages. Other nodes report theirs to the new leader. */
 function passHolders(local: LocalQueue, client: QueueClient, remote: RemotePeers): void {
   const served = new Set(remote.forgetHolders(local.id));
+  for (const id of served) local.scheduler.remove(id); // without a cancel: their nodes subscribe again by themselves
   local.successor = client;
   for (const { id, items } of local.unsettled.all()) {
     if (served.has(id)) continue;

@@ -102,7 +102,9 @@ test('a policy mirrors queues that are not durable', async (context) => {
     await remote.waitForConfirms();
     remote.ack(held[0]!);
     await eventually([...bodies(150), 'routed'], () => textsOf(held));
-    await eventually(['mirrored'], async () => (await control(nodes[1]!, 'list_queues', 'name')).match(/^mirrored.*/gm));
+    await eventually(['mirrored'], async () =>
+      (await control(nodes[1]!, 'list_queues', 'name')).match(/^mirrored.*/gm),
+    );
     await restart(0);
   });
 

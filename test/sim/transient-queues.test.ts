@@ -15,7 +15,7 @@ const numbers = (from: number, until: number): string[] =>
 const recordOf = ({ world }: Backlog) => world.definitionOf(TRANSIENT.name)?.replication;
 const untilMirrored = (life: Backlog): Promise<void> => life.until(() => recordOf(life)?.inSync.length === 3);
 
-/** Subscribes again after a failover, as a channel does. */
+/** A consumer on the queue's own node is cancelled when the queue gets replicas. A channel then subscribes again. */
 function consumer(life: Backlog, node: SimNode, prefetch: number) {
   const reader = life.reader(node);
   reader.onCancelled = () => void reader.consume(prefetch);
@@ -35,7 +35,7 @@ test('a policy mirrors a running queue: holders keep their messages, and the bac
   const plan = { ...SINGLE, isTransient: true };
   const life = await Backlog.begin(plan, BACKLOG_COUNT);
   const { world, leader } = life;
-  const readers = [consumer(life, leader, 2), consumer(life, life.others[0]!, 2)];
+  const readers = [consumer(life, leader, 2), life.reader(life.others[0]!).consume(2)];
   const getter = life.reader(leader).get();
   await world.live(100);
   world.setPolicy({ ...plan, policy: MIRRORS });
@@ -58,7 +58,7 @@ test('a policy mirrors a running queue: holders keep their messages, and the bac
 test('a queue gets the replicas of its policy when the feature is enabled', async (context) => {
   const held = context.mock.method(FeatureUpgrade.prototype, 'tick', () => {});
   const life = new Backlog();
-  const { world, nodes } = life;
+  const { nodes } = life;
   await life.start();
   await life.declare(TRANSIENT, nodes[0]!);
   await life.fill(10);
