@@ -85,8 +85,9 @@ test('a late replica keeps messages that its leader lacks, cluster_status report
   const countAt = async (file: string): Promise<number> => {
     if (!existsSync(file)) return 0;
     const node = JSON.parse(readFileSync(file, 'utf8')) as LocalNode;
-    const text = await control(node, 'list_queues', '-s', 'messages').catch(() => '');
-    return Number(text.trim());
+    const text = await control(node, 'list_queues', '-s', 'messages', 'state').catch(() => '');
+    const [count, state] = text.trim().split('\t');
+    return state === 'down' ? 0 : Number(count); // a replica tells the length before it leads
   };
   let left = 0;
   await eventually(true, async () => {
