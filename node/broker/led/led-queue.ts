@@ -59,7 +59,7 @@ export class LedQueue implements DeadlineItem {
   private readonly unheard: Set<string>;
   /** Nodes whose repeated publishes may have originals that this queue has taken, but not written yet. */
   private readonly unsure = new Set<string>();
-  /** Nodes that have neither reported nor ended. The queue may have consumers there (rule 61). */
+  /** Nodes that have neither reported nor ended. The queue may have consumers there (rule 59). */
   private absent = new Set<string>();
   /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();

@@ -57,7 +57,7 @@ export interface SubscribeRequest {
   /** Cancels the consumer when the leader changes. Otherwise, the subscription continues with the new leader. */
   readonly isCancelledOnFailover: boolean;
   readonly consumerTag: string;
-  /** Messages are settled when they are delivered, or when they have reached the consumer's node (rule 60). */
+  /** Messages are settled when they are delivered, or when they have reached the consumer's node (rule 58). */
   readonly isAutoAck: boolean;
   readonly isExclusive: boolean;
   /** Consumers with a higher priority are served first, as long as they can take messages. Default 0. */
@@ -66,7 +66,7 @@ export interface SubscribeRequest {
   readonly prefetch: number;
   /** The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. */
   readonly hasCredit?: boolean;
-  /** The consumer had deliveries from the previous leader. A single active consumer then keeps its role (rule 61). */
+  /** The consumer had deliveries from the previous leader. A single active consumer then keeps its role (rule 59). */
   readonly wasActive?: boolean;
   /** Longest time that a delivery may stay unsettled, 0 for no limit. See `ackTimeoutOf` and `onAckTimeout`. */
   readonly ackTimeoutMs: number;
@@ -86,7 +86,7 @@ export interface ConsumerDescription {
 export type CancelReason = 'queue-deleted' | 'failover' | 'unavailable';
 
 export interface ConsumerSink {
-  /** Only a sink for the clients of a node has it. If true, that node settles deliveries with `isAutoAck` (rule 60). */
+  /** Only a sink for the clients of a node has it. If true, that node settles deliveries with `isAutoAck` (rule 58). */
   readonly settlesOnArrival?: boolean;
   /** True if the client takes no more deliveries, although the queue may not know it yet. */
   readonly isEnded?: boolean;
@@ -318,7 +318,7 @@ export interface Queue {
   /** Read it with `behaviourOf`. */
   readonly settings?: { readonly behaviour: Behaviour };
 
-  /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 61). */
+  /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 59). */
   readonly isUnreachable?: boolean;
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */

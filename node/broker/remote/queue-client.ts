@@ -10,7 +10,7 @@
  * that, publishes are refused, consumers are cancelled, and requests get an error that names the node. The queue can be
  * deleted in both states.
  *
- * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 61.
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 59.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { NO_LEADER } from '../../../cluster/metadata/election.ts';

@@ -3,7 +3,7 @@
  * messages that they hold and the settles that the leader has not confirmed.
  *
  * This state outlives a link and a leader: `repeat` sends the whole state again (replication rules 33 to 35).
- * Deliveries without acknowledgement from another node are settled when they arrive (rule 60).
+ * Deliveries without acknowledgement from another node are settled when they arrive (rule 58).
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';

@@ -1,6 +1,6 @@
 /**
  * Sends direct replies to the clients of one other node. A reply is kept until that node has it, and sent again on the
- * next link (rule 60). Publishers cannot be paused, so replies are dropped if too many wait for a slow or broken link.
+ * next link (rule 58). Publishers cannot be paused, so replies are dropped if too many wait for a slow or broken link.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';

@@ -23,7 +23,7 @@ import type { QueueLane, QueueSession } from './queue-session.ts';
 export interface ServedClients extends SharedWindow {
   readonly session: QueueSession | null;
   readonly readsMarks: boolean;
-  /** Whether deliveries without acknowledgement are kept until the node settles them (rule 60). */
+  /** Whether deliveries without acknowledgement are kept until the node settles them (rule 58). */
   readonly settlesOnArrival: boolean;
   reply(queueId: number, request: number, reply: QueueReply): void;
   /** Pauses all consumers of the node whose lane is full. */

@@ -44,7 +44,7 @@ import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } fr
 import { SettleAnswers } from './settle-answers.ts';
 import { isTakenOver } from './taken-over.ts';
 
-/** How long holders keep their subscriptions and messages without a link, unless their node ends earlier (rule 61). */
+/** How long holders keep their subscriptions and messages without a link, unless their node ends earlier (rule 59). */
 export const GRACE_MS = 60_000;
 
 export interface ServedPeerContext {

@@ -1,4 +1,4 @@
-/** Clients wait for a node that is only silent, and get errors when it has ended (rule 61). */
+/** Clients wait for a node that is only silent, and get errors when it has ended (rule 59). */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { FEATURE_LEVEL, levelOf } from '../../../cluster/metadata/features.ts';
