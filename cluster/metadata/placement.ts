@@ -51,7 +51,7 @@ export type LeaderLocator = 'client-local' | 'balanced';
 
 const QUORUM_SIZE_DEFAULT = 3;
 
-/** Returns whether a queue ends with one connection: it is exclusive, or belongs to an MQTT session that does. */
+/** Returns whether a queue ends with one connection: it is exclusive, or has the subscriptions of a clean session. */
 export function isTiedToConnection(queue: Pick<QueueDefinition, 'name' | 'isExclusive' | 'owner'>): boolean {
   return queue.isExclusive || (queue.owner !== null && isSubscriptionQueue(queue));
 }

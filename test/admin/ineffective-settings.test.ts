@@ -13,7 +13,7 @@ test('set_policy, its preview, explain and the settings of a queue name the keys
   const control = controlOf(node.ports.admin, join(dataDir, '.erlang.cookie'));
   await channel.assertQueue('plain', { durable: false });
   await channel.assertQueue('own', { exclusive: true, arguments: { 'x-typo': 1 } });
-  const exempt = 'exclusive queues and those of clean MQTT sessions end with their connection, and are never mirrored';
+  const exempt = 'exclusive queues and those of clean sessions end with their connection, and are never mirrored';
   const same = 'all queues use memory and disk in the same way';
   const setPolicy = (...words: string[]) => control(`set_policy ha ^(own|plain)$ ${words.join(' ')}`);
   const definition = '{"ha-mode":"all","queue-mode":"lazy","alternate-exchange":"x"}';

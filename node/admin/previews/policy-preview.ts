@@ -12,8 +12,8 @@ import { count } from '../../base/words.ts';
 import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
 import { alternateExchangeOf } from '../../broker/policies.ts';
 import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
-import { noEffectTexts } from '../objects/ineffective-keys.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
+import { noEffectTexts } from '../vhosts/ineffective-keys.ts';
 import {
   type Comparison,
   countedByKind,

@@ -13,8 +13,8 @@ import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
-import { ineffectiveKeys } from '../objects/ineffective-keys.ts';
 import { parseOperatorJson } from '../operator-json.ts';
+import { ineffectiveKeys } from './ineffective-keys.ts';
 
 const SERVER_KEY = /[-_](host|port|url|uri|ssl|scheme)$/;
 

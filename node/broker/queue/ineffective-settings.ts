@@ -43,7 +43,7 @@ interface Use {
 }
 
 interface Rule {
-  readonly keys: RegExp;
+  readonly keys: Pick<RegExp, 'test'>;
   /** Absent: the keys have no effect on any queue. */
   readonly when?: (use: Use) => boolean;
   readonly reason: string | ((use: Use) => string);
@@ -52,7 +52,7 @@ interface Rule {
 
 const ANY = /^/;
 const MIRRORING = /^ha-/;
-const WORK = new RegExp(`^(${[...WORK_KEYS.keys()].join('|')})$`);
+const WORK = { test: (key: string) => WORK_KEYS.has(key) };
 const KNOWN_ARGUMENTS: ReadonlySet<string> = new Set([
   ...queueArguments.map(({ name }) => name),
   'x-committed-delivery',
@@ -83,7 +83,7 @@ const RULES: readonly Rule[] = [
   {
     keys: WORK,
     when: ({ queue }) => isExemptFromWork(queue),
-    reason: 'streams and the queues of MQTT subscriptions do not support it',
+    reason: 'streams and the queues of subscriptions do not support it',
     isSerious: true,
   },
   {
@@ -133,7 +133,7 @@ const RULES: readonly Rule[] = [
   {
     keys: MIRRORING,
     when: ({ queue }) => isTiedToConnection(queue),
-    reason: 'exclusive queues and those of clean MQTT sessions end with their connection, and are never mirrored',
+    reason: 'exclusive queues and those of clean sessions end with their connection, and are never mirrored',
   },
   waitingFor('mirrored_transient_queues', MIRRORING, ({ queue }) => !queue.isDurable),
   { keys: MIRRORING, when: namesNoMember, reason: 'ha-params names no node of the cluster', isSerious: true },
@@ -218,7 +218,7 @@ export function isForExchanges(key: string): boolean {
   return key === 'alternate-exchange' || !(isCorePolicyKey(key) || key.startsWith('federation-'));
 }
 
-function waitingFor(feature: FeatureName, keys: RegExp, isAffected: (use: Use) => boolean): Rule {
+function waitingFor(feature: FeatureName, keys: Rule['keys'], isAffected: (use: Use) => boolean): Rule {
   const when = (use: Use): boolean => use.cluster !== null && !hasFeature(use.cluster, feature) && isAffected(use);
   return { keys, when, reason: `it ${needsFeature(feature)}`, isSerious: true };
 }

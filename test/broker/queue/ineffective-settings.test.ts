@@ -54,7 +54,7 @@ const cases: readonly (readonly [kind: keyof typeof KINDS, policy: object, table
     ],
 
     ['exclusive', ALL, {}, /^ha-mode: exclusive queues/],
-    ['clean MQTT', ALL, {}, /^ha-mode: .* clean MQTT sessions/],
+    ['clean MQTT', ALL, {}, /^ha-mode: .* clean sessions/],
     ['quorum', ALL, {}, /^ha-mode: a quorum queue has its own/],
     ['classic', { 'ha-mode': 'nodes', 'ha-params': ['rabbit@typo'] }, {}, /^ha-mode: ha-params names no node/],
     ['classic', { ...ALL, 'ha-promote-on-shutdown': 'always' }, {}, /^ha-promote-on-shutdown: a node that stops/],
@@ -67,7 +67,7 @@ const cases: readonly (readonly [kind: keyof typeof KINDS, policy: object, table
     ['classic', {}, { 'x-stream-filter-size-bytes': 32 }, /for streams/],
     ['stream', { 'consumer-timeout': 1 }, {}, /streams do not support it/],
     ['stream', {}, { 'x-max-unacked': 1 }, /^x-max-unacked: streams and/],
-    ['MQTT', { 'delivery-rate': 1 }, {}, /MQTT subscriptions do not support it/],
+    ['MQTT', { 'delivery-rate': 1 }, {}, /subscriptions do not support it/],
     ['classic', {}, { 'x-max-unacked': 0 }, /expected an integer above 0/],
     ['classic', { 'delayed-retry-max': 1 }, {}, /no delayed-retry-type/],
     ['quorum', { 'message-group-concurrency': 2 }, {}, /no message-group-by/],

@@ -4,7 +4,7 @@
  */
 import { capital } from '../../../base/words.ts';
 import type { IneffectiveSetting } from '../../../broker/queue/ineffective-settings.ts';
-import { noEffectTexts } from '../../objects/ineffective-keys.ts';
+import { noEffectTexts } from '../../vhosts/ineffective-keys.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { PolicyVerdict, QueueState } from './queue-state.ts';
 
