@@ -45,7 +45,14 @@ export class Bound {
     return this.lanes.get(lane) ?? (this.isOpen ? Number.POSITIVE_INFINITY : 0);
   }
 
+  withDoubt(): Bound {
+    return new Bound(this.isOpen, true, this.lanes);
+  }
+
   toNumbers(): number[] {
     return [STATE, (this.isOpen ? OPEN : 0) | (this.isDoubtful ? DOUBTFUL : 0), ...[...this.lanes].flat()];
   }
 }
+
+/** What a log without a bound stands for. */
+export const UNKNOWN_BOUND = new Bound(true, true);

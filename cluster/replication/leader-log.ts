@@ -19,13 +19,12 @@
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
-import { BOUND_ID_MIN, IDEMPOTENT_ID_MIN } from '../../proto/entry/message.ts';
 import { OPERATION_BYTES_MAX, OPERATION_PAIRS_MAX, Operation, OperationKind } from '../../proto/entry/operation.ts';
 import type { FetchFrame, FrameHead, JoinFrame, StoredFrame } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import { BatchBuilder } from './batch-builder.ts';
 import { BodySender, FETCH_RANGES_MAX } from './body-sender.ts';
-import { Bound } from './bound.ts';
+import { Bound, UNKNOWN_BOUND } from './bound.ts';
 import { provenCommitted } from './diff-sync.ts';
 import type { FollowerSession } from './follower-session.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
@@ -94,10 +93,12 @@ export class LeaderLog implements ReplicaOwner {
     this.bodies = new BodySender({ reads: this.reads, followers: this.followers, output }, options.pace);
     replica.owner = this;
     this.startLast = replica.last;
-    // The bound of a replica that was not in sync may be too low (rule 36).
-    const isStale = replica.history.lastEpoch < (role.lossEpoch ?? 0) && Bound.of(replica.publishers) !== null;
-    if (isStale) this.forget([BOUND_ID_MIN, IDEMPOTENT_ID_MIN - 1]);
+    const bound = Bound.of(replica.publishers);
+    const isStale = replica.history.lastEpoch < (role.lossEpoch ?? 0);
     this.takeOverSync();
+    // The bound of a replica that was not in sync may be too low. Another one outlasts the publishers (rule 36).
+    if (bound !== null && isStale) this.bound(UNKNOWN_BOUND.toNumbers());
+    else if (bound !== null && replica.last > this.startLast) this.bound(bound.withDoubt().toNumbers());
     this.settleHoles();
     this.syncTarget = replica.last;
     output.wake();

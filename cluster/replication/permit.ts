@@ -7,13 +7,11 @@
  * There is one object per epoch. Create it when the operations of former epochs are committed. The queue chooses the
  * bounds; this class knows no consumers.
  */
-import { Bound } from './bound.ts';
+import { Bound, UNKNOWN_BOUND } from './bound.ts';
 import type { LeaderLog } from './leader-log.ts';
 
 /** Maximum number of uncommitted bounds. Of further ones, only the last is appended, after a commit. */
 const UNCOMMITTED_MAX = 8;
-/** What a log without a bound stands for. */
-const UNKNOWN = new Bound(true, true);
 
 export interface PermitUser {
   /** True while dead letters wait for their confirms. */
@@ -44,7 +42,7 @@ export class Permit {
   constructor(leader: LeaderLog, requestAppend: () => void) {
     this.leader = leader;
     this.requestAppend = requestAppend;
-    this.inherited = Bound.of(leader.replica.publishers) ?? UNKNOWN;
+    this.inherited = Bound.of(leader.replica.publishers) ?? UNKNOWN_BOUND;
     this.committed = this.inherited;
     this.wanted = this.inherited;
   }

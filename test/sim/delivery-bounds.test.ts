@@ -237,3 +237,11 @@ test('a loop of basic.get waits for a commit only a few times', async () => {
   assert.ok(reader.replies.every(({ type }) => type === 'got'));
   assert.ok(waitCount < 12, `${waitCount} of ${COUNT} have waited`);
 });
+
+test('with ha-promote-on-failure always, a restart of all that loses transient messages does not mark the others', async () => {
+  const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, 'ha-promote-on-failure': 'always' } }, 20);
+  life.publish(5, life.leader, 0, 1);
+  await life.fill(1);
+  await restartAll(life);
+  assert.deepEqual(await markedOf(life, 21), []);
+});

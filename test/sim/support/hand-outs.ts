@@ -51,7 +51,9 @@ export class HandOuts implements MessageObserver {
     const plan = this.world.plans.find((one) => one.name === name);
     // Dead letters need the bound too, and may arrive twice. So may publishes to a queue that can refuse them.
     const mayRepeat = name === 'dead' || plan?.arguments.some(([key]) => /dead-letter|overflow/.test(key)) !== false;
-    return !this.unread.has(name) || this.mayMark.has(id) || mayRepeat || replication?.loss !== undefined;
+    // A leader that forgets its publishers cannot recognise repetitions (rule 40).
+    const mayForget = replication?.loss !== undefined || replication?.promoteOnFailure === 'always';
+    return !this.unread.has(name) || this.mayMark.has(id) || mayRepeat || mayForget;
   }
 
   private fail(text: string): void {
