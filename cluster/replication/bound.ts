@@ -2,7 +2,7 @@
  * The bound of a queue: which of its messages may have been handed out, to a consumer or as dead letters (rule 36).
  * Messages leave a lane in order of position, so one number for each lane is enough.
  *
- *   operation   pairs: (STATE, flags), then (lane, position) for each lane that is listed
+ *   operation   pairs: (STATE, flags and number of lanes), then (lane, position) for each lane that is listed
  *   table       one row of the publisher table for each pair, with the id `BOUND_ID_MIN` + lane. So the bound is stored,
  *               rolled back, synced and forgotten like a publisher. Rows that are older than that of STATE do not count
  */
@@ -14,6 +14,7 @@ import type { PublisherTable } from './publisher-table.ts';
 const STATE = PART_LANE;
 const OPEN = 1;
 const DOUBTFUL = 2;
+const PER_LANE = 4;
 
 export class Bound {
   /** If true, the lanes that are not listed have no limit, not even at the end of the log. Otherwise their limit is 0. */
@@ -33,7 +34,8 @@ export class Bound {
     const state = table.get(BOUND_ID_MIN + STATE);
     if (state === null) return null;
     const lanes = new Map<number, number>();
-    for (let lane = 0; lane < STATE; lane++) {
+    const count = Math.floor(state.sequence / PER_LANE);
+    for (let lane = 0; lane < STATE && lanes.size < count; lane++) {
       const row = table.get(BOUND_ID_MIN + lane);
       if (row?.position === state.position) lanes.set(lane, row.sequence);
     }
@@ -50,7 +52,8 @@ export class Bound {
   }
 
   toNumbers(): number[] {
-    return [STATE, (this.isOpen ? OPEN : 0) | (this.isDoubtful ? DOUBTFUL : 0), ...[...this.lanes].flat()];
+    const flags = (this.isOpen ? OPEN : 0) | (this.isDoubtful ? DOUBTFUL : 0);
+    return [STATE, flags + PER_LANE * this.lanes.size, ...[...this.lanes].flat()];
   }
 }
 

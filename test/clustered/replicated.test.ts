@@ -48,7 +48,7 @@ test('a policy adds replicas to a queue with messages, sync_queue fills them, an
   const taken = await take(after.channel, 'ha.q', 300);
   assert.deepEqual(
     taken,
-    texts.map((text) => [text, true]),
+    texts.map((text) => [text, false]),
   );
 });
 

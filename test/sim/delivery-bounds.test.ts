@@ -245,3 +245,13 @@ test('with ha-promote-on-failure always, a restart of all that loses transient m
   await restartAll(life);
   assert.deepEqual(await markedOf(life, 21), []);
 });
+
+test('a queue that is older than its cluster marks only what it had delivered, when it gets replicas', async () => {
+  const life = await Backlog.beginAlone(MIRRORED, COUNT);
+  const reader = life.reader(life.leader).consume(10);
+  await life.world.live(100);
+  reader.close();
+  await life.grow();
+  await kill(life);
+  assert.deepEqual(await markedOf(life, COUNT), numbers(0, 10));
+});

@@ -54,8 +54,11 @@ export class LedQueues implements LeadershipListener {
   private readonly queues = new Map<number, LedQueue>();
   /** Queues that are being converted to replicated queues. */
   private readonly retiring = new Map<number, LocalQueue | StreamLeader>();
-  /** What a converted queue that is not durable had handed out. Its first leader logs this (rule 36). */
-  private readonly firstBounds = new WeakMap<object, { readonly epoch: number; readonly bound: Bound }>();
+  /** What a converted queue had handed out, by lane. Its first leader logs this (rule 36). */
+  private readonly firstBounds = new WeakMap<
+    object,
+    { readonly epoch: number; readonly lanes: readonly (readonly [lane: number, below: number])[] }
+  >();
   /** Waiting `lead` requests, by queue id. */
   private readonly asks = new Map<number, Ask[]>();
   private readonly addresses = new AddressCache();
@@ -76,10 +79,10 @@ export class LedQueues implements LeadershipListener {
   release(queueId: number, done: () => void): void {
     const queue = this.retiring.get(queueId);
     this.retiring.delete(queueId);
-    if (queue instanceof LocalQueue && queue.successor !== null) {
-      const lanes = new Map(queue.contents.lanes.all().map(({ lane, handedOutBelow }) => [lane, handedOutBelow]));
-      const { epoch } = queue.successor.definition;
-      this.firstBounds.set(queue.successor, { epoch, bound: new Bound(false, false, lanes) });
+    const client = this.context.find(queueId);
+    if (queue instanceof LocalQueue && client !== null && this.context.queues.cluster.hasFeature('delivery_bounds')) {
+      const lanes = queue.contents.lanes.all().map(({ lane, handedOutBelow }) => [lane, handedOutBelow] as const);
+      this.firstBounds.set(client, { epoch: client.definition.epoch, lanes });
     }
     if (queue === undefined) done();
     else queue.closeForReplication(done);
@@ -98,7 +101,10 @@ export class LedQueues implements LeadershipListener {
       return stream;
     }
     const first = this.firstBounds.get(client);
-    if (first?.epoch === leader.epoch) leader.bound(first.bound.toNumbers());
+    if (first?.epoch === leader.epoch) {
+      const lanes = new Map(first.lanes.map(([lane, below]) => [lane, Math.min(below, leader.nextPosition)]));
+      leader.bound(new Bound(false, false, lanes).toNumbers());
+    }
     const mayRequeue = (): boolean => queues.cluster.hasFeature('work_queues');
     const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses, mayRequeue);
     const store: QueueContext['store'] = {

@@ -6,6 +6,7 @@ import { message } from '../../broker/support/messages.ts';
 import { FakeConsumer, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { BrokerWorld } from './broker-world.ts';
 import type { QueuePlan } from './ledger.ts';
+import { TOLD } from './metadata-world.ts';
 import type { SimConnection } from './sim-connection.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -77,6 +78,24 @@ export class Backlog {
     await life.declare(plan, life.nodes[0]!);
     await life.fill(count);
     return life;
+  }
+
+  /** Like `begin`, but node a is alone at first, and the queue keeps its ordinary log until `grow`. */
+  static async beginAlone(plan: QueuePlan, count: number): Promise<Backlog> {
+    const life = new Backlog();
+    const first = life.nodes[0]!;
+    life.world.start(first, [first]);
+    await life.until(() => life.world.brokerOf(first) !== null);
+    await life.declare(plan, first);
+    await life.fill(count);
+    return life;
+  }
+
+  /** Lets the other nodes join, and waits until the queue has their replicas. */
+  async grow(): Promise<void> {
+    for (const node of this.nodes.slice(1)) this.world.start(node, this.nodes.slice(0, 1), TOLD);
+    await this.start();
+    await this.until(() => this.world.definitionOf(BASE.name)!.replication?.inSync.length === this.nodes.length);
   }
 
   async declare(plan: QueuePlan, node: SimNode): Promise<void> {
