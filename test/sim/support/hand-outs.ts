@@ -12,10 +12,14 @@ import type { BrokerWorld } from './broker-world.ts';
 
 /** Half of the node time-out, and the time in which a witness applies the election. Only after a closed link or a move. */
 const OVERLAP_MS_MAX = 1000;
+/** Time in which a queue commits its first bound, if there is no fault. */
+const FIRST_BOUND_MS = 50;
 
 export class HandOuts implements MessageObserver {
   /** The names of the queues that have no consumer and no basic.get until the end. */
   readonly unread = new Set<string>();
+  /** When the feature `delivery_bounds` was enabled. */
+  enabledAtMs = Number.POSITIVE_INFINITY;
   private readonly world: BrokerWorld;
   /** By queue id. */
   private readonly leaders = new Map<number, { readonly epoch: number; readonly atMs: number }[]>();
@@ -28,9 +32,12 @@ export class HandOuts implements MessageObserver {
 
   onLed(queueId: number, epoch: number): void {
     const leaders = this.leaders.get(queueId) ?? [];
-    // The first epoch of an adopted log, or a leader that was gone before its first commit: the log has no bound.
-    if (leaders.length === 0 && epoch > 1) this.mayMark.add(queueId);
-    this.leaders.set(queueId, [...leaders, { epoch, atMs: this.world.nowMs }]);
+    const { nowMs, ledger } = this.world;
+    const boundAtMs = Math.max(leaders[0]?.atMs ?? nowMs, this.enabledAtMs) + FIRST_BOUND_MS;
+    // A change of leader before the first bound leaves the deliveries unknown.
+    const isEarly = this.enabledAtMs > nowMs - FIRST_BOUND_MS || (ledger.faultsAtMs[0] ?? Infinity) < boundAtMs;
+    if (epoch > 1 && isEarly) this.mayMark.add(queueId);
+    this.leaders.set(queueId, [...leaders, { epoch, atMs: nowMs }]);
   }
 
   onDelivery(queue: QueueDefinition, _message: unknown, _waitedMs: number, isRedelivered: boolean): void {
