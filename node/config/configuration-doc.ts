@@ -19,6 +19,9 @@ import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
 import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
 
+/** Characters from which a description or a list of values is not repeated. */
+const LONG_TEXT_MIN = 80;
+
 const coreSections: readonly PluginSettings[] = [
   { title: 'Listeners and client connections', declared: [networkSettings, httpSettings] },
   { title: 'TLS for client connections', declared: [tlsSettings] },
@@ -88,13 +91,14 @@ export function configurationDoc(plugins: readonly PluginSettings[]): string {
     }
   }
   let lastTitle = '';
+  const keyByText = new Map<string, string>();
   for (const [setting, title] of titleBySetting) {
     if (title !== lastTitle) {
       lines.push('', `## ${title}`, '', '| Setting | Description | Default | Values | Environment, flag |');
       lines.push('|---|---|---|---|---|');
     }
     lastTitle = title;
-    lines.push(rowOf(setting));
+    lines.push(rowOf(setting, keyByText));
   }
   lines.push('', withoutEffect);
   for (const [reason, keys] of ignoredKeysByReason(plugins))
@@ -102,10 +106,17 @@ export function configurationDoc(plugins: readonly PluginSettings[]): string {
   return `${lines.join('\n')}\n`;
 }
 
-function rowOf({ key, doc, unit, defaultText, expected, environment, flag }: Setting<unknown>): string {
+/** @param keyByText the first setting with each long text. Later settings refer to it instead of repeating the text. */
+function rowOf(setting: Setting<unknown>, keyByText: Map<string, string>): string {
+  const { key, doc, unit, defaultText, expected, environment, flag } = setting;
+  const once = (text: string): string => {
+    const first = keyByText.get(text);
+    if (first === undefined && text.length >= LONG_TEXT_MIN) keyByText.set(text, key);
+    return first === undefined ? text : `see ${code(first)}`;
+  };
   const sources = [environment, flag].filter((source) => source !== null);
   const defaultWithUnit = unit === null ? defaultText : `${defaultText} ${unit}`;
-  return tableRow([code(key), doc, defaultWithUnit, expected, sources.map(code).join(', ')]);
+  return tableRow([code(key), once(doc), defaultWithUnit, once(expected), sources.map(code).join(', ')]);
 }
 
 function code(text: string): string {
