@@ -94,7 +94,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'deliveries that a broken link has lost return to the queue (rule 35)',
     file: SERVED,
-    from: 'holder.keepOnly(held);',
+    from: 'holder.keepOnly(held, isComplete);',
     to: ';',
     by: { test: 'broker/remote/queue-client.test.js' },
   },
