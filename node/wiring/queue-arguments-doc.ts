@@ -2,9 +2,10 @@
  * Generates docs/reference/queue-arguments.md from the tables that validate queue arguments and policies. Only the
  * meanings are written here. The build writes the file, and fails if a key has no meaning.
  */
-import { KEYS, OPERATOR_KEYS } from '../../cluster/metadata/policy-rules.ts';
+import { isKeyForType, KEYS, OPERATOR_KEYS } from '../../cluster/metadata/policy-rules.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { queueArguments } from '../broker/queue/arguments.ts';
+import { whyNeverEffective } from '../broker/queue/ineffective-settings.ts';
 
 const INTRODUCTION = `# Queue arguments and policy keys
 
@@ -13,7 +14,7 @@ const INTRODUCTION = `# Queue arguments and policy keys
 This table lists the options of [queues](../getting-started/queues.md#arguments-and-policies). In a policy, use the key as it
 is: \`{"max-length":100}\`. As an argument of a declaration, put \`x-\` before it: \`{"x-max-length":100}\`.
 
-The second column has the queue types that accept the argument. "Operator" means that an operator policy can set the key
+The second column has the queue types that support the argument. "Operator" means that an operator policy can set the key
 too. Times are in milliseconds. Unknown arguments are ignored, and unknown policy keys are refused.
 
 If a key or argument has no effect on a queue, \`explain queue\` and the queue's page give the reason. \`set_policy\` and
@@ -23,9 +24,7 @@ If a key or argument has no effect on a queue, \`explain queue\` and the queue's
 | --- | --- | --- | --- |
 `;
 
-const IGNORED = 'Has no effect';
-
-/** In the order of the page. */
+/** In the order of the page. The keys that never have an effect follow, with the reasons of `ineffective-settings.ts`. */
 const MEANINGS: Readonly<Record<string, string>> = {
   'queue-type': '`classic`, `quorum` or `stream`',
   expires: 'Deletes the queue after this time without use',
@@ -59,6 +58,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'ha-sync-mode': '`automatic` (default), or `manual` if a new replica should wait for `sync_queue`',
   'ha-sync-batch-size': 'How many messages a new replica fetches in one request',
   'ha-promote-on-failure': '`when-synced` (default), or `always` to allow a leader that lacks messages',
+  'ha-promote-on-shutdown': '`always` has no effect: a node that stops hands its queues only to replicas in sync',
   'quorum-initial-group-size': 'The number of replicas of a quorum queue. The default is 3',
   'target-group-size': 'Raises that number',
   'queue-leader-locator': 'Where the leader of a new queue goes: `client-local` or `balanced`',
@@ -68,23 +68,20 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'stream-max-segment-size-bytes': 'The size at which a stream begins a new file, from 4 KiB to 32 MiB (default)',
   'stream-filter-size-bytes': 'The size of the filter in each chunk of a stream, from 16 (default) to 255',
   'alternate-exchange': 'For exchanges: the exchange that gets the messages which match no binding',
-  'ha-promote-on-shutdown': IGNORED,
-  'queue-mode': IGNORED,
-  'queue-version': IGNORED,
-  'max-in-memory-length': IGNORED,
-  'max-in-memory-bytes': IGNORED,
-  'consumer-disconnected-timeout': IGNORED,
 };
 
 export function queueArgumentsDoc(): string {
-  const types = new Map(queueArguments.map(({ name, types }) => [name.slice('x-'.length), types.join(', ')]));
-  types.set('stream-filter-size-bytes', 'stream'); // checked apart from the table, because other types ignore it
-  const keys = new Set([...types.keys(), ...KEYS.keys()]);
-  const unmatched = [...keys, ...Object.keys(MEANINGS)].filter((key) => keys.has(key) !== key in MEANINGS);
-  invariant(unmatched.length === 0, `each queue argument and policy key needs one meaning: ${unmatched.join(', ')}`);
-  const rows = Object.entries(MEANINGS).map(([key, meaning]) => {
+  const typesByKey = new Map(queueArguments.map(({ name, types }) => [name.slice('x-'.length), types]));
+  typesByKey.set('stream-filter-size-bytes', ['stream']); // checked apart from the table, because other types ignore it
+  const rows = [...new Set([...Object.keys(MEANINGS), ...typesByKey.keys(), ...KEYS.keys()])].map((key) => {
+    const reason = whyNeverEffective(key, 'all');
+    const meaning = reason === null ? MEANINGS[key] : `Has no effect: ${reason}`;
+    invariant(meaning !== undefined, `the queue argument or policy key ${key} has no meaning`);
+    invariant(typesByKey.has(key) || KEYS.has(key), `${key} is neither a queue argument nor a policy key`);
+    // Streams accept the arguments of work queues, but ignore them.
+    const types = typesByKey.get(key)?.filter((type) => key === 'queue-type' || isKeyForType(key, type)) ?? ['none'];
     const policy = OPERATOR_KEYS.has(key) ? 'operator' : KEYS.has(key) ? 'yes' : 'no';
-    return `| \`${key}\` | ${types.get(key) ?? 'none'} | ${policy} | ${meaning} |\n`;
+    return `| \`${key}\` | ${types.join(', ')} | ${policy} | ${meaning} |\n`;
   });
   return INTRODUCTION + rows.join('');
 }
