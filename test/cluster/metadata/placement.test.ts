@@ -88,9 +88,11 @@ describe('a new queue', () => {
     });
   }
 
-  test('exclusive queues and queues that end with their node are never replicated', () => {
+  test('queues that end with a connection are never replicated', () => {
     assert.equal(wishOf({ 'ha-mode': 'all' }, { isExclusive: true }), null);
-    assert.equal(wishOf({ 'ha-mode': 'all' }, { owner: { nodeId: 'A', incarnation: 1, connectionId: null } }), null);
+    const owner = { nodeId: 'A', incarnation: 1, connectionId: null };
+    assert.equal(wishOf({ 'ha-mode': 'all' }, { owner, name: 'mqtt-subscription-cqos0' }), null);
+    assert.equal(wishOf({ 'ha-mode': 'all' }, { owner })?.mode, 'all');
   });
 
   test('a quorum queue has three replicas and a majority, whatever ha-mode says', () => {
