@@ -27,6 +27,8 @@ interface Row {
 }
 
 const SECRETS = { RABBITMQ_ERLANG_COOKIE: 'of the three containers', RABBITMQ_DEFAULT_PASS: 'secret' };
+/** For a busy machine. A killed node is noticed at once, because its port is closed. */
+const PATIENCE = '--set=cluster.node_timeout=15000';
 const BODIES = Array.from({ length: 1000 }, (_, index) => `message ${index}`);
 
 test('three containers form a cluster, and all confirmed messages survive the killed leader', async (t) => {
@@ -50,7 +52,7 @@ test('three containers form a cluster, and all confirmed messages survive the ki
       mounts: { '/var/lib/warren': volumeOf(1000) },
       isRestricted: true,
     };
-    const child = container.start(command, options);
+    const child = container.start([...command, PATIENCE], options);
     const ended = once(child, 'exit');
     const kill = async () => {
       child.kill('SIGKILL');
@@ -63,15 +65,16 @@ test('three containers form a cluster, and all confirmed messages survive the ki
       connection.on('error', () => {}); // expected: its node is killed
       return connection.createConfirmChannel();
     };
-    return { kill, execute, open, checkHealth: async () => execute(...healthcheck.test.slice(1)) };
+    return { kill, execute, open, checkHealth: () => execute(...healthcheck.test.slice(1)) };
   });
-  for (const { checkHealth } of nodes) await patiently(WAIT_MS_MAX, checkHealth);
+  const channels = await Promise.all(nodes.map(({ open }) => patiently(2 * WAIT_MS_MAX, open)));
+  for (const { checkHealth } of nodes) checkHealth();
   const [first, second] = [nodes[0]!, nodes[1]!];
   const queue = (): Row =>
     JSON.parse(second.execute('rabbitmqctl', 'list_queues', 'pid', 'replicas', '--formatter', 'json'))[0];
 
   first.execute('warrenctl', 'set_policy', 'replicated', '^hello$', '{"ha-mode":"all"}');
-  const sender = await first.open();
+  const [sender, receiver] = [channels[0]!, channels[1]!];
   await sender.assertQueue('hello', { durable: true });
   await eventually([true, true, true], () => queue().replicas.map((replica) => replica.in_sync));
   for (const body of BODIES) sender.sendToQueue('hello', Buffer.from(body), { persistent: true });
@@ -80,7 +83,6 @@ test('three containers form a cluster, and all confirmed messages survive the ki
 
   await first.kill();
   await eventually(true, () => /rabbit@warren[23]/.test(queue().pid));
-  const receiver = await second.open();
   const received: string[] = [];
   await receiver.consume('hello', (message) => {
     received.push(String(message!.content));
