@@ -53,10 +53,13 @@ test('a node with a slow, full or hanging disk gives up its queues, is named, an
     }
     const { channel } = await clientOf(t, healthy);
     let rounds = 0;
-    /** Publishes to each queue, and returns whether the sick node is in sync, as every leader is. */
-    const takesPart = async (): Promise<boolean[]> => {
+    const publishRound = async (): Promise<void> => {
       await Promise.all(names.map((name) => publish(channel, name, [`${rounds}`])));
       rounds++;
+    };
+    /** Publishes to each queue, and returns whether the sick node is in sync, as every leader is. */
+    const takesPart = async (): Promise<boolean[]> => {
+      await publishRound();
       const rows: Row[] = JSON.parse(await control(healthy, 'list_queues', 'name', 'replicas', '--formatter', 'json'));
       const replicas = names.flatMap((name) => rows.find((row) => row.name === name)!.replicas);
       return replicas.filter(({ node }) => node === sick.nodeName).map((replica) => replica.in_sync);
@@ -65,12 +68,18 @@ test('a node with a slow, full or hanging disk gives up its queues, is named, an
 
     const heal = await infect(sick);
     await eventually([false, false, false], takesPart);
-    const [first] = JSON.parse(
-      await control(healthy, 'explain', 'cluster', '--formatter', 'json').catch((error) => error.stdout),
-    ).findings;
-    assert.deepEqual([first.code, first.object.name], [cause, sick.nodeName]);
-    const metrics = await (await fetch(`http://127.0.0.1:${healthy.ports.prometheus}/metrics`)).text();
-    assert.match(metrics, new RegExp(`^warren_node_fault\\{node="${sick.nodeName}",cause="${cause}"\\} 1$`, 'm'));
+    // Each attempt publishes, because a disk that has nothing to write is not slow.
+    await eventually([cause, sick.nodeName], async () => {
+      await publishRound();
+      const text = await control(healthy, 'explain', 'cluster', '--formatter', 'json').catch((error) => error.stdout);
+      const [first] = JSON.parse(text).findings;
+      return [first?.code, first?.object?.name];
+    });
+    await eventually(true, async () => {
+      await publishRound();
+      const metrics = await (await fetch(`http://127.0.0.1:${healthy.ports.prometheus}/metrics`)).text();
+      return metrics.includes(`\nwarren_node_fault{node="${sick.nodeName}",cause="${cause}"} 1\n`);
+    });
 
     await heal();
     await eventually([true, true, true], takesPart);
