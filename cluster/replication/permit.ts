@@ -48,6 +48,17 @@ export class Permit {
   }
 
   /**
+   * Allows nothing until an inherited open bound is committed again. A former leader may have appended a lower one that
+   * this log lacks. It could lead next with that bound, unless it has stored an operation of this epoch.
+   */
+  renew(): void {
+    if (!this.inherited.isOpen || this.leader.epoch === 1 || this.leader.isAlone) return;
+    this.committed = new Bound(false, false);
+    this.want(this.inherited);
+    this.leader.hurry();
+  }
+
+  /**
    * Returns whether a former leader may have delivered a message that this log lacks.
    * @param deliversEarly whether the queue delivers messages before their commit (rule 8)
    */

@@ -255,3 +255,20 @@ test('a queue that is older than its cluster marks only what it had delivered, w
   await kill(life);
   assert.deepEqual(await markedOf(life, COUNT), numbers(0, 10));
 });
+
+test('a new leader uses an inherited open bound only when no replica can have a later, lower one', async () => {
+  const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, 'ha-min-in-sync': 3 } }, 0);
+  const { leader, world } = life;
+  const first = life.reader(leader).consume();
+  await world.live(500);
+  life.cutOff(leader);
+  first.close(); // the former leader appends an exact bound, which only its own log has
+  await life.until(() => life.leader !== leader);
+  await world.live(100);
+  const second = life.reader(life.leader).consume();
+  life.publish(1);
+  await world.live(100);
+  assert.deepEqual(second.bodies, []);
+  world.network.unblockAll();
+  await life.until(() => second.bodies.length === 1);
+});

@@ -52,6 +52,7 @@ export class LookAhead implements PermitUser {
     this.isDoubtful = permit.findsDoubt(queue.definition.type === 'classic');
     if (permit.inherited.isOpen && !permit.inherited.isDoubtful) this.usedUntilMs = nowMs + LINGER_MS;
     permit.user = this;
+    if (cluster.hasFeature('delivery_bounds')) permit.renew();
   }
 
   /** See `Permit`. */
@@ -171,6 +172,6 @@ export class LookAhead implements PermitUser {
   onLastBound(): void {
     const { permit } = this;
     if (!this.isEnabled || !permit.wanted.isOpen) return;
-    permit.want(this.boundOf(0, (lane) => Math.min(lane.handedOutBelow, permit.below(lane.lane))));
+    permit.want(this.boundOf(0, (lane) => Math.min(lane.handedOutBelow, permit.wanted.below(lane.lane))));
   }
 }

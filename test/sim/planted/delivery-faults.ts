@@ -44,6 +44,13 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
     by: { walks: 'bounds' },
   },
   {
+    name: 'an inherited open bound applies only when it is committed again (rule 36)',
+    file: 'node/broker/queue/look-ahead.js',
+    from: 'permit.renew();',
+    to: ';',
+    by: BOUNDS,
+  },
+  {
     name: 'a replica that was not in sync forgets its bound (rule 36)',
     file: 'cluster/replicas/queue-role.js',
     from: 'replication.loss?.epoch',

@@ -36,7 +36,8 @@ export class HandOuts implements MessageObserver {
     const boundAtMs = Math.max(leaders[0]?.atMs ?? nowMs, this.enabledAtMs) + FIRST_BOUND_MS;
     // A change of leader before the first bound leaves the deliveries unknown.
     const isEarly = this.enabledAtMs > nowMs - FIRST_BOUND_MS || (ledger.faultsAtMs[0] ?? Infinity) < boundAtMs;
-    if (epoch > 1 && isEarly) this.mayMark.add(queueId);
+    // A converted queue cannot recognise the publishes that are repeated to its first leader.
+    if (epoch > 1 && (isEarly || leaders.length === 0)) this.mayMark.add(queueId);
     this.leaders.set(queueId, [...leaders, { epoch, atMs: nowMs }]);
   }
 

@@ -54,7 +54,9 @@ export class ModelQueue {
     this.isDoubtful = this.permit.findsDoubt(true) && world.has('boundDoubt');
     this.markedBelow = Math.min(this.permit.inherited.below(0), leader.nextPosition);
     this.handedOutBelow = this.markedBelow;
-    this.lowerBound();
+    if (world.hasBounds) this.permit.renew();
+    this.permit.append();
+    if (leader.epoch % 2 === 1) this.lowerBound();
     for (const position of this.log.now.messages.keys()) {
       const at = leader.replica.pendingSettleOf(position);
       if (at >= 0) this.settling.set(position, { at, id: this.idAt(position) });
