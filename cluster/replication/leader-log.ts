@@ -416,7 +416,8 @@ export class LeaderLog implements ReplicaOwner {
     if (watermark < last) this.stuckSinceMs = Math.min(this.stuckSinceMs, nowMs);
     this.review();
     this.followers.withholdFromFull(nowMs);
-    if (watermark >= this.lastSeen) this.flowedMs = nowMs;
+    // The first bound of a new queue waits for the first joins, which is no sign of a stall.
+    if (watermark >= this.lastSeen || Math.max(this.startLast, this.lastPublish) < 0) this.flowedMs = nowMs;
     this.bodies.advance(nowMs, last - Math.max(this.lastSeen, this.startLast));
     this.lastSeen = last;
     if (this.followers.isAllSent) return;

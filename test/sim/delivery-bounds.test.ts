@@ -272,3 +272,19 @@ test('a new leader uses an inherited open bound only when no replica can have a 
   world.network.unblockAll();
   await life.until(() => second.bodies.length === 1);
 });
+
+test('a basic.get finds the first message of a new queue whose first bound is slow to commit', async () => {
+  const life = await Backlog.begin(SINGLE, 0);
+  const { world, leader } = life;
+  const plan = { ...MIRRORED, name: 'new' };
+  world.setPolicy(plan);
+  await world.live(100);
+  void world.declare(plan, life.connect(leader));
+  await life.until(() => world.definitionOf(plan.name) !== null);
+  for (const node of life.others) node.diskDelayMs = 450;
+  await world.live(300);
+  life.publish(1, leader, 0, 2, plan.name);
+  const reader = life.reader(leader, plan.name).get();
+  await life.until(() => reader.replies.length === 1);
+  assert.equal(reader.replies[0]!.type, 'got');
+});
