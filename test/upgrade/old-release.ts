@@ -25,11 +25,13 @@ const RELEASES = {
   level7: { commit: '3c36393c59', variable: 'WARREN_UPGRADE_FROM_LEVEL_7' },
   /** The last one with feature level 8, in which a slow or full node stays in the in-sync sets. */
   level8: { commit: '91def86759', variable: 'WARREN_UPGRADE_FROM_LEVEL_8' },
+  /** 0.12.0, which does not mirror queues that are not durable. */
+  level12: { commit: '0b181709cc', variable: 'WARREN_UPGRADE_FROM_LEVEL_12' },
 };
 
 export type Release = keyof typeof RELEASES;
 
-export const PREVIOUS_RELEASE: Release = 'level8';
+export const PREVIOUS_RELEASE: Release = 'level12';
 
 /** The programs that were built. */
 const programs = new Map<string, string>();

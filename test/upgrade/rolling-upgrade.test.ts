@@ -13,8 +13,9 @@ import { faultTimesIn } from '../chaos/unplanned-faults.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
-import { isLongRun } from '../support/case-count.ts';
+import { isLongRun, sampleOf } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
+import { declareBacklogs, expectBacklogs, mirrorsOfBacklogs, withUnacknowledged } from './fragile-queues.ts';
 import { featuresDisabled, formatOf, HOLD, startOldCluster, type UpgradedNode } from './node.ts';
 import { oldRelease, PREVIOUS_RELEASE, type Release } from './old-release.ts';
 
@@ -22,16 +23,23 @@ const PER_SECOND = 20;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
-test('a held upgrade is rolled back, repeated and enabled: every queue serves, and nothing is lost', async (context) => {
-  const old = oldRelease(PREVIOUS_RELEASE);
-  const { nodes, restart, finish } = await underLoad(context, PREVIOUS_RELEASE);
+for (const release of sampleOf<Release>(['level8', PREVIOUS_RELEASE])) {
+  test(`a held upgrade from ${release} is rolled back, repeated and enabled: every queue serves, and nothing is lost`, (context) =>
+    upgradeTwice(context, release));
+}
+
+async function upgradeTwice(context: TestContext, release: Release): Promise<void> {
+  const old = oldRelease(release);
+  const { nodes, restart, finish } = await underLoad(context, release);
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
   // The answer depends on the links of the node, which may come up after it serves.
   const enable = (node: UpgradedNode, expected: RegExp) =>
     eventually(true, async () => expected.test(await node.control('enable_feature_flag', 'all').catch(String)));
   const format = formatOf(first);
-  await assert.rejects(first.control('backup', '-'), /runs a version without this command. Upgrade the node/);
+  if (release === 'level8') {
+    await assert.rejects(first.control('backup', '-'), /runs a version without this command. Upgrade the node/);
+  }
 
   // The last node holds the cluster alone. It is not the controller, because it has just been restarted.
   for (const node of nodes) await restart(node, () => node.start(null, node === last ? HOLD : {}));
@@ -49,12 +57,19 @@ test('a held upgrade is rolled back, repeated and enabled: every queue serves, a
     await restart(node, () => node.start(null, HOLD));
     if (node !== last) await enable(first, /warren3@localhost runs Warren 0\./);
   }
+  assert.deepEqual(await mirrorsOfBacklogs(last), [0, 0]);
   await enable(first, /^$/);
   await eventually([FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL], async () => nodes.map(formatOf));
+
+  // Queues that are not durable get their mirrors without a new declaration, and then survive their leader.
+  await eventually([2, 1], () => mirrorsOfBacklogs(last));
+  const startAgain = async (): Promise<void> => {
+    await assert.rejects(last.start(old), /was written by a newer version/);
+    await last.start(null);
+  };
+  await restart(last, startAgain, { keepsBacklogs: true });
   await finish();
-  await last.stop();
-  await assert.rejects(last.start(old), /was written by a newer version/);
-});
+}
 
 test('a cluster is upgraded from the first release: every queue serves, and nothing is lost', {
   skip: !isLongRun && 'the sample does not build the first release',
@@ -103,6 +118,8 @@ async function underLoad(context: TestContext, release: Release) {
   const nodes = await startOldCluster(context, 3, oldRelease(release));
   for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
   const hasStream = release !== 'first';
+  // The upgrade from the first release is not held, so its queues get mirrors at any time.
+  const hasBacklogs = release !== 'first';
   if (hasStream) for (const node of nodes) await eventually('', () => featuresDisabled(node));
   const load = new Load({ urls: nodes.map(({ url }) => url), perSecond: PER_SECOND, consumesLast: false, hasStream });
   load.book.unplannedFaults = () => nodes.flatMap(({ log }) => faultTimesIn(log));
@@ -110,8 +127,10 @@ async function underLoad(context: TestContext, release: Release) {
   await load.serving();
   await declareOnAll(nodes, 'before');
 
+  if (hasBacklogs) for (const node of nodes) await declareBacklogs(node);
+
   let restarts = 0;
-  const restart = async (node: UpgradedNode, start: () => Promise<void>): Promise<void> => {
+  const restartUnderLoad = async (node: UpgradedNode, start: () => Promise<void>): Promise<void> => {
     const { book } = load;
     const end = book.beginFault();
     book.takeLongestPauseMs();
@@ -125,6 +144,13 @@ async function underLoad(context: TestContext, release: Release) {
     context.diagnostic(`${node.place.name}: restart ${Math.round(restartMs)} ms, pause ${Math.round(pauseMs)} ms`);
     assert.ok(pauseMs < restartMs + PAUSE_MS, `${book.pausedQueue} stood still for ${pauseMs} ms`);
     await declareOnAll(nodes, `restart ${++restarts}`);
+  };
+  const restart = async (node: UpgradedNode, start: () => Promise<void>, { keepsBacklogs = false } = {}) => {
+    const [leader, other] = [1, 2].map((step) => nodes[(nodes.indexOf(node) + step) % nodes.length]!);
+    await withUnacknowledged(leader!, other!, () => restartUnderLoad(node, start));
+    if (!hasBacklogs) return;
+    if (!keepsBacklogs) await declareBacklogs(node);
+    for (const each of nodes) await expectBacklogs(each, each === node ? other! : node);
   };
   return { nodes, restart, finish: () => assertComplete(nodes, load) };
 }

@@ -9,7 +9,7 @@ import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { eventually } from '../support/wait-for.ts';
 import { formatOf, HOLD, startOldCluster, type UpgradedNode } from './node.ts';
-import { oldRelease, PREVIOUS_RELEASE } from './old-release.ts';
+import { oldRelease } from './old-release.ts';
 
 const ARGUMENTS = { 'x-queue-type': 'quorum', 'x-delivery-limit': 100 };
 
@@ -33,7 +33,7 @@ async function returnTwice(node: UpgradedNode, queue: string): Promise<number> {
 }
 
 test('delivery counts survive a restart once every node is upgraded, and no earlier release gets a requeue', async (context) => {
-  const old = oldRelease(PREVIOUS_RELEASE);
+  const old = oldRelease('level8');
   const nodes = await startOldCluster(context, 3, old);
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
