@@ -234,7 +234,7 @@ test('deliveries that are lost with a link cost no credit, and the drain is answ
   reachLeader();
   two.cut();
   two.connect();
-  assert.deepEqual(seen(receiver), ['2 again 0/0', '3 again 0/0', 'available 2, drained 0']);
+  assert.deepEqual(seen(receiver), ['2', '3', 'available 2, drained 0']);
   assert.equal(client.queue().counters.deliver, 5);
 });
 
