@@ -263,10 +263,9 @@ export class Ledger {
    *   client can repeat that settle.
    */
   private wasUnsure(copy: Copy, queueName: string): boolean {
-    if (copy.plan.type !== 'classic') return false;
     const endedAtMs = this.ledAtMs.get(queueName)?.find((atMs) => atMs >= copy.heldSinceMs);
     if (endedAtMs === undefined) return false;
-    const isUnsure = copy.confirmedAtMs > endedAtMs;
+    const isUnsure = copy.plan.type === 'classic' && copy.confirmedAtMs > endedAtMs;
     if (isUnsure) this.tally('handed out, lost with its leader and published again');
     return isUnsure || (copy.settled === 'by its delivery' && endedAtMs - copy.heldSinceMs < UNSETTLED_MS);
   }
