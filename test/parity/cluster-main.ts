@@ -1,6 +1,6 @@
 /**
- * The process of one cluster: `cluster-main.js EVENT BROKER FOLDER`, where BROKER is `rabbitmq` or a checkout of Warren.
- * It writes the logs of nodes and clients into the folder, and the outcomes as `outcomes.json`.
+ * The process of one cluster: `cluster-main.js EVENT BROKER FOLDER QUEUES`. BROKER is `rabbitmq` or a checkout of Warren,
+ * and QUEUES a pattern. It writes the logs of nodes and clients into the folder, and the outcomes as `outcomes.json`.
  *
  * main.ts starts it in a network namespace of its own, so the addresses of clusters that run side by side cannot collide.
  */
@@ -11,9 +11,10 @@ import { NamespaceWires } from '../chaos/namespaces.ts';
 import { SlowDisks } from '../support/sickness/slow-disks.ts';
 import { events } from './events.ts';
 import { BrokerNode, rabbit, warrenOf } from './nodes.ts';
+import { queuesMatching } from './queues.ts';
 import { runScenario } from './scenario.ts';
 
-const [eventName, brokerName, folder] = process.argv.slice(2) as [string, string, string];
+const [eventName, brokerName, folder, pattern] = process.argv.slice(2) as [string, string, string, string];
 const event = events.find(({ name }) => name === eventName)!;
 const disks = SlowDisks.create();
 if (disks === null) throw new Error('a slow disk needs a C compiler');
@@ -27,7 +28,9 @@ const places = [1, 2, 3].map((number) => wires.placeOf(number));
 const nodeOf = (index: number): BrokerNode => new BrokerNode(broker, places[index]!, places, folder);
 const nodes = [nodeOf(0), nodeOf(1), nodeOf(2)] as const;
 try {
-  const outcomes = await interruptible(runScenario(event, { nodes, wires, disks }, folder, log));
+  const outcomes = await interruptible(
+    runScenario(event, queuesMatching(pattern), { nodes, wires, disks }, folder, log),
+  );
   writeFileSync(join(folder, 'outcomes.json'), JSON.stringify(outcomes));
 } catch (error) {
   console.error(`${event.name}: ${error}`);

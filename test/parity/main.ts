@@ -16,7 +16,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts';
 import { compare } from './comparison.ts';
 import { type Event, events } from './events.ts';
 import { REFERENCE_VERSION } from './nodes.ts';
-import { queueCases } from './queues.ts';
+import { queuesMatching } from './queues.ts';
 import { formatRecording, type Outcomes, parseRecording, type Recording, withRun } from './recording.ts';
 
 const USAGE = `node dist/test/parity/main.js [options] [EVENT...]
@@ -24,6 +24,7 @@ Runs the events, or all of them, on Warren, and prints the cells in which it is 
   --record        runs RabbitMQ instead, and replaces the recording of these events
   --runs N        of each event for --record (3)
   --merge         adds the runs of --record to those in the file
+  --queues REGEX  checks only the queues with such a name
   --parallel N    clusters at a time (2)
   --checkout DIR  a built checkout of Warren to run instead of this one
   --keep DIR      leaves the logs of nodes and clients, and all outcomes, in this folder
@@ -41,6 +42,7 @@ const { values: options, positionals: names } = parseArgs({
     record: { type: 'boolean' },
     runs: { type: 'string', default: '3' },
     merge: { type: 'boolean' },
+    queues: { type: 'string', default: '' },
     parallel: { type: 'string', default: '2' },
     checkout: { type: 'string', default: repositoryRoot },
     keep: { type: 'string' },
@@ -48,8 +50,10 @@ const { values: options, positionals: names } = parseArgs({
   },
 });
 const chosen = events.filter(({ name }) => names.length === 0 || names.includes(name));
+const queuePattern = options.record ? '' : options.queues;
+const queues = queuesMatching(queuePattern);
 const [runCount, parallelCount] = [Number(options.runs), Number(options.parallel)];
-if (options.help || chosen.length < names.length || !(runCount >= 1 && parallelCount >= 1)) {
+if (options.help || chosen.length < names.length || queues.length === 0 || !(runCount >= 1 && parallelCount >= 1)) {
   console.log(USAGE);
   process.exit(options.help ? 0 : 64);
 }
@@ -82,7 +86,7 @@ async function check(): Promise<void> {
   await runAll(chosen, resolve(options.checkout), (event, outcomes) => {
     const recorded = readRecording()[event.name]?.outcomes;
     let failedCount = 0;
-    for (const queue of queueCases) {
+    for (const queue of queues) {
       const rabbit = recorded?.[queue.name];
       if (rabbit === undefined) throw new Error(`${queue.name} is not recorded`);
       const excesses = compare({ event, queue }, outcomes[queue.name]!, rabbit);
@@ -94,8 +98,8 @@ async function check(): Promise<void> {
         console.log(`${isWorse ? 'WORSE' : 'known'} ${event.name} ${queue.name}: ${texts.join(', ')}`);
       if (isWorse) failedCount++;
     }
-    console.log(`${event.name}: worse in ${failedCount} of ${queueCases.length} cells`);
-    totals.passed += queueCases.length - failedCount;
+    console.log(`${event.name}: worse in ${failedCount} of ${queues.length} cells`);
+    totals.passed += queues.length - failedCount;
     totals.failed += failedCount;
   });
 }
@@ -128,7 +132,7 @@ async function runCluster(event: Event, broker: string): Promise<Outcomes> {
   const folder = join(logsFolder, `${event.name}-${randomBytes(3).toString('hex')}`);
   mkdirSync(folder, { recursive: true });
   // In a process group of its own, the cluster gets Ctrl-C only once, and can remove its namespaces.
-  const child = spawn('unshare', ['--net', process.execPath, CLUSTER_MAIN, event.name, broker, folder], {
+  const child = spawn('unshare', ['--net', process.execPath, CLUSTER_MAIN, event.name, broker, folder, queuePattern], {
     stdio: ['ignore', 'inherit', 'inherit'],
     detached: true,
   });

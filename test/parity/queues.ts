@@ -99,6 +99,10 @@ export const queueCases: readonly QueueCase[] = rows.map(
   },
 );
 
+export function queuesMatching(pattern: string): readonly QueueCase[] {
+  return queueCases.filter(({ name }) => new RegExp(pattern).test(name));
+}
+
 /** Returns the nodes that have a copy of the queue before the event. */
 export function nodesOf({ copies, leader }: QueueCase): readonly NodeNumber[] {
   if (copies === 'one') return [leader];

@@ -9,7 +9,8 @@ import { withChannel } from '../chaos/clients.ts';
 import { inTime, patiently } from '../chaos/patiently.ts';
 import { Application, PUBLISH_MS } from './application.ts';
 import type { Event, Stage } from './events.ts';
-import { nodesOf, type QueueCase, queueCases } from './queues.ts';
+import type { BrokerNode } from './nodes.ts';
+import { nodesOf, type QueueCase } from './queues.ts';
 import type { Outcomes } from './recording.ts';
 
 const SETUP_MS = 90_000;
@@ -22,13 +23,14 @@ const STRAGGLER_MS = 2000;
 
 export async function runScenario(
   event: Event,
+  queues: readonly QueueCase[],
   stage: Stage,
   folder: string,
   log: (text: string) => void,
 ): Promise<Outcomes> {
   const { nodes } = stage;
   const urls = nodes.map(({ url }) => url);
-  const applications = queueCases.map((queue) => new Application(queue, urls, log));
+  const applications = queues.map((queue) => new Application(queue, urls, log));
   /** Returns whether each application has met the condition at some moment. */
   const untilAll = async (ms: number, holds: (application: Application) => boolean): Promise<boolean> => {
     let waiting = applications;
@@ -103,11 +105,12 @@ async function placeQueues({ nodes }: Stage, applications: readonly Application[
   );
   await inTime(SETUP_MS, 'the queues are not declared', Promise.all(creations));
   await setPolicies({ 'ha-mode': 'exactly', 'ha-params': 2 });
-  await patiently(SETUP_MS, () => checkPlaces(nodes));
+  const queues = applications.map(({ queue }) => queue);
+  await patiently(SETUP_MS, () => checkPlaces(nodes[0], queues));
 }
 
 /** @throws Error unless the leaders and the complete copies are where the table has them */
-async function checkPlaces([node]: Stage['nodes']): Promise<void> {
+async function checkPlaces(node: BrokerNode, queues: readonly QueueCase[]): Promise<void> {
   const columns = ['name', 'pid', 'synchronised_slave_pids', 'online'];
   const rows = (await node.run('rabbitmqctl', 'list_queues', ...columns)).split('\n').map((row) => row.split('\t'));
   const numbersIn = (text: string): string => [...new Set(text.match(/(?<=@warren)\d/g))].sort().join();
@@ -118,6 +121,6 @@ async function checkPlaces([node]: Stage['nodes']): Promise<void> {
     const hasCopies = copies === nodesOf(queue).join() || queue.life === 'not-durable' || queue.life === 'auto-delete';
     return numbersIn(leader) === String(queue.leader) && hasCopies;
   };
-  const misplaced = queueCases.find((queue) => !isPlaced(queue));
+  const misplaced = queues.find((queue) => !isPlaced(queue));
   if (misplaced !== undefined) throw new Error(`misplaced: ${rows.find(([name]) => name === misplaced.name)}`);
 }
