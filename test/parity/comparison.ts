@@ -11,7 +11,7 @@ import { MEASURES, type Measure, type Outcome } from './ledger.ts';
 import type { QueueCase } from './queues.ts';
 
 export interface Cell {
-  readonly event: Pick<Event, 'name' | 'interrupts'>;
+  readonly event: Event;
   readonly queue: QueueCase;
 }
 
@@ -31,11 +31,34 @@ const WAIT_NOISE = 6;
 interface Difference {
   /** The first column of its row in docs/getting-started/differences.md. */
   readonly subject: string;
-  covers(cell: Cell, measure: Measure, value: number): boolean;
+  /** Returns the value that the difference explains, which is 0 for other cells and measures. */
+  limitOf(cell: Cell, measure: Measure, rabbit: Outcome): number;
 }
 
 /** Where Warren is worse on purpose. */
-export const differences: readonly Difference[] = [];
+export const differences: readonly Difference[] = [
+  {
+    subject: 'the leader of a replicated queue is silent for seconds',
+    limitOf: ({ event, queue }, measure) => {
+      const failsOver = event.silences && queue.leader === 1 && queue.copies !== 'one';
+      if (!failsOver) return 0;
+      if (measure === 'repeated') return IN_TRANSIT;
+      return measure === 'marked' && queue.consumers !== 'none' ? 2 * PREFETCH : 0;
+    },
+  },
+  {
+    subject: 'a mirrored queue that cannot confirm',
+    limitOf: ({ event, queue }, measure, rabbit) =>
+      event.silences && queue.copies !== 'one' && measure === 'deliveryWait' ? rabbit.confirmWait + WAIT_NOISE : 0,
+  },
+  {
+    subject: 'the node with the only copy of a queue crashes',
+    limitOf: ({ event, queue }, measure) =>
+      event.kills === queue.leader && queue.copies === 'one' && measure === 'cancelled'
+        ? queue.consumerNodes.length
+        : 0,
+  },
+];
 
 /** Returns the measures in which Warren is worse. */
 export function compare(cell: Cell, warren: Outcome, rabbit: Outcome): readonly Excess[] {
@@ -43,7 +66,7 @@ export function compare(cell: Cell, warren: Outcome, rabbit: Outcome): readonly 
     measure,
     warren: warren[measure],
     rabbit: rabbit[measure],
-    difference: differences.find(({ covers }) => covers(cell, measure, warren[measure]))?.subject ?? null,
+    difference: differences.find((one) => warren[measure] <= one.limitOf(cell, measure, rabbit))?.subject ?? null,
   }));
 }
 
