@@ -8,6 +8,7 @@
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { CLIENTS, type NodePlace, SMALL_PACKET_BYTES, type Wires } from './wires.ts';
@@ -165,7 +166,8 @@ export class NamespaceWires implements Wires {
     const folder = join(HOSTS_FOLDER, name);
     mkdirSync(folder, { recursive: true });
     const nodes = Array.from({ length: this.count }, (_, i) => `${this.addressOf(i + 1)} warren${i + 1}`);
-    writeFileSync(join(folder, 'hosts'), `127.0.0.1 localhost\n${nodes.join('\n')}\n`);
+    // Without the machine's own name, each login to RabbitMQ would wait 5 s for a name server.
+    writeFileSync(join(folder, 'hosts'), `127.0.0.1 localhost ${hostname()}\n${nodes.join('\n')}\n`);
   }
 
   private async limit(action: string, node: number, ...how: readonly string[]): Promise<void> {

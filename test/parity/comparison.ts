@@ -52,9 +52,9 @@ export const differences: readonly Difference[] = [
       event.silences && queue.copies !== 'one' && measure === 'deliveryWait' ? rabbit.confirmWait + WAIT_NOISE : 0,
   },
   {
-    subject: 'the node with the only copy of a queue crashes',
+    subject: 'the node with the only copy of a queue is lost',
     limitOf: ({ event, queue }, measure) =>
-      event.kills === queue.leader && queue.copies === 'one' && measure === 'cancelled'
+      event.loses === queue.leader && queue.copies === 'one' && measure === 'cancelled'
         ? queue.consumerNodes.length
         : 0,
   },
@@ -78,7 +78,8 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): num
     case 'confirmWait':
     case 'deliveryWait':
       return 1.25 * (rabbit[measure] + (lost * PUBLISH_MS) / 1000) + WAIT_NOISE;
-    case 'nacked':
+    case 'nacked': // the publisher backs off, so the count only shows how many messages waited for the first nack
+      return rabbit.nacked > 0 ? Infinity : lost + luck;
     case 'marked':
     case 'repeated':
       return 2 * rabbit[measure] + lost + luck;

@@ -4,7 +4,7 @@
  * The same scenario (scenario.ts) runs on either broker, for each event (events.ts) with all queues (queues.ts).
  * RabbitMQ's outcomes are recorded in a file, and Warren's are compared with them (comparison.ts).
  */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -57,8 +57,8 @@ if (options.help || chosen.length < names.length || queues.length === 0 || !(run
   console.log(USAGE);
   process.exit(options.help ? 0 : 64);
 }
-if (process.getuid?.() !== 0) {
-  console.log('nothing is compared: network namespaces need root');
+if (spawnSync('unshare', ['--net', 'ip', 'link']).status !== 0) {
+  console.log('nothing is compared: network namespaces need Linux, root and iproute2');
   process.exit(options.record ? 1 : 0);
 }
 
