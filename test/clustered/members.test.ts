@@ -21,8 +21,9 @@ test('commands add and remove members of a quorum queue without losing messages'
   const grown = await control(third!, 'grow', names[2]!, 'even', '--queue-pattern', '^ord');
   assert.equal(grown, 'vhost\tname\tsize\tresult\n/\torders\t3\tok\n');
   const positions = () => control(second!, 'quorum_status', '-s', '--formatter', 'table', 'orders');
+  // 200 messages, and the bound of deliveries.
   const rows = names.map(
-    (name, i) => `${name}\t${i === 0 ? 'leader' : 'follower'}\t200\t200\tundefined\t1\tundefined\n`,
+    (name, i) => `${name}\t${i === 0 ? 'leader' : 'follower'}\t201\t201\tundefined\t1\tundefined\n`,
   );
   await eventually(rows.join(''), positions);
 
