@@ -15,6 +15,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { NO_LEADER } from '../../../cluster/metadata/election.ts';
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
+import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
@@ -166,6 +167,7 @@ export class QueueClient implements LiveQueue {
     this.leader = this.leaderOf(this.definition.leader);
     this.isLeading = false;
     this.isLeaderFull = false;
+    this.interruptPublishes();
     for (const id of this.holders.ids()) this.leader.addHolder(id, this);
     this.leader.addQueue(this);
     former.endAsks(this);
@@ -183,8 +185,8 @@ export class QueueClient implements LiveQueue {
     this.led?.onDeleted();
     this.isDeleted = true;
     this.leader.removeQueue(this);
-    // A queue that has ended with its node never got these messages, so they are not confirmed.
-    this.endPublishes(this.isUnreachable ? PublishOutcome.unavailable : PublishOutcome.gone);
+    if (this.isUnreachable) this.interruptPublishes();
+    this.endPublishes(PublishOutcome.gone);
     this.holders.endAll('queue-deleted');
     this.parked.runAll();
   }
@@ -198,6 +200,11 @@ export class QueueClient implements LiveQueue {
     const isAccepted = this.publishes.add(message, sink, token, session);
     if (this.isFull(session)) this.pausePublisher(sink);
     return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+  }
+
+  /** The end of a subscription queue is no failure of its publishers, so their messages still count as routed. */
+  private interruptPublishes(): void {
+    if (!isSubscriptionQueue(this.definition)) this.publishes.onInterrupted();
   }
 
   hurry(): void {
@@ -409,6 +416,7 @@ export class QueueClient implements LiveQueue {
 
   onLinkDown(): void {
     this.isLeading = false;
+    this.interruptPublishes();
     this.parked.runAll();
   }
 

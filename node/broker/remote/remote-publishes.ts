@@ -7,7 +7,7 @@
  */
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
-import type { PublishOutcome, PublishSink, Queue } from '../queue/queue.ts';
+import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import type { QueueLane } from './queue-session.ts';
 
 /**
@@ -58,6 +58,10 @@ export class RemotePublishes {
   /** The oldest unanswered publish; `nextSequence` if there is none. */
   private firstSequence = 1;
   private nextSequence = 1;
+  /** The publishes from this one on have reached no leader, so none of them can be stored twice (rule 22). */
+  private unsentSequence = 1;
+  /** The publishes before this one have waited for a link or a leader. Infinity while that lasts. */
+  private waitedBelow = 0;
   private bytes = 0;
 
   constructor(queue: Queue) {
@@ -85,8 +89,12 @@ export class RemotePublishes {
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     const { id } = this.queue;
-    if (lane === null) message.own();
-    else if (lane.publishHere === undefined) lane.requests.onPublish(id, sequence, false, message, message.isRepeated);
+    if (lane === null) {
+      message.own();
+      return false;
+    }
+    this.unsentSequence = this.nextSequence;
+    if (lane.publishHere === undefined) lane.requests.onPublish(id, sequence, false, message, message.isRepeated);
     else if (lane.publishHere(id, sequence, message)) return this.forget(sequence);
     return false;
   }
@@ -101,14 +109,22 @@ export class RemotePublishes {
     while (this.span > 0) this.tell(this.firstSequence, outcome);
   }
 
+  /** Called when the link or the leader is lost. `repeat` ends the wait. */
+  onInterrupted(): void {
+    this.waitedBelow = Number.POSITIVE_INFINITY;
+  }
+
   /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
   repeat(writer: QueueRequestHandler): void {
+    const { unsentSequence } = this;
+    this.waitedBelow = Math.min(this.waitedBelow, this.nextSequence);
     for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
       const message = this.unanswered(sequence);
       if (message === null) continue;
       const isSecond = this.slots.repeated[sequence & this.slots.mask] === 1;
-      writer.onPublish(this.queue.id, sequence, true, message, isSecond);
+      writer.onPublish(this.queue.id, sequence, sequence < unsentSequence, message, isSecond);
     }
+    this.unsentSequence = this.nextSequence;
   }
 
   private unanswered(sequence: number): Message | null {
@@ -119,7 +135,9 @@ export class RemotePublishes {
   private tell(sequence: number, outcome: PublishOutcome): void {
     const { mask, sinks, tokens } = this.slots;
     const sink = sinks[sequence & mask];
-    if (this.forget(sequence)) sink!.onPublished(this.queue, tokens[sequence & mask]!, outcome);
+    // A queue may have been deleted because this node was away. Its publishers must not take that for a confirm.
+    const told = outcome === PublishOutcome.gone && sequence < this.waitedBelow ? PublishOutcome.unavailable : outcome;
+    if (this.forget(sequence)) sink!.onPublished(this.queue, tokens[sequence & mask]!, told);
   }
 
   /** Returns false if the publish was already answered. */

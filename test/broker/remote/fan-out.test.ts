@@ -92,6 +92,7 @@ test('a publisher pauses while too many copies of its transient messages are una
 
 for (const [what, level, names, isAccepted] of [
   ['a clean MQTT session', 3, ['mqtt-subscription-aqos1'], true],
+  ['a clean MQTT session that has outlasted its silence', 13, ['mqtt-subscription-aqos1'], true],
   ['a persistent MQTT session', 3, ['mqtt-subscription-aqos1', 'mqtt-subscription-bqos1'], false],
   ['a clean MQTT session during an upgrade', 2, ['mqtt-subscription-aqos1'], false],
   ['another transient queue', 3, ['a'], false],
@@ -100,7 +101,7 @@ for (const [what, level, names, isAccepted] of [
     const { two, sink, publish } = await setUp(level, [...names]);
     publish(10);
     two.cut();
-    two.apply({ type: 'node-down', nodeId: NODE_A, incarnation: 1 });
+    two.apply({ type: 'node-down', nodeId: NODE_A, incarnation: 1, ...(level >= 13 && { hasEnded: true }) });
     two.settle();
     assert.deepEqual(sink.done, [[1, isAccepted]]);
   });

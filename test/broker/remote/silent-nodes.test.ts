@@ -53,6 +53,34 @@ for (const isDurable of [true, false]) {
       assert.deepEqual([onB.confirmed, onB.bodies, onB.cancels], [[1, 2], ['in transit', 'later'], []]);
     });
 
+    test('publishes that have waited without a link are not marked as redelivered', async () => {
+      const { two, onA, onB, silence, comeBack, end } = await scene({ isDurable });
+      onA.subscribe();
+      silence(NODE_B);
+      end(NODE_B);
+      onB.publish('waiting', 'q', 1);
+      comeBack(NODE_B);
+      two.settle();
+      assert.deepEqual(
+        onA.deliveries.map(({ body, isRedelivered }) => [body, isRedelivered]),
+        [['waiting', false]],
+      );
+    });
+
+    for (const learnsFirst of ['the metadata', 'the leader']) {
+      test(`publishes that have waited get nacks if ${learnsFirst} says that the queue is gone`, async () => {
+        const { two, onB, silence } = await scene({ isDurable });
+        silence(NODE_B);
+        onB.publish('waiting', 'q', 1);
+        const deletion = { type: 'delete-queue', vhost: '/', name: 'q', id: onB.queue().id } as const;
+        two.a.metadata.apply(deletion);
+        two.connect();
+        if (learnsFirst === 'the metadata') two.b.metadata.apply(deletion);
+        two.settle();
+        assert.deepEqual(onB.sink.done, [[1, false]]);
+      });
+    }
+
     test('publishes get nacks and consumers are cancelled when it has ended', async () => {
       const { two, onB, silence, end } = await scene({ isDurable });
       onB.subscribe();
