@@ -261,8 +261,13 @@ describe('limits', { concurrency: true }, () => {
     await untilCounted('channel', limited);
     first.sendMethod(2, 'channel.open');
     const channelClose = await first.expect(0, 'connection.close');
+    // RabbitMQ 3.13 puts the name of its node in the place of the user.
+    const text = channelClose.text('replyText');
     assert.deepEqual(
-      [channelClose.number('replyCode'), channelClose.text('replyText')],
+      [
+        channelClose.number('replyCode'),
+        broker.kind === 'rabbit' ? text.replace(/'\w+@localhost'/, `'${limited}'`) : text,
+      ],
       [
         530,
         `NOT_ALLOWED - number of channels opened for user '${limited}' has reached the maximum allowed user limit of (1)`,
