@@ -30,7 +30,7 @@ test('a pause of the mirror and a kill of the leader lose no confirmed message',
   let paused: LocalNode | null = null;
   t.after(() => paused && process.kill(paused.pid, 'SIGCONT')); // before the nodes stop
   const nodes = await new LocalCluster(t).start();
-  const { leader, mirror, third, channel } = await declare(t, nodes, TWO);
+  const { leader, mirror, channel } = await declare(t, nodes, TWO);
   paused = mirror;
   process.kill(mirror.pid, 'SIGSTOP');
   let isConfirmed = false;
@@ -47,8 +47,16 @@ test('a pause of the mirror and a kill of the leader lose no confirmed message',
   process.kill(mirror.pid, 'SIGCONT');
   await publish(channel, 'q', ['alone']);
   assert.equal((await channel.checkQueue('q')).messageCount, 201);
-  await eventually(true, async () => (await control(third, 'status')).includes('only the copy on this node counts'));
-  assert.ok((await findingsOf(third, 'queue', 'q')).includes('one-copy'));
+});
+
+test('a warning says that only one copy counts when the other node has ended', async (t) => {
+  const nodes = await new LocalCluster(t).start();
+  const policy = { 'ha-mode': 'nodes', 'ha-params': nodes.slice(0, 2).map(({ nodeName }) => nodeName) };
+  const { leader, mirror, channel } = await declare(t, nodes, policy);
+  process.kill(leader.pid, 'SIGKILL');
+  await publish(channel, 'q', ['alone']);
+  await eventually(true, async () => (await control(mirror, 'status')).includes('only the copy on this node counts'));
+  assert.ok((await findingsOf(mirror, 'queue', 'q')).includes('one-copy'));
 });
 
 for (const [title, keys, isInSync] of [
