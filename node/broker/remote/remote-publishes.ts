@@ -9,6 +9,7 @@ import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import type { QueueLane } from './queue-session.ts';
+import { isTakenOver } from './taken-over.ts';
 
 /**
  * Publishers are paused when the unanswered publishes exceed one of these limits. The limits are low because the acks
@@ -116,7 +117,8 @@ export class RemotePublishes {
 
   /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
   repeat(writer: QueueRequestHandler): void {
-    const { unsentSequence } = this;
+    // If another node may have taken over the publisher's work, the leader must see that even unsent publishes are late.
+    const unsentSequence = isTakenOver(this.queue.definition, null) ? this.nextSequence : this.unsentSequence;
     this.waitedBelow = Math.min(this.waitedBelow, this.nextSequence);
     for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
       const message = this.unanswered(sequence);
