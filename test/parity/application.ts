@@ -1,6 +1,6 @@
 /**
  * The publisher and the consumers of one queue, which are the same for both brokers. They declare their queue after
- * each interruption, and the publisher repeats each message until it is confirmed. A ledger notes what they see.
+ * each interruption, and the publisher repeats each message until it is confirmed. A ledger records the results.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ConfirmChannel, ConsumeMessage, Message, Options } from 'amqplib';

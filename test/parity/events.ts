@@ -16,7 +16,7 @@ export interface Stage {
 
 export interface Event {
   readonly name: string;
-  /** Whether RabbitMQ ends a node or its connections. What is in transit at that moment then depends on luck. */
+  /** Whether RabbitMQ ends a node or its connections. The number of messages in transit then varies between runs. */
   readonly interrupts: boolean;
   /** Whether node 1 is paused or cut off. */
   readonly silences?: true;

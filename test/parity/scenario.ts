@@ -16,7 +16,7 @@ import type { Outcomes } from './recording.ts';
 const SETUP_MS = 90_000;
 /** The time for which clients work before and after the event. */
 const CALM_MS = 4000;
-/** The limit of each wait for clients after the event. What is then unconfirmed or missing counts as such. */
+/** Longest wait for the clients after the event. Later confirms and deliveries are not counted. */
 const RECOVERY_MS = 30_000;
 /** The time for deliveries that follow the last message, such as repeated ones. */
 const STRAGGLER_MS = 2000;

@@ -75,7 +75,7 @@ export interface RouteQuestion {
 
 const ORDER: Readonly<Record<Severity, number>> = { problem: 0, warning: 1, note: 2 };
 
-/** Codes of findings about what could happen. They come after those about what is happening. */
+/** Codes of findings about risks. Within one severity, findings about the current state come first. */
 const POSSIBILITIES: ReadonlySet<string> = new Set(['zone-loss', 'zone-majority', 'no-retention']);
 
 /** Returns an explanation with the findings in order of severity. Null entries are ignored. */
