@@ -56,10 +56,11 @@ export class Copy {
   /** By queue: the number of deliveries. */
   readonly deliveries = new Map<string, number>();
   /**
-   * Queues whose first recorded delivery was marked as redelivered. The actual first delivery may be delayed on a
-   * paused link and arrive later.
+   * For queues whose first recorded delivery was marked as redelivered: the position below which the actual first
+   * delivery may still arrive. A paused link can delay any delivery. Otherwise, only the original of a message that was
+   * stored twice can be overtaken, on its way to a client of another node.
    */
-  readonly late = new Set<string>();
+  readonly lateBelow = new Map<string, number>();
   /** How the message was settled, by any client that received it. */
   settled: 'no' | 'accepted' | 'by its delivery' | 'rejected' = 'no';
   settledAtMs = Number.POSITIVE_INFINITY;
@@ -203,11 +204,12 @@ export class Ledger {
     const before = copy.deliveries.get(queueName) ?? 0;
     copy.deliveries.set(queueName, before + 1);
     if (before > 0) this.tally('delivered again');
-    if (before === 0 && isRedelivered && (!this.isCalm || this.hasLateLeaders)) copy.late.add(queueName);
-    must(
-      before === 0 || isRedelivered || copy.late.delete(queueName),
-      'it was delivered again, and is not marked as redelivered',
-    );
+    if (before === 0 && isRedelivered)
+      copy.lateBelow.set(queueName, this.isCalm && !this.hasLateLeaders ? position : Number.POSITIVE_INFINITY);
+    if (before > 0 && !isRedelivered) {
+      must(position < (copy.lateBelow.get(queueName) ?? 0), 'it was delivered again, and is not marked as redelivered');
+      copy.lateBelow.delete(queueName);
+    }
     const { holder } = copy;
     if (holder?.isOpen === true) {
       this.tally(copy.settled === 'no' ? 'delivered while held' : 'delivered after its settle');
