@@ -14,6 +14,8 @@ const TWO_COPIES = 'exactly-always@2.durable.plain.persistent@3.none';
 const IN_MEMORY = 'all-always@1.not-durable.plain.transient@3.none';
 const QUORUM = 'quorum@1.durable.plain.persistent@3.none';
 const BOTH_SIDES = 'quorum@1.durable.plain.persistent@3.slow@1@3';
+const AUTO_DELETE = 'all-always@2.auto-delete.priorities.persistent@1.acks@1';
+const ABANDONED = { vanished: 1, publisherClosed: 1, confirmWait: 76 };
 
 type Case = readonly [
   claim: string,
@@ -49,6 +51,16 @@ const cases: readonly Case[] = [
   ['a count that depends on timing may double', 'kill', ONE_COPY, { repeated: 20 }, { repeated: 10 }, []],
   ['it must not grow further', 'kill', ONE_COPY, { repeated: 30 }, { repeated: 10 }, ['repeated']],
   ['nacks are compared only as a kind', 'kill', ONE_COPY, { nacked: 60 }, { nacked: 1 }, []],
+  ['a nack equals a channel closed with an ended queue', 'partition-75s', AUTO_DELETE, { nacked: 76 }, ABANDONED, []],
+  ['a confirm of such a publish is a loss', 'partition-75s', AUTO_DELETE, { lost: 76 }, ABANDONED, ['lost']],
+  [
+    'a queue that lasts must not refuse them',
+    'partition-75s',
+    AUTO_DELETE,
+    { nacked: 76 },
+    { ...ABANDONED, vanished: 0 },
+    ['nacked'],
+  ],
   ['a wait may be a few seconds longer', 'stop', QUORUM, { confirmWait: 7 }, { confirmWait: 1 }, []],
   ['it must not last until a node is back', 'stop', QUORUM, { confirmWait: 15 }, { confirmWait: 1 }, ['confirmWait']],
   ['a cancel is better than a closed channel', 'stop', ONE_COPY, { cancelled: 1 }, { consumerClosed: 1 }, []],

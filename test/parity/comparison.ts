@@ -78,8 +78,14 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): num
     case 'confirmWait':
     case 'deliveryWait':
       return 1.25 * (rabbit[measure] + (lost * PUBLISH_MS) / 1000) + WAIT_NOISE;
-    case 'nacked': // the publisher backs off, so the count only shows how many messages waited for the first nack
-      return rabbit.nacked > 0 ? Infinity : lost + luck;
+    case 'nacked': {
+      // A queue has ended while publishes waited on a cut-off node. RabbitMQ closes their channel without a confirm, so
+      // its client must publish them again too. Any answer but a nack would lose them.
+      const isAbandoned = event.silences && rabbit.vanished > 0 && rabbit.publisherClosed > 0;
+      const abandoned = isAbandoned ? (1000 * rabbit.confirmWait) / PUBLISH_MS : 0;
+      // The publisher backs off, so the count only shows how many messages waited for the first nack.
+      return rabbit.nacked > 0 ? Infinity : lost + luck + abandoned;
+    }
     case 'marked':
     case 'repeated':
       return 2 * rabbit[measure] + lost + luck;
