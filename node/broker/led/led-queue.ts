@@ -33,6 +33,9 @@ type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
   Partial<Pick<LocalQueue, 'claim' | 'startServing' | 'contents' | 'lifetime'> & Pick<StreamLeader, 'onResumed'>>;
 
+/** What the metadata says about a node. */
+export type NodeState = 'up' | 'silent' | 'ended';
+
 interface Claim {
   readonly epoch: number;
   readonly holder: HolderId;
@@ -53,14 +56,13 @@ export class LedQueue implements DeadlineItem {
   private readonly log: ReplicatedQueueLog | null;
   private readonly deadlines: Deadlines;
   private state: 'gathering' | 'claiming' | 'open' = 'gathering';
-  /** Nodes that have not reported yet. */
-  private readonly awaited: Set<string>;
-  /** Members, also dead ones, that may still repeat publishes which they had sent to a former leader. */
-  private readonly unheard: Set<string>;
+  /**
+   * The members that have not reported yet. The opening waits for those that are up. The queue may have consumers on
+   * those that have not ended (rule 59). All may still repeat publishes which they had sent to a former leader.
+   */
+  private readonly unheard: Map<string, NodeState>;
   /** Nodes whose repeated publishes may have originals that this queue has taken, but not written yet. */
   private readonly unsure = new Set<string>();
-  /** Nodes that have neither reported nor ended. The queue may have consumers there (rule 59). */
-  private absent = new Set<string>();
   /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
   /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
@@ -69,25 +71,20 @@ export class LedQueue implements DeadlineItem {
   private deferred: (() => void)[] = [];
   private isEnded = false;
 
-  /**
-   * @param nodes the nodes that may have clients of the queue, including this one
-   * @param members all nodes, also those that are considered dead
-   */
+  /** @param members all nodes, including this one */
   constructor(
     queue: OpeningQueue,
     leader: LeaderLog,
     log: ReplicatedQueueLog | null,
     deadlines: Deadlines,
-    nodes: Iterable<string>,
-    members: readonly string[] = [],
+    members: Iterable<readonly [nodeId: string, state: NodeState]>,
   ) {
     this.queue = queue;
     this.epoch = leader.epoch;
     this.leader = leader;
     this.log = log;
     this.deadlines = deadlines;
-    this.awaited = new Set(nodes);
-    this.unheard = new Set(members);
+    this.unheard = new Map(members);
   }
 
   /** Starts the opening. Call it after the queue was registered in LedQueues. */
@@ -99,12 +96,6 @@ export class LedQueue implements DeadlineItem {
       const { groups, maxUnacked } = this.queue.settings;
       this.deadlines.set(this, nowMs + (groups === null && maxUnacked === null ? GATHER_MS : EXACT_GATHER_MS));
     }
-  }
-
-  /** Keeps the queue from deleting itself as unused until these nodes have reported or ended. */
-  awaitConsumers(nodes: Iterable<string>, untilMs: number): void {
-    this.absent = new Set(nodes);
-    this.queue.lifetime?.keepUntil(untilMs);
   }
 
   get isOpen(): boolean {
@@ -187,16 +178,22 @@ export class LedQueue implements DeadlineItem {
   onResumed(nodeId: string): void {
     const { queue, unheard } = this;
     queue.onResumed?.(nodeId);
+    if (!unheard.delete(nodeId)) return;
     // A publish that was refused can be repeated once more, if the answer is lost.
-    const isLast = unheard.delete(nodeId) && unheard.size === 0;
-    if (isLast && queue.settings.overflow === 'drop-head') queue.contents?.lookAhead?.endDoubt();
-    this.stopAwaiting(nodeId, false);
+    if (unheard.size === 0 && queue.settings.overflow === 'drop-head') queue.contents?.lookAhead?.endDoubt();
+    this.endWaits();
   }
 
-  /** Opens the queue without the claims of this node. @param isOnlySilent the node may still report consumers */
-  stopAwaiting(nodeId: string, isOnlySilent: boolean): void {
-    if (!isOnlySilent && this.absent.delete(nodeId) && this.absent.size === 0) this.queue.lifetime?.keepUntil(0);
-    if (this.awaited.delete(nodeId) && this.awaited.size === 0) this.lookUp();
+  onNodeDown(nodeId: string, state: Exclude<NodeState, 'up'>): void {
+    if ((this.unheard.get(nodeId) ?? 'ended') === 'ended') return;
+    this.unheard.set(nodeId, state);
+    this.endWaits();
+  }
+
+  private endWaits(): void {
+    const states = [...this.unheard.values()];
+    if (states.every((state) => state === 'ended')) this.queue.lifetime?.keepUntil(0);
+    if (!states.includes('up')) this.lookUp();
   }
 
   advance(): void {

@@ -16,7 +16,7 @@ import { type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
 import type { QueueClient } from '../remote/queue-client.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
-import { LedQueue } from './led-queue.ts';
+import { LedQueue, type NodeState } from './led-queue.ts';
 
 export interface LedQueuesContext {
   readonly nodeId: string;
@@ -115,8 +115,10 @@ export class LedQueues implements LeadershipListener {
     };
     const queue = createQueue(definition, policy, { ...queues, store, positions: log, permit: log.permit });
     queue.isOpening = true;
-    const members = queues.cluster.nodeIds();
-    this.begin(client, new LedQueue(queue, leader, log, queues.deadlines, context.liveNodes(), members), queue);
+    const members = new Map<string, NodeState>(queues.cluster.nodeIds().map((id) => [id, 'ended']));
+    for (const id of context.silentNodes()) members.set(id, 'silent');
+    for (const id of context.liveNodes()) members.set(id, 'up');
+    this.begin(client, new LedQueue(queue, leader, log, queues.deadlines, members), queue);
     return log;
   }
 
@@ -126,10 +128,9 @@ export class LedQueues implements LeadershipListener {
     led.queue.start();
     client.led = led.queue;
     if (local !== null) this.context.onLeading(local);
-    const { context } = this;
-    const nowMs = context.queues.clock.monotonicMs();
+    const nowMs = this.context.queues.clock.monotonicMs();
     if (led.epoch > 1 && (client.definition.isAutoDelete || led.queue.settings.expiresMs !== null)) {
-      led.awaitConsumers([...context.liveNodes(), ...context.silentNodes()], nowMs + UNREACHABLE_MS_MAX);
+      local?.lifetime.keepUntil(nowMs + UNREACHABLE_MS_MAX); // or until all nodes have reported or ended (rule 59)
     }
     led.begin(nowMs);
     this.answer(client.id);
@@ -197,6 +198,6 @@ export class LedQueues implements LeadershipListener {
   }
 
   onNodeDown(nodeId: string, isOnlySilent: boolean): void {
-    for (const led of this.queues.values()) led.stopAwaiting(nodeId, isOnlySilent);
+    for (const led of this.queues.values()) led.onNodeDown(nodeId, isOnlySilent ? 'silent' : 'ended');
   }
 }

@@ -256,10 +256,14 @@ export class Eviction {
     return first;
   }
 
-  /** False while too many dead letters are in flight. Eviction continues after `onDyingRoom`. */
+  /**
+   * False while too many dead letters are in flight, or none may be sent (rule 57): the bound would include messages
+   * that never left. The queue is woken when that ends.
+   */
   private get mayDie(): boolean {
-    const { settings, dying } = this.contents;
-    return settings.deadLetterExchange === null || !(dying.isFull || dying.isCommitFull);
+    const { settings, dying, lookAhead } = this.contents;
+    if (settings.deadLetterExchange === null) return true;
+    return !(dying.isFull || dying.isCommitFull) && lookAhead?.isLeading !== false;
   }
 
   /** True if each publish would cause a dead letter while too many are in flight. */

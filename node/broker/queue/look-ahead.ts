@@ -12,6 +12,7 @@
 import { Bound } from '../../../cluster/replication/bound.ts';
 import type { Permit, PermitUser } from '../../../cluster/replication/permit.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import type { ClusterFacts } from './context.ts';
 import type { DispatchedQueue } from './dispatcher.ts';
 import type { ReadyLane } from './ready-lane.ts';
@@ -88,6 +89,12 @@ export class LookAhead implements PermitUser {
     if (!this.isDoubtful) return;
     this.isDoubtful = false;
     this.queue.wake();
+  }
+
+  /** Calls `barrier` when all required replicas have stored a new operation, so they still follow this leader. */
+  probe(barrier: LogBarrier): void {
+    if (this.isEnabled) this.permit.want(this.permit.wanted);
+    this.queue.contents.log.barrier(barrier, 0);
   }
 
   /** Called for a basic.get that may find a message. */

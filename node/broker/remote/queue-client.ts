@@ -10,7 +10,7 @@
  * that, publishes are refused, consumers are cancelled, and requests get an error that names the node. The queue can be
  * deleted in both states.
  *
- * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 59.
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 57, 59.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { NO_LEADER } from '../../../cluster/metadata/election.ts';
@@ -22,6 +22,7 @@ import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import { removeWithoutLeader } from '../queue/forced-removal.ts';
 import type { EffectivePolicy, LiveQueue } from '../queue/live-queue.ts';
+import type { LocalQueue } from '../queue/local-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
@@ -47,13 +48,14 @@ import { RemoteHolders } from './remote-holders.ts';
 import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RemotePublishes } from './remote-publishes.ts';
 import { countedElsewhere, downRefusal } from './remote-status.ts';
+import { isTakenOver } from './taken-over.ts';
 
 export class QueueClient implements LiveQueue {
   readonly id: number;
   definition: QueueDefinition;
   settings: QueueSettings;
   /** The local queue, while this node leads it. Only for queues with replicas. */
-  led: LiveQueue | null = null;
+  led: (LiveQueue & Partial<Pick<LocalQueue, 'contents' | 'lifetime'>>) | null = null;
   private readonly leaderOf: LeaderOf;
   private readonly owner: QueueOwner;
   readonly hasFeature: (name: FeatureName) => boolean;
@@ -65,6 +67,8 @@ export class QueueClient implements LiveQueue {
   /** Requests that wait for `isLeading`. */
   private readonly parked = new ParkedQuestions();
   private readonly publishes = new RemotePublishes(this);
+  /** True while new publishes are kept from the local leader, because it may have been replaced. */
+  private isProbing = false;
   private readonly heldSinks = new Set<PublishSink>();
   /** The leader has asked its publishers to stop. */
   private isLeaderFull = false;
@@ -167,6 +171,7 @@ export class QueueClient implements LiveQueue {
     this.leader = this.leaderOf(this.definition.leader);
     this.isLeading = false;
     this.isLeaderFull = false;
+    this.isProbing = false;
     this.interruptPublishes();
     for (const id of this.holders.ids()) this.leader.addHolder(id, this);
     this.leader.addQueue(this);
@@ -182,10 +187,11 @@ export class QueueClient implements LiveQueue {
 
   onDeleted(): void {
     if (this.isDeleted) return;
+    // A local leader that has not asked for the deletion was cut off.
+    if (this.isUnreachable || this.led?.lifetime?.isEnding === false) this.interruptPublishes();
     this.led?.onDeleted();
     this.isDeleted = true;
     this.leader.removeQueue(this);
-    if (this.isUnreachable) this.interruptPublishes();
     this.endPublishes(PublishOutcome.gone);
     this.holders.endAll('queue-deleted');
     this.parked.runAll();
@@ -197,9 +203,29 @@ export class QueueClient implements LiveQueue {
     if (this.isDeleted) return PublishOutcome.gone;
     if (this.isUnavailable) return PublishOutcome.unavailable;
     const session = this.laneFor(message.bodyBytes);
-    const isAccepted = this.publishes.add(message, sink, token, session);
+    if (session !== null && !this.isProbing) this.probeIfUnsure();
+    const isAccepted = this.publishes.add(message, sink, token, this.isProbing ? null : session);
     if (this.isFull(session)) this.pausePublisher(sink);
     return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+  }
+
+  /**
+   * Keeps publishes from a local leader without witnesses until it has committed something. Its successor would have to
+   * mark them as redelivered (rule 22). Sessions and internal queues rely on the order of publishes and settles.
+   */
+  private probeIfUnsure(): void {
+    const lookAhead = this.led?.contents?.lookAhead;
+    if (lookAhead?.isLeading !== false || isTakenOver(this.definition, null)) return;
+    this.isProbing = true;
+    this.interruptPublishes();
+    lookAhead.probe({ onBarrier: () => this.endProbing() });
+  }
+
+  private endProbing(): void {
+    const { session } = this;
+    if (!this.isProbing || session === null) return;
+    this.publishes.sendUnsent(session.requests);
+    this.isProbing = false;
   }
 
   /** The end of a subscription queue is no failure of its publishers, so their messages still count as routed. */
@@ -350,6 +376,7 @@ export class QueueClient implements LiveQueue {
    * `moved`.
    */
   private canAsk(sink: QueueReplySink, token: number, holder: HolderId | null, again: () => void): boolean {
+    this.endProbing(); // the answer must include earlier publishes
     if (this.session !== null) return true;
     if (this.leader.session !== null) this.parked.add(holder, again);
     else sink.onQueueReply(this, token, { type: 'moved' });

@@ -80,7 +80,7 @@ export class RemotePublishes {
 
   /**
    * Keeps and sends a publish.
-   * @param lane null while there is no link
+   * @param lane null while the publish has to wait
    * @returns true if a queue of this node has accepted the message at once. The sink is not called then
    */
   add(message: Message, sink: PublishSink, token: number, lane: QueueLane | null): boolean {
@@ -110,7 +110,7 @@ export class RemotePublishes {
     while (this.span > 0) this.tell(this.firstSequence, outcome);
   }
 
-  /** Called when the link or the leader is lost. `repeat` ends the wait. */
+  /** Called when the link or the leader is lost. `sendUnsent` ends the wait. */
   onInterrupted(): void {
     this.waitedBelow = Number.POSITIVE_INFINITY;
   }
@@ -119,14 +119,22 @@ export class RemotePublishes {
   repeat(writer: QueueRequestHandler): void {
     // If another node may have taken over the publisher's work, the leader must see that even unsent publishes are late.
     const unsentSequence = isTakenOver(this.queue.definition, null) ? this.nextSequence : this.unsentSequence;
+    for (let sequence = this.firstSequence; sequence < unsentSequence; sequence++) this.send(writer, sequence, true);
+    this.unsentSequence = unsentSequence;
+    this.sendUnsent(writer);
+  }
+
+  /** Sends the publishes that no leader has seen, including those that are added during this call. */
+  sendUnsent(writer: QueueRequestHandler): void {
     this.waitedBelow = Math.min(this.waitedBelow, this.nextSequence);
-    for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
-      const message = this.unanswered(sequence);
-      if (message === null) continue;
-      const isSecond = this.slots.repeated[sequence & this.slots.mask] === 1;
-      writer.onPublish(this.queue.id, sequence, sequence < unsentSequence, message, isSecond);
-    }
-    this.unsentSequence = this.nextSequence;
+    while (this.unsentSequence < this.nextSequence) this.send(writer, this.unsentSequence++, false);
+  }
+
+  private send(writer: QueueRequestHandler, sequence: number, isRepeated: boolean): void {
+    const message = this.unanswered(sequence);
+    if (message === null) return;
+    const isSecond = this.slots.repeated[sequence & this.slots.mask] === 1;
+    writer.onPublish(this.queue.id, sequence, isRepeated, message, isSecond);
   }
 
   private unanswered(sequence: number): Message | null {

@@ -377,8 +377,13 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   }
 
   onRelease(queueId: number, holderId: number): void {
-    if (this.mustWait(queueId, () => this.onRelease(queueId, holderId))) return;
     const holder = this.holders.get(holderId);
+    const wasIdle = holder?.isSubscribed !== true;
+    const again = (): void => {
+      // A consumer that a conversion has cancelled subscribes again with its id, and that request does not wait.
+      if (!wasIdle || this.holders.get(holderId)?.isSubscribed !== true) this.onRelease(queueId, holderId);
+    };
+    if (this.mustWait(queueId, again)) return;
     holder?.returnKept();
     if (holder !== undefined) this.drop(holder, false);
     this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe

@@ -10,6 +10,7 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 /** Returns a leader whose log has a message of epoch 2 at position 5. */
 function led(claimed: string[]): LedQueue {
   const queue = {
+    settings: {},
     claim: (holder: number, { epoch, position }: QueuedMessage) => claimed.push(`${holder}: ${epoch}/${position}`),
     startServing: () => {},
   } as unknown as LocalQueue;
@@ -17,7 +18,7 @@ function led(claimed: string[]): LedQueue {
   const log = {
     claim: (_positions: unknown, done: (items: unknown[]) => void) => done([{ epoch: 2, position: 5 }]),
   } as unknown as ReplicatedQueueLog;
-  return new LedQueue(queue, leader, log, { set: () => {} }, ['a']);
+  return new LedQueue(queue, leader, log, { set: () => {} }, [['a', 'up']]);
 }
 
 test('of several claims for one position, the one that matches the log wins, in any order', () => {

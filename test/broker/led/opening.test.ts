@@ -57,7 +57,10 @@ class Opening {
       },
     } as unknown as ReplicatedQueueLog;
     const deadlines = { set: (item: DeadlineItem, atMs: number) => (item.deadlineAtMs = atMs) };
-    this.led = new LedQueue(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, ['b', 'c']);
+    this.led = new LedQueue(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, [
+      ['b', 'up'],
+      ['c', 'up'],
+    ]);
     this.led.begin(0);
     let holders = 0;
     const context = {

@@ -31,7 +31,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
     { epoch: 3 } as LeaderLog,
     log as unknown as ReplicatedQueueLog,
     { set() {} } as unknown as Deadlines,
-    ['a'],
+    [['a', 'up']],
   );
   led.begin(0);
   led.claim(7, [
