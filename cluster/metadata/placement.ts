@@ -12,7 +12,7 @@
  *
  * A new replica goes to the zone with the fewest replicas of its queue, and there to the node with the fewest replicas.
  *
- * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14, 56.
+ * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14, 43, 56.
  */
 import { findField } from '../../proto/amqp091/field-table.ts';
 import { singleReplicaRecord } from './apply-replication.ts';
@@ -196,7 +196,9 @@ export function nextStep(
     if (to === undefined) return null;
     return { type: 'move-leader', queue: ref, epoch: queue.epoch, version: record.version, to };
   }
-  const dropped = missing.length === 0 && isFull ? surplus.filter((nodeId) => nodeId !== queue.leader) : [];
+  // A replica that was not compared may have confirmed messages that all others lack (rule 43).
+  const kept = [queue.leader, ...(promoteOnFailure === 'always' ? [] : (record.uncompared ?? []))];
+  const dropped = missing.length === 0 && isFull ? surplus.filter((nodeId) => !kept.includes(nodeId)) : [];
   const replicas = [...present.filter((nodeId) => !dropped.includes(nodeId)), ...missing];
   const minInSync = wish === null ? 1 : floorOf(wish, wished, nodes, record.lostDisks);
   const step = {

@@ -183,7 +183,7 @@ function settle(
       .filter((id) => record.inSync.includes(id) || isUp(id));
     if (!catchesUp || inSync.length === record.inSync.length) continue;
     const added = record.replicas
-      .filter(({ nodeId }) => !record.inSync.includes(nodeId))
+      .filter(({ nodeId }) => !record.inSync.includes(nodeId) && inSync.includes(nodeId))
       .map((replica) => ({ ...replica, incarnation: 1 }));
     const { id, epoch } = after;
     const queueRef = { vhost: '/', name: 'q', id };
@@ -253,6 +253,26 @@ describe('an existing queue', () => {
     assert.deepEqual(settle(stateWith(policy), policy, away), []);
     assert.deepEqual(settle(stateWith(policy), policy, nodes({ B: { isUp: false, isLost: true } })), ['A:ABC', 'A:AC']);
   });
+
+  for (const [promotion, steps] of [
+    ['when-synced', ['A:ABC']],
+    ['always', ['A:ABC', 'A:AC']],
+  ] as const) {
+    test(`rule 43: a lost replica that was not compared stays, unless its messages may be lost (${promotion})`, () => {
+      const policy = { 'ha-mode': 'exactly', 'ha-params': 2, 'ha-promote-on-failure': promotion };
+      const state = stateWith(policy);
+      const found = state.get('queues', rowKey('/', 'q'))!;
+      state.put('queues', { ...found, replication: { ...found.replication!, inSync: ['A'], uncompared: ['B'] } });
+      assert.deepEqual(settle(state, policy, nodes({ B: { isUp: false, isLost: true } })), steps);
+      if (promotion === 'always') return;
+      assert.deepEqual(settle(state, policy, nodes()), [], 'its node is back, but the logs are not compared yet');
+      const { id, epoch, replication } = state.get('queues', rowKey('/', 'q'))!;
+      const added = [{ ...replication!.replicas[1]!, incarnation: 1 }];
+      const change = { epoch, version: replication!.version, inSync: ['A', 'B', 'C'], marked: [], added };
+      apply(state, { type: 'alter-in-sync', queue: { vhost: '/', name: 'q', id }, ...change }, 100);
+      assert.deepEqual(settle(state, policy, nodes()), ['A:AB']);
+    });
+  }
 
   test('without a live leader, only ha-promote-on-failure takes effect', () => {
     const policy = { 'ha-mode': 'exactly', 'ha-params': 2 };
