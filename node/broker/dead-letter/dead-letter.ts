@@ -4,7 +4,7 @@
  * The source queue keeps a message until all targets have answered. A repetition after a failover is marked as
  * redelivered. If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
  * (`PatientLetters`). If a target has no leader, a limited number of messages are retried. A message is dropped and
- * counted if it has no exchange or queue, would cycle for ever, or has a full x-death. An exchange that cannot route it
+ * counted if it has no exchange or queue, would cycle for ever, or has no room for x-death. An exchange that cannot route it
  * counts as a target that rejects its copy.
  *
  * If the alarm of another node blocks a target, its copies wait. Only their sources stop, at their own limits.
@@ -24,7 +24,7 @@ import type { PublishSink, Queue } from '../queue/queue.ts';
 import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
 import { type PublisherSink, PublishResult } from '../session.ts';
 import type { Topology } from '../topology.ts';
-import { countDeaths, DEATH_BYTES_MAX, DEATHS_MAX, isAutomaticCycle, withDeath } from './death-headers.ts';
+import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
 import { PatientLetters } from './patient-letters.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
@@ -177,8 +177,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     if (exchange === undefined) return this.lose(dead.queue, null);
     if (address === null) return this.lose(dead.queue, 'the routing key is longer than 255 bytes');
     const copy = this.deadCopy(dead, address, settings.deadLetterRoutingKey === null);
-    if (copy === null)
-      return this.lose(dead.queue, `x-death has reached its limit (${DEATHS_MAX} entries, ${DEATH_BYTES_MAX} bytes)`);
+    if (copy === null) return this.lose(dead.queue, 'their headers have no room for x-death');
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
     const { sink } = dead;
     if (matches.fault !== null && settings.isDeadLetterKept && sink !== null) {
@@ -236,7 +235,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       properties: rewriteProperties(message.bytes, message.propertiesStart, message.propertiesEnd, changes),
     });
     copy.isRepeated = dead.isSecond;
-    if (isCounted) copy.deaths = ownCount;
+    if (isCounted) copy.deaths = Math.min(ownCount, deathsIn(headers).length);
     return { message: copy, headers, ownCount };
   }
 }

@@ -11,6 +11,7 @@
  */
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import { encodeTable, TABLE_VALUES_MAX, valuesIn } from '../../../proto/amqp091/field-table-codec.ts';
+import { hashBinary } from '../../../proto/base/erlang-hash.ts';
 import type { DeathReason } from '../queue/context.ts';
 
 export interface Death {
@@ -25,20 +26,16 @@ export interface Death {
   readonly expiration: string | null;
 }
 
-/** Maximum number of entries in x-death. There is one for each pair of queue and reason. */
-export const DEATHS_MAX = 256;
+/** Maximum number of entries in x-death, which has one for each queue and reason. `Message.deaths` has one byte. */
+export const DEATHS_MAX = 255;
 /** Maximum size of x-death. The headers must fit into one frame, which is 128 KiB for most clients. */
-export const DEATH_BYTES_MAX = 64 * 1024;
-/** Maximum of `Message.deaths`, which has one byte on disk. */
-const OWN_DEATHS_MAX = 255;
+const DEATH_BYTES_MAX = 64 * 1024;
 /** Maximum number of CC keys in one entry. */
 export const COPIES_LISTED_MAX = 64;
 
 /**
- * Returns the headers of a dead letter, or null if they would be too large.
- *
- * If x-death is full, its oldest entries are removed. Entries that the broker wrote are removed only after a
- * rejection, because they are needed to detect cycles.
+ * Returns the headers of a dead letter. If x-death is full, old entries are left out. Returns null if the other headers
+ * leave no room for it.
  *
  * @param keepsCopies false removes CC, because a dead-letter routing key replaces all keys
  * @param ownCount the result of `countDeaths`
@@ -51,15 +48,13 @@ export function withDeath(
 ): FieldTable | null {
   const former = findField(headers, 'x-death');
   const isFirst = former === null;
-  const deaths = deathsWith(merged(deathsIn(headers)), death, headers, ownCount);
-  if (deaths === null) return null;
   const result: [string, FieldValue][] = [];
   for (const [name, value] of headers) {
     if (name === 'x-death' || LAST_DEATH_HEADERS.includes(name) || (name === 'CC' && !keepsCopies)) continue;
     if (isFirst && FIRST_DEATH_HEADERS.includes(name)) continue;
     result.push([name, value]);
   }
-  result.push(['x-death', { t: 'A', v: deaths }]);
+  const at = result.push(['x-death', { t: 'A', v: [] }]) - 1;
   if (isFirst) {
     result.push(['x-first-death-exchange', text(death.exchange)]);
     result.push(['x-first-death-queue', text(death.queue)]);
@@ -68,21 +63,28 @@ export function withDeath(
   result.push(['x-last-death-exchange', text(death.exchange)]);
   result.push(['x-last-death-queue', text(death.queue)]);
   result.push(['x-last-death-reason', text(death.reason)]);
-  return valuesIn(result) > TABLE_VALUES_MAX ? null : result;
+  const deaths = deathsWith(merged(deathsIn(headers)), death, headers);
+  for (let length = deaths.length; ; length = Math.min(DEATHS_MAX, Math.ceil(length / 2))) {
+    const kept = length === deaths.length ? deaths : shortened(deaths, length, ownCount);
+    result[at] = ['x-death', { t: 'A', v: kept }];
+    if (hasRoom(kept) && valuesIn(result) <= TABLE_VALUES_MAX) return result;
+    if (length === 1) return null;
+  }
 }
 
 /**
- * Returns how many entries at the head of the new x-death were written by the broker and not by a publisher.
+ * Returns how many entries at the head of the new x-death were written by the broker and not by a publisher, if none is
+ * left out.
  * @param before `Message.deaths` of the message that died
  */
 export function countDeaths(headers: FieldTable, death: Death, before: number): number {
   const isAgain = deathsIn(headers)
     .slice(0, before)
     .some((entry) => isOf(entry, death.queue, death.reason));
-  return isAgain ? before : Math.min(before + 1, OWN_DEATHS_MAX);
+  return isAgain ? before : before + 1;
 }
 
-function deathsIn(headers: FieldTable): readonly FieldValue[] {
+export function deathsIn(headers: FieldTable): readonly FieldValue[] {
   const deaths = findField(headers, 'x-death');
   return deaths !== null && deaths.t === 'A' ? deaths.v : [];
 }
@@ -111,23 +113,36 @@ function merged(deaths: readonly FieldValue[]): readonly FieldValue[] {
   return result;
 }
 
-function deathsWith(
-  former: readonly FieldValue[],
-  death: Death,
-  headers: FieldTable,
-  ownCount: number,
-): readonly FieldValue[] | null {
+function deathsWith(former: readonly FieldValue[], death: Death, headers: FieldTable): readonly FieldValue[] {
   const isSame = (entry: FieldValue): boolean => isOf(entry, death.queue, death.reason);
   const again = former.find(isSame);
   const newest =
     again !== undefined && again.t === 'F' ? withCount(again.v, countOf(again.v) + 1) : firstEntry(death, headers);
-  const deaths: FieldValue[] = [{ t: 'F', v: newest }, ...former.filter((entry) => !isSame(entry))];
-  while (deaths.length > 1 && !hasRoom(deaths)) {
-    const length = Math.min(DEATHS_MAX, Math.ceil(deaths.length / 2));
-    if (death.reason !== 'rejected' && length < ownCount) return null;
-    deaths.length = length;
+  return [{ t: 'F', v: newest }, ...former.filter((entry) => !isSame(entry))];
+}
+
+/**
+ * Returns the newest `length` entries, and the few older ones that `isAutomaticCycle` needs: those whose queue has a
+ * lower hash than all later ones. One queue of each cycle has the lowest hash, so its entry stays until the message
+ * returns there. A cycle of any length therefore ends in its second round (Nivasch's stack algorithm).
+ */
+function shortened(deaths: readonly FieldValue[], length: number, ownCount: number): readonly FieldValue[] {
+  const kept = deaths.slice(0, length);
+  let lowest = Number.POSITIVE_INFINITY;
+  for (const [i, entry] of deaths.slice(0, ownCount).entries()) {
+    if (entry.t !== 'F') continue;
+    if (stringField(entry.v, 'reason') === 'rejected') break;
+    const hash = hashBinary(Buffer.from(stringField(entry.v, 'queue') ?? ''));
+    if (hash > lowest) continue;
+    lowest = hash;
+    if (i >= length) kept.push({ t: 'F', v: entry.v.map(withFirstKey) });
   }
-  return deaths;
+  return kept;
+}
+
+/** Removes the CC keys from `routing-keys`, because they can be most of an entry. */
+function withFirstKey([name, value]: FieldTable[number]): FieldTable[number] {
+  return [name, name === 'routing-keys' && value.t === 'A' ? { t: 'A', v: value.v.slice(0, 1) } : value];
 }
 
 function hasRoom(deaths: readonly FieldValue[]): boolean {

@@ -287,15 +287,24 @@ test('a chain of overflowing queues does not grow the stack', async () => {
   assert.equal(yard.answered.length, length);
 });
 
-test('a message is dropped after it was dead-lettered through 256 different queues', async () => {
-  const yard = new Graveyard();
-  const queues: FakeQueue[] = [];
-  for (let i = 0; i < 300; i++) queues.push(await yard.queue(`q${i}`, '', `q${i + 1}`));
-  for (const queue of queues) queue.onPublish = ({ message: m }) => yard.die(queue, m, 'maxlen');
-  yard.die(queues[0]!, dying(), 'maxlen');
-  assert.equal(queues.filter((queue) => queue.taken.length > 0).length, 256);
-  assert.equal(yard.answered.length, 257);
-});
+for (const [what, tailCount, cycleCount, padding] of [
+  ['many queues', 0, 600, 0],
+  ['many queues that others lead to', 300, 300, 0],
+  ['queues with long names', 100, 200, 250],
+] as const) {
+  test(`a message with a full x-death passes a cycle of ${what}, and is dropped within the second round`, async () => {
+    const yard = new Graveyard();
+    const count = tailCount + cycleCount;
+    const nameOf = (i: number): string => `q${i < count ? i : tailCount}`.padEnd(padding, '-');
+    const queues: FakeQueue[] = [];
+    for (let i = 0; i < count; i++) queues.push(await yard.queue(nameOf(i), '', nameOf(i + 1)));
+    for (const queue of queues) {
+      queue.onPublish = ({ message: m }) => void (queue.taken.length < 3 && yard.die(queue, m, 'maxlen'));
+    }
+    yard.die(queues[0]!, dying(), 'maxlen');
+    assert.ok(queues.slice(1).every(({ taken }) => taken.length === 1 || taken.length === 2));
+  });
+}
 
 test('a dead letter is dropped if x-death would make its headers too large to parse', async () => {
   const yard = new Graveyard();

@@ -10,6 +10,7 @@ import {
   withDeath as withDeathOrNull,
 } from '../../../node/broker/dead-letter/death-headers.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { encodeTable } from '../../../proto/amqp091/field-table-codec.ts';
 
 const text = (v: string): FieldValue => ({ t: 'S', v });
 const table = (v: FieldTable): FieldValue => ({ t: 'F', v });
@@ -144,15 +145,17 @@ test('behaviour 135: a dead-letter cycle is stopped unless it includes a rejecti
   }
 });
 
-test('in a full x-death, a rejection evicts the oldest entries, and an expiry in a new queue is refused', () => {
+test('in a full x-death, a rejection evicts the oldest entries, and an expiry keeps a few of them', () => {
   let headers: FieldTable = [];
   for (let i = 0; i < DEATHS_MAX; i++) headers = withDeath(headers, death({ queue: `q${i}` }), true);
   assert.equal(deathsOf(headers).length, DEATHS_MAX);
-  assert.equal(withDeathOrNull(headers, death({ queue: 'new' }), true), null);
-  assert.notEqual(withDeathOrNull(headers, death({ queue: 'q7' }), true), null);
-  const rejected = withDeath(headers, death({ queue: 'new', reason: 'rejected' }), true);
-  assert.deepEqual(deathsOf(rejected).slice(0, 2), ['1 rejected new', `1 expired q${DEATHS_MAX - 1}`]);
-  assert.ok(deathsOf(rejected).length <= DEATHS_MAX);
+  assert.equal(deathsOf(withDeath(headers, death({ queue: 'q7' }), true)).length, DEATHS_MAX);
+  const newest = deathsOf(headers).slice(0, 127);
+  const rejected = deathsOf(withDeath(headers, death({ queue: 'new', reason: 'rejected' }), true));
+  assert.deepEqual(rejected, ['1 rejected new', ...newest]);
+  const expired = deathsOf(withDeath(headers, death({ queue: 'new' }), true));
+  assert.deepEqual(expired.slice(0, 128), ['1 expired new', ...newest]);
+  assert.ok(expired.length < 140, `${expired.length} entries`);
 });
 
 test('in a full x-death, entries that the publisher sent are evicted', () => {
@@ -164,13 +167,9 @@ test('in a full x-death, entries that the publisher sent are evicted', () => {
 });
 
 test('x-death is bounded in bytes too', () => {
-  let headers: FieldTable = [];
-  let count = 0;
-  for (let i = 0; i < DEATHS_MAX; i++) {
-    const next = withDeathOrNull(headers, death({ queue: `${i}`.padEnd(250, '-'), exchange: 'x'.repeat(250) }), true);
-    if (next === null) break;
-    headers = next;
-    count++;
+  let headers: FieldTable = [['CC', array(...Array.from({ length: 64 }, () => text('k'.repeat(255))))]];
+  for (let i = 0; i < 500; i++) {
+    headers = withDeath(headers, death({ queue: `${i}`.padEnd(250, '-'), exchange: 'x'.repeat(250) }), true);
+    assert.ok(encodeTable(headers.filter(([name]) => name === 'x-death')).length <= 64 * 1024);
   }
-  assert.ok(count > 50 && count < DEATHS_MAX, `${count} deaths of some 600 bytes fit into 64 KiB`);
 });
