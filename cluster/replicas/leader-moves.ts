@@ -7,7 +7,9 @@
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { type LeaderMove, LeaderMovesFrame } from '../../proto/peer/replica-reports.ts';
-import type { QueueDefinition } from '../metadata/definitions.ts';
+import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
+import { membersOf } from '../metadata/members.ts';
+import type { PlacementNode } from '../metadata/placement.ts';
 import { type FrameHandler, PeerChannel } from '../peer-network.ts';
 import { type Going, HandOver } from './hand-over.ts';
 import { leaderCounts, movesToBalance, type PlannedMove } from './leader-balance.ts';
@@ -17,6 +19,16 @@ import type { QueueCopy } from './queue-copy.ts';
 const ROUNDS_MAX = 5;
 const ROUND_MS = 5000;
 const MOVES_MAX = 1000;
+/** Maximum time for which a hand-over of all queues waits until a new policy has taken effect. */
+const POLICY_MS = 10_000;
+
+/** A hand-over of all queues that has not begun. */
+interface Shedding {
+  /** The queues that it waits for. */
+  awaited: readonly QueueDefinition[];
+  readonly endMs: number;
+  readonly done: (leftCount: number) => void;
+}
 
 interface Balancing {
   readonly isSelected: (queue: QueueDefinition) => boolean;
@@ -30,6 +42,7 @@ export class LeaderMoves implements FrameHandler {
   private readonly options: ReplicationOptions;
   private readonly copies: ReadonlyMap<number, QueueCopy>;
   private handOvers: HandOver[] = [];
+  private shedding: Shedding[] = [];
   private balancing: Balancing[] = [];
   isStopping = false;
 
@@ -50,8 +63,35 @@ export class LeaderMoves implements FrameHandler {
 
   /** Hands over all leaderships. Unless this node is stopping, it leads a queue again if no other member takes it. */
   shed(done: (leftCount: number) => void): void {
+    const { metadata, node } = this.options;
+    const awaited = [...metadata.view.rows('queues')].filter(
+      ({ isDurable, leader }) => !isDurable && leader === node.nodeId,
+    );
+    const shedding = { awaited, endMs: this.nowMs() + POLICY_MS, done };
+    if (!this.tryShedding(shedding)) this.shedding.push(shedding);
+  }
+
+  private tryShedding(shedding: Shedding): boolean {
+    const nodes = this.options.placement.nodes();
+    shedding.awaited = shedding.awaited.filter((queue) => this.awaitsReplicas(queue, nodes));
+    if (shedding.awaited.length > 0 && this.nowMs() < shedding.endMs) return false;
     const all = [...this.copies.values()].map((copy): Going => ({ copy, to: null }));
-    this.begin(all, done);
+    this.begin(all, shedding.done);
+    return true;
+  }
+
+  /**
+   * Returns true if a queue that is not durable is about to get a replica that could take over, so that `HandOver` would
+   * not wait for it yet (rule 54).
+   */
+  private awaitsReplicas({ vhost, name, id }: QueueDefinition, nodes: PlacementNode[]): boolean {
+    const { metadata, placement, network, node } = this.options;
+    const queue = metadata.view.get('queues', rowKey(vhost, name));
+    if (queue?.id !== id || queue.leader !== node.nodeId) return false;
+    const isThere = (nodeId: string): boolean => nodeId !== node.nodeId && network.linkOf(nodeId) !== 0;
+    if (membersOf(queue).some(isThere)) return (this.copies.get(id)?.leader ?? null) === null;
+    const step = placement.nextStep(queue, nodes);
+    return step?.type === 'set-replicas' && step.replicas.some(isThere);
   }
 
   /**
@@ -126,6 +166,7 @@ export class LeaderMoves implements FrameHandler {
 
   /** Call this every 50 ms. */
   tick(nowMs: number): void {
+    if (this.shedding.length > 0) this.shedding = this.shedding.filter((shedding) => !this.tryShedding(shedding));
     this.step(nowMs);
     for (const balancing of this.balancing) {
       if (nowMs >= balancing.endMs || this.haveMoved(balancing.moves)) this.nextRound(balancing);

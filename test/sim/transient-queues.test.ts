@@ -1,4 +1,7 @@
-/** Mirrored queues that are not durable (replication rules 53 and 54), on simulated brokers with the database format. */
+/**
+ * Mirrored queues that are not durable (replication rules 53 and 54), and the transient messages of a queue that gets
+ * its first replicas, on simulated brokers with the database format.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FeatureUpgrade } from '../../cluster/drivers/feature-upgrade.ts';
@@ -54,6 +57,21 @@ test('a policy mirrors a running queue: holders keep their messages, and the bac
   assert.deepEqual(rest.bodies.slice(5), numbers(9, BACKLOG_COUNT));
   assert.deepEqual(rest.marked, rest.bodies.slice(0, 5));
 });
+
+for (const hadReplicas of [false, true]) {
+  test(`a stop directly after a policy keeps a queue that has ${hadReplicas ? 'had' : 'never had'} replicas`, async () => {
+    const life = await Backlog.begin(hadReplicas ? TRANSIENT : { ...SINGLE, isTransient: true }, BACKLOG_COUNT);
+    const { world, leader } = life;
+    if (hadReplicas) await life.until(() => life.confirmedCount === BACKLOG_COUNT);
+    world.setPolicy({ ...TRANSIENT, policy: { 'max-length': BACKLOG_COUNT } });
+    await world.live(1000);
+    const { view } = world.brokerOf(leader)!.metadata.member.metadata;
+    world.setPolicy(TRANSIENT);
+    await life.until(() => [...view.rows('policies')].some(({ definition }) => 'ha-mode' in definition));
+    await stop(life, leader);
+    assert.deepEqual((await life.read(life.nodes[1]!, BACKLOG_COUNT)).bodies, numbers(0, BACKLOG_COUNT));
+  });
+}
 
 test('a queue gets the replicas of its policy when the feature is enabled', async (context) => {
   const held = context.mock.method(FeatureUpgrade.prototype, 'tick', () => {});

@@ -262,6 +262,20 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/second-copy.test.js' },
   },
   {
+    name: 'a replica that was not compared is not removed (rule 43)',
+    file: 'cluster/metadata/placement.js',
+    from: 'record.uncompared ?? []',
+    to: '[]',
+    by: { test: 'cluster/metadata/placement.test.js' },
+  },
+  {
+    name: 'a leader that stops waits for the replicas of a new policy (rule 54)',
+    file: 'cluster/replicas/leader-moves.js',
+    from: 'shedding.awaited.length > 0',
+    to: 'false',
+    by: { test: 'sim/transient-queues.test.js' },
+  },
+  {
     name: 'only a healthy node replaces a mirror (rule 56)',
     file: 'cluster/metadata/placement.js',
     from: '|| mayReceive(node)',
