@@ -156,8 +156,13 @@ test('during a failover, every node knows the length of a queue, also one withou
   const expected = { messages: 5, messages_ready: 5, messages_unacknowledged: 0 };
   await counts();
 
+  const totalOn = async (node: LocalNode): Promise<number> =>
+    (await new ApiClient(node.ports.management).ok('GET', '/api/overview')).queue_totals.messages;
+  await eventually([5, 5], () => Promise.all([b, c].map(totalOn)));
+
   process.kill(a.pid, 'SIGSTOP');
   try {
+    assert.deepEqual(await Promise.all([counts(), totalOn(b), totalOn(c)]), [[expected, expected], 5, 5]);
     do assert.deepEqual(await counts(), [expected, expected]);
     while ((await show(c, 'node')).node === a.nodeName);
   } finally {

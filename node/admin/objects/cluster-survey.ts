@@ -5,6 +5,8 @@
  * It asks only questions that the first release knows. Columns that a member does not know are null.
  */
 import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { NO_LEADER } from '../../../cluster/metadata/election.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { Slices } from '../../base/slices.ts';
 import { selectConnections } from '../connection-operations.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
@@ -50,6 +52,43 @@ export class ClusterSurvey {
         this.parts.rows.ofDownQueue(queue, columns, this.nodeOf(queue));
       return withSyncMessages(fieldsOf(columns, cells));
     });
+  }
+
+  /**
+   * Returns the number of messages that a sum over the leaders lacks, because only a replica can count them.
+   * @param vhosts null for all
+   * @param sum is being requested. The leaders are looked up now, so that a failover does not count a queue twice
+   */
+  async uncounted(
+    vhosts: readonly string[] | null,
+    sum: Promise<{ readonly silentNodes: readonly string[] }>,
+  ): Promise<number> {
+    const { view } = this.parts.metadata;
+    const all =
+      this.members.length < 2
+        ? []
+        : (vhosts?.flatMap((vhost) => [...view.queuesOf(vhost)]) ?? [...view.rows('queues')]);
+    for (const name of (await sum).silentNodes) this.silentNodes.add(name);
+    const silent = new Set([
+      NO_LEADER,
+      ...this.members.filter(({ name }) => this.silentNodes.has(name)).map(({ nodeId }) => nodeId),
+    ]);
+    // A new leader may not serve yet while another in-sync replica is silent.
+    const doubtful = all.filter((queue) => {
+      const inSync = queue.replication?.inSync ?? [];
+      return (
+        !isInternalQueue(queue) &&
+        inSync.some((id) => !silent.has(id)) &&
+        [queue.leader, ...inSync].some((id) => silent.has(id))
+      );
+    });
+    let count = 0;
+    for await (const batch of new Slices().batches(doubtful)) {
+      for (const [i, { messages, state }] of (await this.queues(batch, ['messages', 'state'])).entries()) {
+        if (typeof messages === 'number' && (state === 'down' || silent.has(batch[i]!.leader))) count += messages;
+      }
+    }
+    return count;
   }
 
   /** Returns the consumers of the queues, with the additional field `vhost`. */

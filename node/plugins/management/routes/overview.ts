@@ -3,6 +3,7 @@
 import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { contextObjects, exchangeTypeObjects, listenerObjects } from '../../../admin/statistics/node-objects.ts';
+import type { Counters } from '../../../admin/statistics/operations.ts';
 import { rabbitmqVersion, warrenVersion } from '../../../base/version.ts';
 import { objectAnswer } from '../../../http/list-query.ts';
 import { type Answer, type ApiRequest, json, type Route } from '../../../http/route.ts';
@@ -45,7 +46,12 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
   const { user, query } = request;
   const { hasStatistics, hasQueueTotals } = shownStatistics(query, node);
   const vhosts = user.has('monitoring') ? null : await listedVhosts(request, operations);
-  const [totals, status] = await Promise.all([statistics.totals(vhosts, historyOf(query)), cluster.status()]);
+  const asked = statistics.totals(vhosts, historyOf(query));
+  const [totals, status, uncounted] = await Promise.all([
+    asked,
+    cluster.status(),
+    hasStatistics ? operations.objects.survey().uncounted(vhosts, asked) : 0,
+  ]);
   const { runtime, clusterName, tags } = node.status();
   const general: JsonObject = {
     management_version: rabbitmqVersion,
@@ -79,7 +85,16 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
   const counters = {
     message_stats: counterFields(totals.messageStats),
     churn_rates: counterFields(totals.churnRates),
-    queue_totals: counterFields(totals.queueTotals),
+    queue_totals: counterFields(withReady(totals.queueTotals, uncounted)),
   };
   return objectAnswer({ ...general, ...(hasStatistics ? counters : {}), ...ports }, query, totals.silentNodes);
+}
+
+/** Adds ready messages to the present values. */
+function withReady(totals: Counters, count: number): Counters {
+  const more = Object.entries(totals).filter(([name]) => name === 'messages' || name === 'messages_ready');
+  return {
+    ...totals,
+    ...Object.fromEntries(more.map(([name, total]) => [name, { ...total, value: total.value + count }])),
+  };
 }
