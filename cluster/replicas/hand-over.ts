@@ -31,7 +31,8 @@ export interface Going {
 }
 
 interface UnderWay extends Going {
-  readonly sinceMs: number;
+  /** Time at which the broker's queue has ended. */
+  sinceMs: number;
   /** Earliest time of the next `move-leader` command. */
   askAtMs: number;
 }
@@ -70,6 +71,7 @@ export class HandOver {
   step(nowMs: number): void {
     if (this.isOver) return;
     this.underWay = this.underWay.filter(({ copy }) => copy.isHandingOver);
+    for (const going of this.underWay) if (going.copy.isLeading) going.sinceMs = nowMs;
     for (const going of this.early) if (going.copy.mayHandOver) this.waiting.push(going);
     this.early = this.early.filter(({ copy }) => copy.awaitsMember);
     while (this.underWay.length < AT_ONCE && this.waiting.length > 0 && nowMs < this.endMs) {

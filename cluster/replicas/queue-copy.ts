@@ -25,8 +25,8 @@ import { Gathering } from './gathering.ts';
 import type { CommitListener, LeadershipListener } from './leaderships.ts';
 import { Held } from './piggyback.ts';
 
-/** Longest wait of a hand-over for the confirms of dead letters. It is half of its wait for a complete member. */
-const DEAD_LETTERS_MS_MAX = 500;
+/** Longest wait of a hand-over for the confirms of dead letters. Their queue may be moving too, with a slow replica. */
+const DEAD_LETTERS_MS_MAX = 2000;
 
 /** What a replica needs from its node. */
 export interface CopyHost {
@@ -319,11 +319,13 @@ export class QueueCopy implements LeaderOutput {
    */
   successor(wished: string | null, isLate: boolean): string | null {
     if (!this.endWhenQuiet()) return null;
-    const { leader, queue } = this;
+    const { leader, queue, host, replica } = this;
     leader?.flush(true); // tells the next leader the current watermark
     const members = this.members();
     const asked = wished !== null && members.includes(wished) ? [wished] : members;
-    const complete = asked.filter((nodeId) => leader?.canHandOverTo(nodeId));
+    // A commit would wait for the disk of this node, although the next leader needs only the operations.
+    const isSick = host.severityOf(host.nodeId) !== Severity.none;
+    const complete = asked.filter((id) => (isSick ? leader?.reachOf(id) === replica.last : leader?.canHandOverTo(id)));
     const able = complete.length === 0 && isLate ? asked : complete;
     return choiceOf(queue.id, able);
   }

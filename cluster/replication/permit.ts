@@ -14,7 +14,7 @@ import type { LeaderLog } from './leader-log.ts';
 const UNCOMMITTED_MAX = 8;
 
 export interface PermitUser {
-  /** True while dead letters wait for their confirms. */
+  /** True while dead letters are unsent or unconfirmed. */
   readonly isDeadLettering: boolean;
   /** Called when more may be allowed than before. */
   onPermitted(): void;
@@ -69,9 +69,13 @@ export class Permit {
     return inherited.isDoubtful || (inherited.isOpen && deliversEarly) || (hasLostSome && inherited.lanes.size > 0);
   }
 
-  /** False while this node may have been replaced. `onPermitted` follows when that ends. */
+  /** False during a hand-over, and while this node may have been replaced. */
   get isLeading(): boolean {
-    if (this.isClosed) return false;
+    return !this.isClosed && this.isWitnessed;
+  }
+
+  /** False while this node may have been replaced. `onPermitted` follows when that ends. */
+  get isWitnessed(): boolean {
     if (this.leader.mayDeliver) return true;
     if (!this.isWaiting) this.leader.wake(); // so that `advance` is called
     this.isWaiting = true;
@@ -103,7 +107,7 @@ export class Permit {
     this.requestAppend();
   }
 
-  /** Allows nothing more, because a hand-over begins. Returns false while dead letters are in transit. */
+  /** Allows no more deliveries or deaths, because a hand-over begins. Returns false while dead letters are left. */
   close(): boolean {
     this.isClosed = true;
     return this.user?.isDeadLettering !== true;

@@ -198,7 +198,7 @@ test('a hand-over waits for the dead letters in transit, so that the next leader
   assert.deepEqual(await markedOf(life, 20, 'dead'), []);
 });
 
-test('a hand-over does not wait for dead letters that cannot be confirmed', async () => {
+test('a hand-over waits at most 2 s for dead letters that cannot be confirmed', async () => {
   const expiry = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead', 'message-ttl': 2000 };
   const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, ...expiry } }, 20);
   const { world, others } = life;
@@ -207,7 +207,7 @@ test('a hand-over does not wait for dead letters that cannot be confirmed', asyn
   await world.live(4000);
   const beganMs = world.nowMs;
   await handOver(life);
-  assert.ok(world.nowMs - beganMs < 700, `${world.nowMs - beganMs} ms`);
+  assert.ok(world.nowMs - beganMs < 2200, `${world.nowMs - beganMs} ms`);
 });
 
 for (const plan of [QUORUM, MIRRORED]) {
@@ -288,3 +288,19 @@ test('a basic.get finds the first message of a new queue whose first bound is sl
   await life.until(() => reader.replies.length === 1);
   assert.equal(reader.replies[0]!.type, 'got');
 });
+
+for (const plan of [QUORUM, MIRRORED]) {
+  test(`a basic.get finds the publish before it, although a ${plan.type} queue is slow to commit`, async () => {
+    const life = await Backlog.begin(plan, 0);
+    for (const node of life.nodes) node.diskDelayMs = 900;
+    const reader = life.reader(life.leader);
+    for (let count = 1; count <= 5; count++) {
+      life.publish(1);
+      await life.world.live(300);
+      life.publish(1);
+      reader.get().get();
+      await life.until(() => reader.replies.length === 2 * count);
+    }
+    assert.deepEqual(new Set(reader.replies.map(({ type }) => type)), new Set(['got']));
+  });
+}

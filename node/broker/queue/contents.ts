@@ -100,7 +100,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.lanes = new ReadyLanes(context.limits.windowBytesMax, definition.type === 'quorum');
     this.flow = new QueueFlow(context.limits);
     this.awaiting = new AwaitingStore(queue);
-    this.dying = new Dying(queue, this, context.deadLetters, context.positions !== null);
+    this.dying = new Dying(queue, this, context.deadLetters, context.permit ?? null);
     this.log = context.store.open(definition.id, definition.epoch, this);
     const { nextPosition, lanes } = this.log.recovered;
     this.positions = context.positions;
@@ -226,7 +226,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     return false;
   }
 
-  private get isAllReady(): boolean {
+  get isAllReady(): boolean {
     return this.uncommitted === null || this.uncommitted.count === 0;
   }
 

@@ -283,7 +283,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    if (this.mustWait && this.askAgain(sink, token, () => this.get(holder, isAutoAck, sink, token), holder)) return;
+    // Even a slow commit is awaited, if the answer would otherwise be `empty`.
+    const mustWait = this.mustWait || (this.readyCount === 0 && !this.contents.isAllReady && !this.waiters.isAnswering);
+    if (mustWait && this.askAgain(sink, token, () => this.get(holder, isAutoAck, sink, token), holder)) return;
     this.touch();
     if (this.waiters.hasGets || !this.tryGet(holder, isAutoAck, sink, token)) {
       this.waiters.addGet(holder, isAutoAck, sink, token);
