@@ -67,6 +67,7 @@ import { StreamClient } from './stream/stream-client.ts';
 import { StreamLeader } from './stream/stream-leader.ts';
 import { Topology } from './topology.ts';
 import { UnusableQueue } from './unusable-queue.ts';
+import { WindDown } from './wind-down.ts';
 
 export interface BrokerParts {
   readonly clock: Clock;
@@ -125,6 +126,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly topology: Topology;
   readonly internalQueues: InternalQueues;
   readonly exchangeQueues: ExchangeQueues;
+  readonly windDown: WindDown;
   /** Returns why a client must not publish or consume in its vhost at present, or null. A migration replaces it. */
   sessionRefusal: (identity: Identity) => Refusal | null = () => null;
   private readonly parts: BrokerParts;
@@ -147,7 +149,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const peerAlarms = new PeerAlarms(parts.onNote);
     this.peerAlarms = peerAlarms;
     const bestEffort = new BestEffortWriter({ clock, turn, deadlines, peerAlarms }, parts.onNote);
-    const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort };
+    this.windDown = new WindDown(clock, deadlines, () => this.queueClients());
+    const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort, windDown: this.windDown };
     const router = new Router(createFaultLog(clock, parts.onNote));
     const hashSeed = random(4).readUInt32BE(0);
     const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
@@ -268,6 +271,11 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private leaderSideOf(queueId: number): LiveQueue | null {
     const queue = this.topology.queuesById.get(queueId)?.queue ?? null;
     return queue instanceof StreamClient ? queue.upstream : queue;
+  }
+
+  private queueClients(): readonly QueueClient[] {
+    const queues = [...this.topology.queuesById.keys()].map((id) => this.leaderSideOf(id));
+    return queues.filter((queue) => queue instanceof QueueClient);
   }
 
   /** Creates a local queue, or a proxy for a queue that is replicated or on another node. */

@@ -34,6 +34,7 @@ import type { PublisherSink } from './session.ts';
 import { PublishResult } from './session.ts';
 import { UnusableQueue } from './unusable-queue.ts';
 import type { QueueDestination } from './vhost.ts';
+import type { PausedPublisher, WindDown } from './wind-down.ts';
 
 /**
  * Limits of pending publishes: about 100 ms of a fast publisher. The publisher is paused above these limits and resumes
@@ -68,9 +69,10 @@ export interface QueueWriterContext {
   readonly peerAlarms: PeerAlarms;
   /** Null for the writers that it uses itself. */
   readonly bestEffort: BestEffortWriter | null;
+  readonly windDown?: WindDown;
 }
 
-export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher {
+export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   deadlineIndex = -1;
@@ -91,6 +93,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private lastQueue: Queue | null = null;
   private lastTarget: PublishTarget | null = null;
   private pruneAt = TARGETS_BEFORE_PRUNING;
+  /** Targets that have asked for a pause. A `WindDown` counts as one. */
   private closedTargets = 0;
   /** True once a message has had several queues. */
   private hasFanOut = false;
@@ -135,6 +138,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     if (isPending && !this.tracker.answer(token, isRejected)) {
       if (!this.isOverLimit) this.checkLimit();
       if (this.tracker.isAtMost) this.hurry(targets);
+      if (this.context.windDown?.publishers) this.pauseForClose(this.context.windDown.publishers);
       return PublishResult.pending;
     }
     if (isPending) {
@@ -401,6 +405,22 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     if (target.isFlowOpen === isOpen) return;
     target.isFlowOpen = isOpen;
     this.closedTargets += isOpen ? -1 : 1;
+    this.tellFlow();
+  }
+
+  private pauseForClose(publishers: Set<PausedPublisher>): void {
+    if (this.role !== 'client' || this.sink.ignoresResults === true || publishers.has(this)) return;
+    publishers.add(this);
+    this.closedTargets++;
+    this.tellFlow();
+  }
+
+  get hasPending(): boolean {
+    return this.tracker.count > 0;
+  }
+
+  resume(): void {
+    this.closedTargets--;
     this.tellFlow();
   }
 

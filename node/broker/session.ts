@@ -96,6 +96,8 @@ export interface PublisherSink {
    * that they keep their order. If they go to several queues, they also wait for a full one: a retry would reach them all.
    */
   readonly isLink?: boolean;
+  /** True while the client is not told the results of its publishes, and so repeats none after a close. */
+  readonly ignoresResults?: boolean;
   /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */
   willRetry?(message: Message): boolean;
   /**

@@ -69,6 +69,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     this.routes = new RouteCache(routeBudget);
   }
 
+  get ignoresResults(): boolean {
+    return this.mode === 'plain';
+  }
+
   get unconfirmedCount(): number {
     return this.confirms === null ? 0 : this.confirms.unconfirmed;
   }

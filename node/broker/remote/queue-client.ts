@@ -233,6 +233,10 @@ export class QueueClient implements LiveQueue {
     if (!isSubscriptionQueue(this.definition)) this.publishes.onInterrupted();
   }
 
+  get hasPublishes(): boolean {
+    return this.publishes.span > 0;
+  }
+
   hurry(): void {
     if (this.definition.replication !== null) this.session?.requests.onQuestion(0, this.id, QueueQuestion.hurry, 0);
   }

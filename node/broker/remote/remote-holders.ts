@@ -31,6 +31,8 @@ export class RemoteHolders {
   private readonly settles: RemoteSettles;
   /** The epochs of the messages whose acknowledgements the last `repeat` has sent, by position. */
   private accepted: Map<number, number> | null = null;
+  /** True while the node prepares to close its clients. */
+  private isPaused = false;
 
   constructor(queue: QueueClient) {
     this.queue = queue;
@@ -43,6 +45,24 @@ export class RemoteHolders {
 
   get(id: HolderId): RemoteHolder | undefined {
     return this.holders.get(id);
+  }
+
+  get isIdle(): boolean {
+    return this.holders.size === 0 && this.settles.count === 0;
+  }
+
+  get hasUnsettled(): boolean {
+    return [...this.holders.values()].some(({ held }) => held.size > 0);
+  }
+
+  /** Pauses or resumes all consumers, whatever their own flow is. */
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused;
+    for (const [id, { isFlowOpen }] of [...this.holders]) this.sendFlow(id, isFlowOpen);
+  }
+
+  private sendFlow(id: HolderId, isOpen: boolean): void {
+    this.queue.session?.requests.onFlow(this.queue.id, id, isOpen && !this.isPaused);
   }
 
   sendSubscribe(id: HolderId, holder: RemoteHolder, asker: RemoteAsker): void {
@@ -63,7 +83,7 @@ export class RemoteHolders {
       priority: request.priority,
       prefetch: request.prefetch,
       ackTimeoutMs: request.ackTimeoutMs,
-      isFlowOpen: holder.isFlowOpen,
+      isFlowOpen: holder.isFlowOpen && !this.isPaused,
       hasCredit: request.hasCredit === true,
       consumerTag: request.consumerTag,
       description: JSON.stringify(request.description),
@@ -81,7 +101,7 @@ export class RemoteHolders {
     const known = this.holders.get(holder);
     if (known === undefined || known.isFlowOpen === isOpen) return;
     known.isFlowOpen = isOpen;
-    this.queue.session?.requests.onFlow(this.queue.id, holder, isOpen);
+    this.sendFlow(holder, isOpen);
     if (known.mark !== 0) this.onMark(holder, known.mark);
   }
 

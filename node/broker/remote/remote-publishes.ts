@@ -74,7 +74,7 @@ export class RemotePublishes {
   }
 
   /** Slots in use, gaps included. */
-  private get span(): number {
+  get span(): number {
     return this.nextSequence - this.firstSequence;
   }
 

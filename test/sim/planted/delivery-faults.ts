@@ -18,7 +18,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader that may have been replaced makes no dead letters (rule 57)',
     file: 'node/broker/queue/dying.js',
-    from: 'this.owner.lookAhead?.isLeading !== false',
+    from: 'this.permit?.isWitnessed !== false',
     to: 'true',
     by: REPLACED,
   },
@@ -70,5 +70,12 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
     from: 'this.permit.inherited.below(lane)',
     to: 'Infinity',
     by: { lives: 'brokers' },
+  },
+  {
+    name: 'a node pauses its consumers before it closes their connections (rule 60)',
+    file: 'node/broker/wind-down.js',
+    from: 'holders.setPaused(true);',
+    to: ';',
+    by: { test: 'sim/wind-down.test.js' },
   },
 ];

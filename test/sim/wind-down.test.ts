@@ -1,0 +1,124 @@
+/**
+ * Goal: a node that stops leaves its clients no message that is stored but unconfirmed, or received but unsettled
+ * (rule 60).
+ *
+ * Method: the leader's node stops while its own clients are busy. They end when it closes the connections.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Refusal } from '../../node/broker/refusal.ts';
+import { message } from '../broker/support/messages.ts';
+import { Backlog, MIRRORED, QUORUM } from './support/sim-backlog.ts';
+import type { SimNode } from './support/sim-node.ts';
+
+/** Publishes all the time, unless it is paused or closed. */
+function publishOn(life: Backlog, node: SimNode, { ignoresResults = false, everyMs = 1 } = {}) {
+  const client = { sent: 0, confirmed: 0, pauses: 0, isPaused: false, isClosed: false };
+  const connection = life.connect(node);
+  const onPublishDone = (): void => void (client.isClosed || client.confirmed++);
+  const onPublisherFlow = (isOpen: boolean): void => {
+    client.isPaused = !isOpen;
+    if (!isOpen) client.pauses++;
+  };
+  const publisher = connection.session.createPublisher({ ignoresResults, onPublishDone, onPublisherFlow }, 1);
+  const route = publisher.route('', 'jobs');
+  if (route instanceof Refusal) throw route;
+  const next = (): void => {
+    if (client.isClosed) return;
+    if (!client.isPaused) publisher.publish(route, message('', 'jobs', { deliveryMode: 2 }), ++client.sent);
+    connection.later(everyMs, next);
+  };
+  next();
+  return client;
+}
+
+/** Returns the duration. */
+async function windDown(life: Backlog, node: SimNode, close: () => void): Promise<number> {
+  const sinceMs = life.world.nowMs;
+  let endMs = 0;
+  const run = life.world.brokerOf(node)!.broker!.windDown.run(async () => close());
+  void run.then(() => {
+    endMs = life.world.nowMs;
+  });
+  while (endMs === 0) await life.world.live(1);
+  return endMs - sinceMs;
+}
+
+async function stop(life: Backlog, close: () => void): Promise<void> {
+  const { leader, world } = life;
+  let isHandedOver = false;
+  world.brokerOf(leader)!.driver.handOver(() => {
+    isHandedOver = true;
+  });
+  while (!isHandedOver) await world.live(1);
+  await world.live(50); // the controller steps down
+  await windDown(life, leader, close);
+  leader.kill();
+}
+
+async function readAll(life: Backlog) {
+  const reader = life.reader(life.leader).consume();
+  await life.world.live(3000);
+  return reader;
+}
+
+for (const plan of [QUORUM, MIRRORED]) {
+  test(`a stop confirms every publish that a ${plan.type} queue has stored`, async () => {
+    const life = await Backlog.begin(plan, 0);
+    for (const node of life.nodes) node.diskDelayMs = 10;
+    const client = publishOn(life, life.leader);
+    await life.world.live(100);
+    await stop(life, () => {
+      client.isClosed = true;
+    });
+    assert.deepEqual([client.confirmed, (await readAll(life)).deliveries.length], [client.sent, client.sent]);
+  });
+
+  test(`a stop neither pauses a publisher without confirms, nor loses its messages to a ${plan.type} queue`, async () => {
+    const life = await Backlog.begin(plan, 0);
+    const client = publishOn(life, life.leader, { ignoresResults: true });
+    await life.world.live(100);
+    await stop(life, () => {
+      client.isClosed = true;
+    });
+    assert.deepEqual([client.pauses, (await readAll(life)).deliveries.length], [0, client.sent]);
+  });
+
+  test(`after a stop, a ${plan.type} queue repeats and marks nothing of a consumer that needs 20 ms`, async () => {
+    const life = await Backlog.begin(plan, 500);
+    const reader = life.reader(life.leader).consume(10);
+    let isClosed = false;
+    for (let ms = 0; ms < 2000; ms += 20) life.world.after(ms, () => void (isClosed || reader.settleAll()));
+    await life.world.live(100);
+    await stop(life, () => {
+      isClosed = true;
+      reader.close();
+    });
+    const next = await readAll(life);
+    assert.deepEqual([reader.deliveries.length + next.deliveries.length, next.marked], [500, []]);
+  });
+}
+
+test('clients that stay open continue afterwards, and a consumer that keeps its messages costs 250 ms', async () => {
+  const life = await Backlog.begin(MIRRORED, 20);
+  const node = life.others[0]!;
+  const reader = life.reader(node).consume(10);
+  const client = publishOn(life, node);
+  await life.world.live(100);
+  const ms = await windDown(life, node, () => {});
+  assert.ok(ms >= 250 && ms < 350, `${ms} ms`);
+  reader.settleAll();
+  await life.world.live(100);
+  assert.deepEqual([reader.deliveries.length, client.pauses, client.isPaused], [20, 1, false]);
+});
+
+test('a leader that does not answer delays the end by 3 s, and no publisher is paused for it', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const node = life.others[0]!;
+  const client = publishOn(life, node, { everyMs: 20 });
+  for (const other of life.nodes) other.diskDelayMs = 100_000_000;
+  await life.world.live(100);
+  const ms = await windDown(life, node, () => {});
+  assert.ok(ms >= 3000 && ms < 3100, `${ms} ms`);
+  assert.equal(client.pauses, 0);
+});
