@@ -117,7 +117,6 @@ test('operators see the whole cluster from each node, and can remove a dead one'
   );
 
   process.kill(third!.pid, 'SIGKILL');
-  await cancelled; // the node is now considered dead
   const names = async (key: string): Promise<string> => {
     const status = JSON.parse(await control(second!, 'cluster_status', '--formatter', 'json'));
     return [...status[key]].sort().join();
@@ -131,5 +130,6 @@ test('operators see the whole cluster from each node, and can remove a dead one'
   await eventually('name\non-third\n', () => control(second!, 'list_queues', '--offline', 'name'));
   await assert.rejects(control(second!, 'forget_cluster_node', 'warren2@localhost'), /must be stopped/);
   await control(second!, 'forget_cluster_node', 'warren3@localhost');
+  await cancelled;
   assert.equal(await names('disk_nodes'), 'warren1@localhost,warren2@localhost');
 });

@@ -76,8 +76,7 @@ const cases: readonly Case[] = [
   ['it marks nothing without consumers', 'partition-10s', QUORUM, { marked: 1 }, {}, ['marked']],
   ['a delivery may wait for the confirm', 'pause-20s', NO_ACKS, { deliveryWait: 20 }, { confirmWait: 20 }, []],
   ['it must not wait longer', 'pause-20s', NO_ACKS, { deliveryWait: 30 }, { confirmWait: 20 }, ['deliveryWait']],
-  ['the death of the only copy cancels its consumer', 'kill', ONE_COPY, { cancelled: 1 }, {}, []],
-  ['the death of another node does not', 'pause-then-kill', ONE_COPY, { cancelled: 1 }, {}, ['cancelled']],
+  ['the death of the only copy must not cancel its consumer', 'kill', ONE_COPY, { cancelled: 1 }, {}, ['cancelled']],
   ['late and marked is better than lost', 'partition-75s', NO_ACKS, { deliveryWait: 75, marked: 70 }, { lost: 70 }, []],
 ];
 

@@ -51,13 +51,6 @@ export const differences: readonly Difference[] = [
     limitOf: ({ event, queue }, measure, rabbit) =>
       event.silences && queue.copies !== 'one' && measure === 'deliveryWait' ? rabbit.confirmWait + WAIT_NOISE : 0,
   },
-  {
-    subject: 'the node with the only copy of a queue is lost',
-    limitOf: ({ event, queue }, measure) =>
-      event.loses === queue.leader && queue.copies === 'one' && measure === 'cancelled'
-        ? queue.consumerNodes.length
-        : 0,
-  },
 ];
 
 /** Returns the measures in which Warren is worse. */

@@ -6,7 +6,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Wires } from '../chaos/wires.ts';
 import type { SlowDisks } from '../support/sickness/slow-disks.ts';
 import type { BrokerNode } from './nodes.ts';
-import type { NodeNumber } from './queues.ts';
 
 export interface Stage {
   readonly nodes: readonly [BrokerNode, BrokerNode, BrokerNode];
@@ -20,8 +19,6 @@ export interface Event {
   readonly interrupts: boolean;
   /** Whether node 1 is paused or cut off. */
   readonly silences?: true;
-  /** The node that gets `kill -9`, or is silent for more than a minute. */
-  readonly loses?: NodeNumber;
   run(stage: Stage): Promise<void>;
 }
 
@@ -34,13 +31,13 @@ const SPIKE_MS = 3000;
 
 /** The longest come first, because several run at a time. */
 export const events: readonly Event[] = [
-  { name: 'partition-75s', interrupts: true, silences: true, loses: 1, run: (stage) => partition(stage, 75_000) },
+  { name: 'partition-75s', interrupts: true, silences: true, run: (stage) => partition(stage, 75_000) },
   { name: 'rolling-restart', interrupts: true, run: restartInTurn },
   { name: 'restart-all', interrupts: true, run: restartAll },
-  { name: 'pause-then-kill', interrupts: true, silences: true, loses: 2, run: pauseThenKill },
+  { name: 'pause-then-kill', interrupts: true, silences: true, run: pauseThenKill },
   { name: 'spike-then-stop', interrupts: true, run: spikeThenStop },
   { name: 'stop', interrupts: true, run: ({ nodes }) => endAndReturn(nodes[0], 'SIGTERM') },
-  { name: 'kill', interrupts: true, loses: 1, run: ({ nodes }) => endAndReturn(nodes[0], 'SIGKILL') },
+  { name: 'kill', interrupts: true, run: ({ nodes }) => endAndReturn(nodes[0], 'SIGKILL') },
   { name: 'drain', interrupts: true, run: drain },
   { name: 'policy', interrupts: false, run: changePolicy },
   { name: 'pause-20s', interrupts: false, silences: true, run: ({ nodes }) => pause(nodes[0], 20_000) },

@@ -7,7 +7,7 @@
  * that were in flight are answered `moved`, and their callers repeat them.
  *
  * If the leader is down and no replica can take over, clients wait as long as one of these nodes is only silent. After
- * that, publishes are refused, consumers are cancelled, and requests get an error that names the node. The queue can be
+ * that, publishes are refused, and requests get an error that names the node. Consumers go on waiting. The queue can be
  * deleted in both states.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 57, 59.
@@ -472,10 +472,10 @@ export class QueueClient implements LiveQueue {
     this.letGo();
   }
 
-  /** Fails publishes and cancels consumers if no node can lead the queue. */
+  /** Fails publishes if no node can lead the queue. */
   onLeaderDown(): void {
     if (!this.isUnavailable) return;
     this.endPublishes(PublishOutcome.unavailable);
-    this.holders.endAll('unavailable');
+    this.holders.onUnavailable();
   }
 }

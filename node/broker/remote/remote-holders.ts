@@ -232,6 +232,18 @@ export class RemoteHolders {
     this.settles.clear();
   }
 
+  /** Cancels the consumers that do not wait for the return of the queue's node (rule 59). */
+  onUnavailable(): void {
+    const { definition } = this.queue;
+    if (isTakenOver(definition, null)) this.endAll('unavailable');
+    for (const [id, { request, sink }] of [...this.holders]) {
+      if (request === null || !(request.isCancelledOnFailover || isTakenOver(definition, request.description.user)))
+        continue;
+      this.drop(id);
+      sink?.onCancelled(id, 'unavailable');
+    }
+  }
+
   /** Cancels the consumers that subscribed with x-cancel-on-ha-failover. */
   cancelOnFailover(): void {
     for (const [id, { request }] of [...this.holders]) {

@@ -430,7 +430,7 @@ describe('a node fails', () => {
     assert.deepEqual(onA.bodies, ['1', 'from the new life']);
   });
 
-  test('the leader is down: publishes are rejected, consumers are cancelled, and errors name the node', async () => {
+  test('the leader is down: publishes are rejected, consumers wait, and errors name the node', async () => {
     const { two, onB } = await setUp();
     onB.subscribe();
     two.settle();
@@ -441,7 +441,7 @@ describe('a node fails', () => {
     two.b.broker.onChanges(two.b.metadata.view.takeChanges());
     two.settle();
     assert.deepEqual(onB.sink.done, [[1, false]]);
-    assert.deepEqual(onB.cancels, ['unavailable']);
+    assert.deepEqual(onB.cancels, []);
     assert.equal(onB.publish('later'), PublishResult.rejected);
     onB.queue().counts(onB, 2);
     const reply = onB.replies.at(-1);

@@ -6,7 +6,7 @@ import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { GRACE_MS } from '../../../node/broker/remote/served-peer.ts';
 import { HELD_REPLY_BYTES_MAX } from '../../../node/broker/reply-to.ts';
 import { PublishResult } from '../../../node/broker/session.ts';
-import { tableOf } from '../../support/queues/test-bench.ts';
+import { SUBSCRIBE_DEFAULTS, tableOf } from '../../support/queues/test-bench.ts';
 import { Client } from '../support/client.ts';
 import { NODE_A, NODE_B, TwoBrokers } from '../support/two-brokers.ts';
 import { queueRequest } from '../support/world.ts';
@@ -81,15 +81,29 @@ for (const isDurable of [true, false]) {
       });
     }
 
-    test('publishes get nacks and consumers are cancelled when it has ended', async () => {
+    test('publishes get nacks when it has ended, and consumers wait unless the queue ends with it', async () => {
       const { two, onB, silence, end } = await scene({ isDurable });
       onB.subscribe();
       two.settle();
       silence(NODE_A);
       onB.publish('never stored', 'q', 1);
       end(NODE_A);
-      assert.deepEqual([onB.sink.done, onB.cancels], [[[1, false]], [isDurable ? 'unavailable' : 'queue-deleted']]);
+      assert.deepEqual([onB.sink.done, onB.cancels], [[[1, false]], isDurable ? [] : ['queue-deleted']]);
     });
+  });
+}
+
+for (const [who, request] of [
+  ['a task', { description: { ...SUBSCRIBE_DEFAULTS.description, user: 'rmq-internal' } }],
+  ['a consumer with x-cancel-on-ha-failover', { isCancelledOnFailover: true }],
+] as const) {
+  test(`${who} does not wait for a node that has ended`, async () => {
+    const { two, onB, silence, end } = await scene({ isDurable: true });
+    onB.subscribe(request);
+    two.settle();
+    silence(NODE_A);
+    end(NODE_A);
+    assert.deepEqual(onB.cancels, ['unavailable']);
   });
 }
 

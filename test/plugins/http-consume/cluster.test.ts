@@ -116,8 +116,8 @@ test('when the leader is killed, consumers on other nodes continue and get the r
   stream.close();
 
   // A queue without replicas is unavailable until its node returns.
-  assert.equal((await orphan.ended())?.error, 'unavailable');
-  assert.equal((await single.tryPoll()).status, 503);
+  await eventually(503, async () => (await single.tryPoll({ wait: 0 })).status);
+  assert.ok(!orphan.isClosed);
   const retry = await single.stream({}, { 'last-event-id': orphan.lastEventId });
   assert.match((await retry.ended())?.reason ?? '', /is down or inaccessible/);
 
