@@ -7,6 +7,7 @@
  * The log is therefore in a defined state when `onLeading` is called: no settle is pending, there are no holes, and
  * every message in it is committed.
  */
+import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import type { Permit } from '../replication/permit.ts';
@@ -43,6 +44,9 @@ export interface FollowedLog {
   readableLast(): number;
 }
 
+/** Takes transient messages for the log of a replica. See `ReplicaStore.carry`. */
+export type Carry = (items: readonly QueuedMessage[], done: () => void) => void;
+
 export interface LeadershipListener {
   /** Called when this node begins to lead the queue. The log accepts operations until `onDeposed`. */
   onLeading(queueId: number, leader: LeaderLog): CommitListener;
@@ -50,7 +54,7 @@ export interface LeadershipListener {
    * Closes the ordinary log of a queue on this node, because the queue becomes replicated.
    * @param done call this when the log is completely on disk and accepts no more writes
    */
-  release(queueId: number, done: () => void): void;
+  release(queueId: number, done: () => void, carry: Carry): void;
   /**
    * Called when the log accepts no more operations: another epoch has begun, the queue was deleted, or this node stops.
    * The next leader decides about operations that are not committed. This call precedes the next `onLeading` of the

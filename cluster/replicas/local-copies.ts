@@ -89,7 +89,7 @@ export class LocalCopies {
     for (const copy of this.copies.values()) copy.endRole();
   }
 
-  /** Turns the ordinary log of a queue into the log of a replica. The broker closes it first. No data is copied. */
+  /** Turns the ordinary log of a queue into the log of a replica. The broker closes it first. */
   private adopt(adopted: QueueDefinition): void {
     const { id, vhost, name, type } = adopted;
     const { store, metadata } = this.options;
@@ -102,7 +102,8 @@ export class LocalCopies {
       else this.open(adopted, 0).log.remove();
       this.events.onOpenDue();
     };
-    this.host.listener.release(id, type === 'stream' ? open : () => store.adopt(id, open));
+    const onReleased = type === 'stream' ? open : () => store.adopt(id, open);
+    this.host.listener.release(id, onReleased, (items, done) => store.carry(id, items, done));
   }
 
   private open({ id, type }: QueueDefinition, tailBytesMax: number): Replica {

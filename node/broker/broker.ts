@@ -316,7 +316,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
     this.led?.retire(local);
     const client = new QueueClient(definition, policy, remote.leader, owner, this.hasFeature);
-    if (local instanceof LocalQueue && !definition.isDurable) passHolders(local, client, remote);
+    if (local instanceof LocalQueue && !isInternalQueue(definition)) passHolders(local, client, remote);
     if (!(queue instanceof StreamClient)) return client;
     queue.upstream = client;
     return queue;

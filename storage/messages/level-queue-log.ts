@@ -141,8 +141,11 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   }
 
   append(item: QueuedMessage): void {
-    invariant(item.isPersistent, 'appended messages are persistent');
-    if (item.position > this.appended) this.appended = item.position;
+    invariant(
+      item.isPersistent && item.position > this.appended,
+      'appended messages are persistent, their positions rise',
+    );
+    this.appended = item.position;
     this.isConcerned = true;
     const chain = this.laneOf(item.lane).persistent;
     chain.add(item);
@@ -163,6 +166,10 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     if (chain === null) return;
     this.account(item, chain);
     if (item.dueAtMs !== 0) this.requeue(item); // an entry has only the counts
+  }
+
+  hasPaged(lane: number): boolean {
+    return this.lanes[lane]?.liveChains().some(({ isPersistent }) => !isPersistent) ?? false;
   }
 
   private account(item: QueuedMessage, chain: Chain): void {

@@ -196,8 +196,11 @@ class MemoryQueueLog implements QueueLog {
   }
 
   append(item: QueuedMessage): void {
-    invariant(item.isPersistent, 'appended messages are persistent');
-    if (item.position > this.appended) this.appended = item.position;
+    invariant(
+      item.isPersistent && item.position > this.appended,
+      'appended messages are persistent, their positions rise',
+    );
+    this.appended = item.position;
     this.isConcerned = true;
     this.add(item);
   }

@@ -93,7 +93,7 @@ export interface QueueLog {
 
   /**
    * Adds a persistent message to the next commit. The log reads `item` when that commit begins, so a message that is
-   * settled earlier is never written. Positions must increase within each lane.
+   * settled earlier is never written. Positions must increase from call to call.
    */
   append(item: QueuedMessage): void;
 
@@ -108,6 +108,9 @@ export interface QueueLog {
    * `onPaged`.
    */
   page(item: QueuedMessage): void;
+
+  /** Returns false if no paged message of the lane is on disk. */
+  hasPaged?(lane: number): boolean;
 
   /**
    * Removes a message that was consumed, expired, dropped or moved. For a persistent message, this is durable

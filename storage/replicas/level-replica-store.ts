@@ -4,9 +4,10 @@
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
+import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { KeyValueDatabase } from '../database/key-value.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
-import type { QueueState } from '../messages/queue-record.ts';
+import { Carried } from './carried.ts';
 import { LevelReplicaLog } from './level-replica-log.ts';
 import { type AfterDelay, MarkWriter } from './mark-writer.ts';
 import { loadReplicas } from './replica-rows.ts';
@@ -33,6 +34,7 @@ export class LevelReplicaStore implements ReplicaStore {
   private readonly marks: MarkWriter;
   /** The replicas that were on disk at the start and whose log is not open yet. */
   private readonly starts: Map<number, ReplicaStart>;
+  private readonly carried = new Map<number, Carried>();
 
   private constructor(store: LevelMessageStore, starts: Map<number, ReplicaStart>, later: AfterDelay) {
     this.store = store;
@@ -59,27 +61,36 @@ export class LevelReplicaStore implements ReplicaStore {
   }
 
   open(queueId: number, listener: ReplicaLogListener): LevelReplicaLog {
-    const state = this.store.stateOf(queueId);
-    const start = this.starts.get(queueId) ?? (state === null ? emptyStart() : this.adoptedStart(queueId, state));
+    const start = this.starts.get(queueId) ?? this.adoptedStart(queueId);
     this.starts.delete(queueId);
+    this.carried.delete(queueId);
     this.store.openReplica(queueId);
     return new LevelReplicaLog(this.store, queueId, listener, start, this.marks);
   }
 
-  /** Returns the log of an ordinary queue as a replica. Its data on disk is not changed. */
-  private adoptedStart(queueId: number, { nextPosition, lastEpoch, lanes }: QueueState): ReplicaStart {
+  /** Returns the log of an ordinary queue as a replica, or an empty one. The data on disk is not changed. */
+  private adoptedStart(queueId: number): ReplicaStart {
     const start = emptyStart();
-    const last = nextPosition - 1;
-    const chains = lanes.map((lane) => restoredChain(this.store, queueId, lane));
+    const [state, carried] = [this.store.stateOf(queueId), this.carried.get(queueId)];
+    if (state === null && carried === undefined) return start;
+    const last = Math.max((state?.nextPosition ?? 0) - 1, carried?.last ?? -1);
+    const chains = state?.lanes.map((lane) => restoredChain(this.store, queueId, lane)) ?? [];
     for (const chain of chains) chain.startSurvey(last, true);
-    const history = last < 0 ? [] : [{ epoch: lastEpoch, first: 0 }];
+    const history = last < 0 ? [] : [{ epoch: Math.max(state?.lastEpoch ?? 0, carried?.lastEpoch ?? 0), first: 0 }];
     return {
       ...start,
       recovered: { ...start.recovered, last, watermark: last, history },
-      chains,
+      chains: [...chains, ...(carried?.chains ?? [])],
+      lossy: carried?.positions ?? start.lossy,
       isOnDisk: true,
       isAdopted: true,
     };
+  }
+
+  carry(queueId: number, items: readonly QueuedMessage[], done: () => void): void {
+    const carried = this.carried.get(queueId) ?? new Carried(this.store, queueId);
+    this.carried.set(queueId, carried);
+    carried.write(items, done);
   }
 
   adopt(queueId: number, done: () => void): void {

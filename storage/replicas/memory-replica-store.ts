@@ -15,6 +15,7 @@ import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import { type ReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { LeftMessages, MemoryMessageStore } from '../messages/memory-message-store.ts';
 import { ReturnTable } from '../messages/return-table.ts';
+import { transientEntries } from './carried.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
 import { MemoryReplicaLane } from './memory-replica-lane.ts';
 import type {
@@ -36,6 +37,7 @@ export class MemoryReplicaStore implements ReplicaStore, Flushable {
   private dirty: MemoryReplicaLog[] = [];
   /** Messages of adopted queues, until the replica is opened. */
   private readonly adopted = new Map<number, LeftMessages>();
+  private readonly carried = new Map<number, (readonly QueuedMessage[])[]>();
 
   /** @param messages the store with the logs of ordinary queues */
   constructor(turn: TurnQueue, messages: MemoryMessageStore) {
@@ -49,9 +51,19 @@ export class MemoryReplicaStore implements ReplicaStore, Flushable {
     return new MemoryReplicaLog(this, listener, left);
   }
 
+  carry(queueId: number, items: readonly QueuedMessage[], done: () => void): void {
+    this.carried.set(queueId, [...(this.carried.get(queueId) ?? []), items]);
+    done();
+  }
+
   adopt(queueId: number, done: () => void): void {
+    const carried = this.carried.get(queueId)?.flat() ?? [];
+    this.carried.delete(queueId);
     this.messages.endLog(queueId, (left) => {
-      if (left !== null) this.adopted.set(queueId, left);
+      if (left !== null) {
+        const items = [...left.items, ...carried].sort((a, b) => a.position - b.position);
+        this.adopted.set(queueId, { ...left, last: Math.max(left.last, carried.at(-1)?.position ?? -1), items });
+      }
       done();
     });
   }
@@ -109,11 +121,15 @@ class MemoryReplicaLog implements ReplicaLog {
   private adopt(item: QueuedMessage): void {
     const { message, position, lane } = item;
     invariant(message !== null, 'a store gives content back');
+    if (item.dueAtMs !== 0) this.returns.put(returnRowOf(item)); // an entry has only the counts
+    if (!item.isPersistent) {
+      for (const one of transientEntries([item])) this.listOf(laneOf(one.bytes)).add(one.position, false, one.bytes);
+      return;
+    }
     const entry = Buffer.allocUnsafe(entryBytes(item, message));
     writeEntry(entry, 0, item, message, 0);
     const body = message.bodyParts();
     this.listOf(lane).add(position, true, entry, hasParts(message.bodyBytes) ? body : NO_PARTS);
-    if (item.dueAtMs !== 0) this.returns.put(returnRowOf(item)); // an entry has only the counts
   }
 
   get hasOwnParts(): boolean {

@@ -12,6 +12,7 @@
  */
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart, Operation, PublisherRow } from '../../proto/entry/operation.ts';
+import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReturnRow } from '../../proto/entry/return-row.ts';
 
 /** A message that one replica sends to another. */
@@ -220,9 +221,14 @@ export interface ReplicaLog {
 
 export interface ReplicaStore {
   /**
-   * Ends the ordinary log of the queue, which must not be used any more. After `done`, `open` finds its
-   * persistent messages, all committed and in one epoch. Nothing is copied. `open` also finds them after a
-   * crash before `done`.
+   * Stores transient messages of an ordinary queue for the replica that is about to adopt its log. Positions must
+   * increase, and those before a large message must be free for its parts. Call it again only after `done`.
+   */
+  carry(queueId: number, items: readonly QueuedMessage[], done: () => void): void;
+  /**
+   * Ends the ordinary log of the queue, which must not be used any more. After `done`, `open` finds its persistent
+   * messages and the carried ones, all committed and in one epoch. Persistent messages are not copied, and `open` also
+   * finds them after a crash before `done`.
    */
   adopt(queueId: number, done: () => void): void;
   /** Opens the existing log, or an empty one. Call it once for each replica. */

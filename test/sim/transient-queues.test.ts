@@ -10,6 +10,7 @@ import type { SimNode } from './support/sim-node.ts';
 
 const TRANSIENT = { ...MIRRORED, isTransient: true };
 const PAIR = { ...TRANSIENT, policy: { 'ha-mode': 'nodes', 'ha-params': ['a@h', 'b@h'] } };
+const PRIORITIES = [['x-max-priority', 1]] as const;
 /** More than the memory window of the queue. */
 const BACKLOG_COUNT = 8000;
 
@@ -58,6 +59,26 @@ test('a policy mirrors a running queue: holders keep their messages, and the bac
   assert.deepEqual(rest.marked, rest.bodies.slice(0, 5));
 });
 
+/** Sizes of bodies that a replicated log stores in one part and in three. */
+const LARGE_BYTES = [70_000, 600_000];
+
+test('a policy mirrors the large messages of a running queue, in memory and on disk', async () => {
+  const plan = { ...SINGLE, isTransient: true, arguments: PRIORITIES };
+  const life = await Backlog.begin(plan, 0);
+  const sizes = [...LARGE_BYTES, 10, ...LARGE_BYTES, ...LARGE_BYTES, 10];
+  for (const [i, bytes] of sizes.entries()) life.publish(1, life.leader, i % 2, 1, plan.name, bytes);
+  await life.world.live(1000);
+  life.world.setPolicy({ ...plan, policy: MIRRORS });
+  await untilMirrored(life);
+  life.leader.kill();
+  const { bodies } = await life.read(life.nodes[1]!, sizes.length);
+  const expected = [1, 3, 5, 7, 0, 2, 4, 6].map((i) => [i, sizes[i]]);
+  assert.deepEqual(
+    bodies.map((body) => [Number(body), body.length]),
+    expected,
+  );
+});
+
 for (const hadReplicas of [false, true]) {
   test(`a stop directly after a policy keeps a queue that has ${hadReplicas ? 'had' : 'never had'} replicas`, async () => {
     const life = await Backlog.begin(hadReplicas ? TRANSIENT : { ...SINGLE, isTransient: true }, BACKLOG_COUNT);
@@ -72,6 +93,40 @@ for (const hadReplicas of [false, true]) {
     assert.deepEqual((await life.read(life.nodes[1]!, BACKLOG_COUNT)).bodies, numbers(0, BACKLOG_COUNT));
   });
 }
+
+test('a durable queue from before the cluster keeps its transient messages, and so do its consumers', async () => {
+  const life = await Backlog.beginAlone(MIRRORED, 0);
+  const { world, leader } = life;
+  for (let i = 0; i < BACKLOG_COUNT / 100; i++) life.publish(100, leader, 0, 1 + (i % 2));
+  life.publish(1, leader, 0, 1, MIRRORED.name, LARGE_BYTES[1]);
+  const reader = consumer(life, leader, 2);
+  await world.live(100);
+  await life.grow();
+  assert.deepEqual(reader.bodies, ['0', '1']);
+  reader.settleAll();
+  reader.close();
+  await world.live(500);
+  leader.kill();
+  const rest = await life.read(life.nodes[1]!, BACKLOG_COUNT - 1);
+  assert.deepEqual(
+    rest.bodies.map((body) => body.trim()),
+    numbers(2, BACKLOG_COUNT + 1),
+  );
+});
+
+test('the first leader of such a queue fetches its transient messages after a restart', async () => {
+  const life = await Backlog.beginAlone(MIRRORED, 0);
+  const [first, ...others] = life.nodes;
+  for (const deliveryMode of [1, 2, 1]) life.publish(2, first, 0, deliveryMode);
+  await life.grow();
+  first!.kill();
+  await life.start();
+  await life.until(() => recordOf(life)!.inSync.length === 3 && recordOf(life)!.marked.length === 0);
+  const { id, leader } = life.world.definitionOf(MIRRORED.name)!;
+  life.world.brokerOf(others[0]!)!.driver.moveLeaders([{ queueId: id, from: leader, to: first!.nodeId! }]);
+  await life.until(() => life.leader === first);
+  assert.deepEqual((await life.read(first!, 6)).bodies, numbers(0, 6));
+});
 
 test('a queue gets the replicas of its policy when the feature is enabled', async (context) => {
   const held = context.mock.method(FeatureUpgrade.prototype, 'tick', () => {});

@@ -4,7 +4,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { CommitListener, FollowedLog, LeadershipListener } from '../../../cluster/replicas/leaderships.ts';
+import type { Carry, CommitListener, FollowedLog, LeadershipListener } from '../../../cluster/replicas/leaderships.ts';
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import { Bound } from '../../../cluster/replication/bound.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
@@ -76,7 +76,7 @@ export class LedQueues implements LeadershipListener {
     this.retiring.set(queue.id, queue);
   }
 
-  release(queueId: number, done: () => void): void {
+  release(queueId: number, done: () => void, carry: Carry): void {
     const queue = this.retiring.get(queueId);
     this.retiring.delete(queueId);
     const client = this.context.find(queueId);
@@ -85,7 +85,7 @@ export class LedQueues implements LeadershipListener {
       this.firstBounds.set(client, { epoch: client.definition.epoch, lanes });
     }
     if (queue === undefined) done();
-    else queue.closeForReplication(done);
+    else queue.closeForReplication(done, carry);
   }
 
   onLeading(queueId: number, leader: LeaderLog): CommitListener {

@@ -11,6 +11,7 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { partEntryCount } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
 import type { QueueTypeMeters } from '../meters/broker-meters.ts';
@@ -150,8 +151,11 @@ export class Contents implements QueueLogListener, DyingOwner {
     return this.uncommitted?.first ?? this.nextPosition;
   }
 
-  private takePosition(bodyBytes: number): number {
-    return this.positions === null ? this.ownNext++ : this.positions.placeOf(bodyBytes);
+  /** An ordinary queue leaves room for the parts of a large transient body, which a replicated log would need. */
+  private takePosition(bodyBytes: number, isPersistent: boolean): number {
+    if (this.positions !== null) return this.positions.placeOf(bodyBytes);
+    if (!isPersistent) this.ownNext += partEntryCount(bodyBytes);
+    return this.ownNext++;
   }
 
   configure(settings: QueueSettings, policy: EffectivePolicy): void {
@@ -189,7 +193,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
     const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
     const expiresAtMs = isMortal ? eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
-    const position = this.takePosition(bodyBytes);
+    const position = this.takePosition(bodyBytes, isPersistent);
     const { epoch, timeMs } = this;
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
@@ -324,7 +328,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   private requeueAtTail(item: QueuedMessage, message: Message): void {
     if (this.requeueWatchers !== null) for (const watcher of this.requeueWatchers) watcher(item, message);
     const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-    const position = this.takePosition(bodyBytes);
+    const position = this.takePosition(bodyBytes, isPersistent);
     const epoch = this.epoch;
     const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
     copy.deliveryCount = item.deliveryCount;

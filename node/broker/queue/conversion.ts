@@ -1,10 +1,12 @@
 /**
- * Prepares a running queue that is not durable for its first replicas. A replicated log adopts only the persistent
- * messages of an ordinary log, so all messages are written as such, once, with their epochs and positions. The clients
- * keep their unsettled messages, as in a change of leader.
+ * Prepares a running queue for its first replicas. A replicated log adopts only the persistent messages of an ordinary
+ * log, so the transient ones are passed to it, with their epochs and positions. The clients keep their unsettled
+ * messages, as in a change of leader.
  *
- * Lanes are written one after the other, in slices, so a backlog on disk needs no additional memory.
+ * The messages are passed in slices, so a backlog on disk needs no additional memory.
  */
+import type { Carry } from '../../../cluster/replicas/leaderships.ts';
+import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import type { Contents } from './contents.ts';
@@ -12,62 +14,73 @@ import { byPosition } from './ordered-ring.ts';
 import type { ReadyLane } from './ready-lane.ts';
 import type { Unsettled } from './unsettled.ts';
 
-/** Maximum number of messages in one slice from memory, and in one from disk. */
+/** Maximum number of messages in one slice from memory, and in one from each lane on disk. */
 const SLICE_COUNT_MAX = 1024;
 const SLICE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Writes all messages, and forgets their holders. The queue must not deliver any more.
- * @param done called when they are on disk
+ * Passes on the transient messages, and forgets the holders of all messages. The queue must not deliver any more.
+ * @param done called when all messages are on disk
  */
-export function storeAll(contents: Contents, unsettled: Unsettled, done: () => void): void {
-  const { log, aside, dying, nextPosition } = contents;
-  const lanes = [...contents.lanes.all()];
+export function carryTransient(contents: Contents, unsettled: Unsettled, carry: Carry, done: () => void): void {
+  const { log, aside, dying, nextPosition: end } = contents;
+  const lanes = contents.lanes.all();
   const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);
-  const outside = [...held, ...(aside?.values() ?? []), ...dying.values()];
   // Copied now, because a message that is being paged out loses its content.
-  const inMemory = lanes.map((lane) =>
-    [...lane.list(0, Infinity), ...outside.filter((item) => item.lane === lane.lane)]
-      .filter(({ message }) => message !== null)
-      .sort(byPosition)
-      .map(persistentCopy),
-  );
+  const inMemory = [
+    ...lanes.flatMap((lane) => lane.list(0, Infinity)),
+    ...held,
+    ...(aside?.values() ?? []),
+    ...dying.values(),
+  ]
+    .filter(({ message, isPersistent }) => message !== null && !isPersistent)
+    .sort(byPosition)
+    .map(copyOf);
   unsettled.clear();
   dying.clear();
-  const next = (): void => {
-    const lane = lanes.pop();
-    if (lane === undefined) done();
-    else storeLane(log, lane, inMemory.pop()!, nextPosition, next);
-  };
-  log.barrier({ onBarrier: next }, 0);
-}
-
-/** Merges the messages in memory with the paged ones. Some are in both places. */
-function storeLane(log: QueueLog, lane: ReadyLane, inMemory: QueuedMessage[], end: number, done: () => void): void {
-  let from = 0;
-  const step = (): void => {
-    if (from >= end) done();
-    else if (lane.isReading) log.barrier({ onBarrier: step }, 0);
-    else read(inMemory[SLICE_COUNT_MAX]?.position ?? end);
-  };
-  const read = (until: number): void =>
-    lane.readForBrowser(log, { from, until }, SLICE_COUNT_MAX, SLICE_BYTES_MAX, (paged, isEnd) => {
-      from = isEnd ? until : (paged.at(-1)?.position ?? from - 1) + 1;
-      const slice = new Map(paged.map((item) => [item.position, persistentCopy(item)]));
-      const later = inMemory.findIndex(({ position }) => position >= from);
+  const carryFrom = (from: number): void => {
+    const paged = lanes.filter(({ lane }) => log.hasPaged?.(lane) !== false);
+    const slice = new Map<number, QueuedMessage>(); // some messages are both in memory and on disk
+    read(log, paged, { from, until: inMemory[SLICE_COUNT_MAX]?.position ?? end }, slice, (until) => {
+      const later = inMemory.findIndex(({ position }) => position >= until);
       for (const item of inMemory.splice(0, later < 0 ? inMemory.length : later)) slice.set(item.position, item);
-      for (const item of [...slice.values()].sort(byPosition)) {
-        log.append(item);
-        if (item.dueAtMs !== 0) log.requeue(item); // an entry has only the counts
-      }
-      log.barrier({ onBarrier: step }, 0);
+      const items = [...slice.values()].filter(({ position }) => position < until).sort(byPosition);
+      const next = until < end ? () => carryFrom(until) : done;
+      if (items.length > 0) carry(items, next);
+      else next();
     });
-  step();
+  };
+  log.barrier({ onBarrier: () => carryFrom(0) }, 0);
 }
 
-function persistentCopy(item: QueuedMessage): QueuedMessage {
+/**
+ * Adds the paged messages of the lanes to `slice`, and empties `lanes`.
+ * @param done receives the position below which the slice is complete
+ */
+function read(
+  log: QueueLog,
+  lanes: ReadyLane[],
+  range: { readonly from: number; readonly until: number },
+  slice: Map<number, QueuedMessage>,
+  done: (until: number) => void,
+): void {
+  const lane = lanes.at(-1);
+  if (lane === undefined) done(range.until);
+  else if (lane.isReading) log.barrier({ onBarrier: () => read(log, lanes, range, slice, done) }, 0);
+  else {
+    lanes.pop();
+    lane.readForBrowser(log, range, SLICE_COUNT_MAX, SLICE_BYTES_MAX, (items, isEnd) => {
+      for (const item of items) if (!item.isPersistent) slice.set(item.position, copyOf(item));
+      const until = isEnd ? range.until : (items.at(-1)?.position ?? range.from - 1) + 1;
+      log.barrier({ onBarrier: () => read(log, lanes, { from: range.from, until }, slice, done) }, 0);
+    });
+  }
+}
+
+function copyOf(item: QueuedMessage): QueuedMessage {
   const { epoch, position, message, lane, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-  const copy = new QueuedMessage(epoch, position, message, lane, true, bodyBytes, arrivedAtMs, expiresAtMs);
+  message!.lentParts = NO_PARTS; // keep its buffers out of the pool until it is written
+  const copy = new QueuedMessage(epoch, position, message, lane, false, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;
   copy.dueAtMs = item.dueAtMs;

@@ -11,6 +11,7 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import type { Carry } from '../../../cluster/replicas/leaderships.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -22,7 +23,7 @@ import { ConsumerCapacity } from './capacity.ts';
 import { ackTimeoutOf } from './consumer-arguments.ts';
 import { Contents, type ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
-import { storeAll } from './conversion.ts';
+import { carryTransient } from './conversion.ts';
 import { CreditQuestions } from './credit-questions.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
@@ -72,7 +73,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   isOpening = false;
   /** Lets the user of an internal queue reject publishes. Null for other queues. */
   admit: ((message: Message) => boolean) | null = null;
-  /** Replaces this object when a queue that is not durable gets replicas. It has the holders of this node. */
+  /** Replaces this object when the queue gets replicas. It has the holders of this node. */
   successor: Queue | null = null;
   private isRetired = false;
   private readonly upkeep: Upkeep;
@@ -188,7 +189,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
    * answered `moved`.
    * @param done called when all publishes are stored and answered, so that the log can be closed
    */
-  closeForReplication(done: () => void): void {
+  closeForReplication(done: () => void, carry: Carry): void {
     this.isOpening = true;
     this.isRetired = true;
     for (const consumer of [...this.scheduler.all()]) {
@@ -201,8 +202,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       done();
     };
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
-    if (this.successor === null) this.contents.log.barrier({ onBarrier: end }, 0);
-    else storeAll(this.contents, this.unsettled, end);
+    carryTransient(this.contents, this.unsettled, carry, end);
   }
 
   /** Ends this node's leadership. Clients are not informed: their nodes switch to the next leader. */

@@ -90,6 +90,7 @@ export class BrokerPart implements NodePart {
       streams: this.streams,
       store: {
         open: (queueId, listener) => this.stores!.replicas.open(queueId, listener),
+        carry: (queueId, items, done) => this.stores!.replicas.carry(queueId, items, done),
         adopt: (queueId, done) => this.stores!.replicas.adopt(queueId, done),
         keepOnly: (queueIds) => this.stores!.replicas.keepOnly(queueIds),
       },
@@ -215,7 +216,7 @@ export class BrokerPart implements NodePart {
         this.events.onQueueLed(this, queueId, leader.epoch);
         return listener.onLeading(queueId, leader);
       },
-      release: (queueId, done) => listener.release(queueId, done),
+      release: (queueId, done, carry) => listener.release(queueId, done, carry),
       onFollowing: (queueId, followed) => listener.onFollowing?.(queueId, followed),
       onDeposed: (queueId) => {
         this.events.onQueueDeposed(this, queueId);

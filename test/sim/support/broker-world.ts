@@ -217,13 +217,9 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     }
   }
 
-  /**
-   * Called when a queue's log becomes a replica's log. Transient messages are lost, and clients receive their
-   * deliveries again.
-   */
+  /** Called when a queue's log becomes a replica's log. Its dead letters in transit are sent again. */
   private noteAdopted(name: string): void {
     this.tally('log from before the cluster adopted');
-    this.ledger.awayAtMs.set(name, this.nowMs);
     for (const copy of this.ledger.copies) {
       if (copy.plan.name !== name && copy.plan.deadLetters !== name) continue;
       copy.deathsBefore = -1;

@@ -112,13 +112,14 @@ export class Backlog {
     return this.world.connectTo(this.world.brokerOf(node)!);
   }
 
-  publish(count: number, node = this.leader, priority = 0, deliveryMode = 2, name = BASE.name): void {
+  publish(count: number, node = this.leader, priority = 0, deliveryMode = 2, name = BASE.name, bytes = 0): void {
     const onPublishDone = (): void => void this.confirmedCount++;
     const publisher = this.connect(node).session.createPublisher({ onPublishDone, onPublisherFlow() {} }, 1);
     const route = publisher.route('', name);
     if (route instanceof Refusal) throw route;
     for (let i = 1; i <= count; i++) {
-      publisher.publish(route, message('', name, { deliveryMode, priority, body: `${this.publishedCount++}` }), i);
+      const body = `${this.publishedCount++}`.padEnd(bytes);
+      publisher.publish(route, message('', name, { deliveryMode, priority, body }), i);
     }
   }
 

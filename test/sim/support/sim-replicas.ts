@@ -46,6 +46,10 @@ export class SimReplicas implements ReplicaStore, CommitProgress {
   }
 
   /** Queues of a single node have no messages in this world. */
+  carry(): void {
+    throw new Error('the fast store cannot take over messages');
+  }
+
   adopt(_queueId: number, done: () => void): void {
     this.schedule(done);
   }

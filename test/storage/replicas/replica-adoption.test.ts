@@ -9,6 +9,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { entryBytes, writeEntry } from '../../../proto/entry/entry-codec.ts';
+import { PART_LANE } from '../../../proto/entry/part-entry.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Prefix } from '../../../storage/database/message-keys.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
@@ -201,4 +202,17 @@ test('a log in memory is adopted with its live messages', async () => {
   assert.equal(log.hasOwnParts, true);
   log.settle(0, 399);
   assert.deepEqual([log.hasOwnParts, log.lanes()], [false, []]);
+});
+
+test('a log in memory takes carried messages, with the parts of a large body', async () => {
+  const turn = turnQueue();
+  const messages = new MemoryMessageStore(turn);
+  const replicas = new MemoryReplicaStore(turn, messages);
+  messages.open(QUEUE, 1, new Listener()).append(queued(1));
+  const carried = [queued(0, { isPersistent: false }), queued(4, { isPersistent: false, body: Buffer.alloc(300_000) })];
+  await new Promise<void>((resolve) => replicas.carry(QUEUE, carried, () => replicas.adopt(QUEUE, resolve)));
+  const log = replicas.open(QUEUE, new ReplicaListener());
+  assert.deepEqual([log.recovered.last, log.hasOwnParts], [4, false]);
+  assert.deepEqual(log.live(4, 0).toRanges(), [0, 1, 4, 4]);
+  assert.deepEqual(log.live(4, PART_LANE).toRanges(), [2, 3]);
 });
