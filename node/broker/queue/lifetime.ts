@@ -72,6 +72,7 @@ export class Lifetime {
 
   /** Postpones automatic deletions, because other nodes may have consumers that are not known yet. 0 ends the delay. */
   keepUntil(untilMs: number): void {
+    if (untilMs === this.keptUntilMs) return;
     if (this.retryAtMs === this.keptUntilMs) this.retryAtMs = untilMs;
     this.keptUntilMs = untilMs;
     this.queue.wake();
