@@ -125,14 +125,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     return false;
   }
 
-  /** False while the survey of an adopted log is running, if that log has several lanes or an inexact count. */
+  /** False while the survey of an adopted log is running, if that log has several chains or an inexact count. */
   get hasKnownLanes(): boolean {
-    let unsurveyed = 0;
-    for (const chain of this.chains) {
-      if (!chain.isSurveyed) unsurveyed++;
-      if (chain.isCountRough) return false;
-    }
-    return unsurveyed < 2;
+    const { chains } = this;
+    return chains.every((chain) => !chain.isCountRough && (chain.isSurveyed || chains.length === 1));
   }
 
   private changed(isSyncDue = false): void {

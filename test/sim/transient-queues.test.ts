@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FeatureUpgrade } from '../../cluster/drivers/feature-upgrade.ts';
+import { SettleOutcome } from '../../node/broker/queue/queue.ts';
+import { TOLD } from './support/metadata-world.ts';
 import { Backlog, MIRRORED, MIRRORS, SINGLE } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';
 
@@ -126,6 +128,43 @@ test('the first leader of such a queue fetches its transient messages after a re
   life.world.brokerOf(others[0]!)!.driver.moveLeaders([{ queueId: id, from: leader, to: first!.nodeId! }]);
   await life.until(() => life.leader === first);
   assert.deepEqual((await life.read(first!, 6)).bodies, numbers(0, 6));
+});
+
+test('a transient message that waits for its retry keeps its due time when the queue gets replicas', async () => {
+  const retry = { 'delayed-retry-type': 'all', 'delayed-retry-min': 5000 };
+  const plan = { ...SINGLE, isTransient: true, policy: retry };
+  const life = await Backlog.begin(plan, 1);
+  const { world, leader } = life;
+  const reader = await life.read(life.others[0]!, 1);
+  reader.settleAll(SettleOutcome.requeue);
+  const dueAtMs = world.nowMs + 5000;
+  await world.live(100);
+  world.setPolicy({ ...plan, policy: { ...retry, ...MIRRORS } });
+  await untilMirrored(life);
+  leader.kill();
+  await life.until(() => reader.deliveries.length === 2);
+  assert.ok(world.nowMs >= dueAtMs, `${dueAtMs - world.nowMs} ms early`);
+});
+
+test('a crash while the transient messages are written keeps the persistent ones', async () => {
+  for (const afterMs of [0, 2, 5, 15]) {
+    const life = await Backlog.beginAlone(MIRRORED, 0);
+    const { world, leader, nodes } = life;
+    for (const deliveryMode of [2, 1, 2])
+      life.publish(deliveryMode === 1 ? 30 : 2, leader, 0, deliveryMode, 'jobs', 60_000);
+    await world.live(100);
+    for (const node of nodes.slice(1)) world.start(node, [leader], TOLD);
+    await life.until(() => recordOf(life) !== null);
+    await world.live(afterMs);
+    leader.kill();
+    await life.start();
+    const reader = life.reader(nodes[1]!).consume();
+    await life.until(() => reader.bodies.some((body) => Number(body) === 33));
+    assert.deepEqual(
+      reader.bodies.map(Number).filter((n) => n < 2 || n > 31),
+      [0, 1, 32, 33],
+    );
+  }
 });
 
 test('a queue gets the replicas of its policy when the feature is enabled', async (context) => {

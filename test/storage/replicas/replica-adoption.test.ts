@@ -216,3 +216,18 @@ test('a log in memory takes carried messages, with the parts of a large body', a
   assert.deepEqual(log.live(4, 0).toRanges(), [0, 1, 4, 4]);
   assert.deepEqual(log.live(4, PART_LANE).toRanges(), [2, 3]);
 });
+
+test('with carried messages, the lanes are known only after the survey', async () => {
+  const disk = await LevelReplicaDisk.adopted(async (log, listener, replicas) => {
+    for (const at of [0, 2]) log.append(queued(at));
+    await settledDown(log, listener);
+    await new Promise<void>((done) => replicas.carry(QUEUE, [queued(1, { isPersistent: false, lane: 1 })], done));
+  });
+  const { log } = disk;
+  assert.equal(log.hasKnownLanes, false);
+  await surveyed(log);
+  assert.deepEqual(
+    [log.hasKnownLanes, log.live(2, 0).toRanges(), log.live(2, 1).toRanges()],
+    [true, [0, 0, 2, 2], [1, 1]],
+  );
+});

@@ -162,7 +162,9 @@ export class LevelReplicaDisk implements ReplicaDisk {
    * Returns the replica of a queue that had an ordinary log.
    * @param use called with the ordinary log
    */
-  static async adopted(use: (log: QueueLog, listener: Listener) => Promise<void>): Promise<LevelReplicaDisk> {
+  static async adopted(
+    use: (log: QueueLog, listener: Listener, replicas: LevelReplicaStore) => Promise<void>,
+  ): Promise<LevelReplicaDisk> {
     const kv = new SimDatabase((run) => {
       setImmediate(run);
     });
@@ -171,7 +173,7 @@ export class LevelReplicaDisk implements ReplicaDisk {
     store.dataVersion = FEATURE_LEVEL;
     const replicas = await LevelReplicaStore.open(kv, store, soon);
     const listener = new Listener();
-    await use(store.open(QUEUE, 1, listener), listener);
+    await use(store.open(QUEUE, 1, listener), listener, replicas);
     let isDone = false;
     replicas.adopt(QUEUE, () => {
       isDone = true;
