@@ -10,8 +10,6 @@
  *
  * A queue that is not durable goes on serving until one of its replicas is complete (replication rule 54).
  */
-import { type MoveLeader, together } from '../metadata/commands.ts';
-import type { ReplicationMetadata } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
 
 /** Maximum number of queues that are without a leader at the same time. */
@@ -30,6 +28,10 @@ export interface Going {
   readonly to: string | null;
 }
 
+export interface Ready extends Going {
+  readonly to: string;
+}
+
 interface UnderWay extends Going {
   /** Time at which the broker's queue has ended. */
   sinceMs: number;
@@ -38,7 +40,7 @@ interface UnderWay extends Going {
 }
 
 export class HandOver {
-  private readonly metadata: ReplicationMetadata;
+  private readonly propose: (moves: readonly Ready[]) => void;
   private readonly waiting: Going[];
   /** Queues that wait for a complete replica. */
   private early: readonly Going[];
@@ -49,17 +51,18 @@ export class HandOver {
   isOver = false;
 
   /**
+   * @param propose submits `move-leader`. It is called again if the record shows no change
    * @param isStopping whether this node is stopping
    * @param done called with the number of queues that were not handed over
    */
   constructor(
-    metadata: ReplicationMetadata,
+    propose: (moves: readonly Ready[]) => void,
     queues: readonly Going[],
     isStopping: boolean,
     nowMs: number,
     done: (leftCount: number) => void,
   ) {
-    this.metadata = metadata;
+    this.propose = propose;
     this.waiting = queues.filter(({ copy }) => copy.mayHandOver);
     this.early = queues.filter(({ copy }) => copy.awaitsMember);
     this.isStopping = isStopping;
@@ -101,18 +104,15 @@ export class HandOver {
   }
 
   private ask(nowMs: number): void {
-    const commands: MoveLeader[] = [];
+    const moves: Ready[] = [];
     for (const going of this.underWay) {
       if (going.askAtMs > nowMs) continue;
       const to = this.successorOf(going, nowMs);
       if (to === null) continue;
       going.askAtMs = nowMs + AGAIN_MS;
-      const { vhost, name, id, epoch, replication } = going.copy.queue;
-      commands.push({ type: 'move-leader', queue: { vhost, name, id }, epoch, version: replication.version, to });
+      moves.push({ copy: going.copy, to });
     }
-    if (commands.length === 0) return;
-    const over = (): void => {}; // if the record shows no change, the command is sent again
-    this.metadata.submit(together(commands), false, { resolve: over, reject: over });
+    if (moves.length > 0) this.propose(moves);
   }
 
   private successorOf({ copy, to, sinceMs }: UnderWay, nowMs: number): string | null {

@@ -3,15 +3,19 @@
  * requests.
  *
  * Only the leader's own node can hand over a queue without interrupting its commits (`HandOver`). A request therefore
- * goes to that node and names the new leader. The current leader's node then proposes the change.
+ * goes to that node and names the new leader. The current leader's node then proposes the change. A sick node may
+ * be slow to reach the controller, so it also returns the request to the new leader, which proposes the same change.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { type LeaderMove, LeaderMovesFrame } from '../../proto/peer/replica-reports.ts';
+import { type MoveLeader, together } from '../metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
+import { hasFeature } from '../metadata/features.ts';
 import { membersOf } from '../metadata/members.ts';
 import type { PlacementNode } from '../metadata/placement.ts';
 import { type FrameHandler, PeerChannel } from '../peer-network.ts';
-import { type Going, HandOver } from './hand-over.ts';
+import { Severity } from '../replication/role.ts';
+import { type Going, HandOver, type Ready } from './hand-over.ts';
 import { leaderCounts, movesToBalance, type PlannedMove } from './leader-balance.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
@@ -19,6 +23,8 @@ import type { QueueCopy } from './queue-copy.ts';
 const ROUNDS_MAX = 5;
 const ROUND_MS = 5000;
 const MOVES_MAX = 1000;
+/** For commands whose results show in the metadata. */
+const UNHEEDED = { resolve: (): void => {}, reject: (): void => {} };
 /** Maximum time for which a hand-over of all queues waits until a new policy has taken effect. */
 const POLICY_MS = 10_000;
 
@@ -57,7 +63,13 @@ export class LeaderMoves implements FrameHandler {
    * @param done is called with the number of queues that this node still leads
    */
   handOverAll(done: (leftCount: number) => void): void {
+    const { metadata, health, node } = this.options;
+    const { nodeId, incarnation } = node;
     this.isStopping = true;
+    // A sick successor would be asked to give the queues back, unless the controller knows of the stop (rule 48).
+    const isAnySick = [...metadata.view.rows('nodes')].some((row) => health.severityOf(row.nodeId) !== Severity.none);
+    if (isAnySick && metadata.view.get('nodes', nodeId)?.drain === undefined)
+      metadata.submit({ type: 'drain-node', nodeId, incarnation, isLeaving: false }, false, UNHEEDED);
     this.shed(done);
   }
 
@@ -100,9 +112,27 @@ export class LeaderMoves implements FrameHandler {
    */
   begin(queues: readonly Going[], done: (leftCount: number) => void): void {
     const nowMs = this.nowMs();
-    const handOver = new HandOver(this.options.metadata, queues, this.isStopping, nowMs, done);
+    const handOver = new HandOver((moves) => this.onReady(moves), queues, this.isStopping, nowMs, done);
     this.handOvers.push(handOver);
     handOver.step(nowMs);
+  }
+
+  private onReady(moves: readonly Ready[]): void {
+    const { node, health, metadata } = this.options;
+    this.propose(moves);
+    // A former release would take a late offer for a request, and hand the queue over again.
+    if (health.severityOf(node.nodeId) === Severity.none || !hasFeature(metadata.view, 'busy_nodes')) return;
+    const others = moves.filter(({ to }) => to !== node.nodeId);
+    this.ask(others.map(({ copy, to }) => ({ queueId: copy.queue.id, from: to, to })));
+  }
+
+  private propose(moves: readonly Ready[]): void {
+    if (moves.length === 0) return;
+    const commands = moves.map(({ copy, to }): MoveLeader => {
+      const { vhost, name, id, epoch, replication } = copy.queue;
+      return { type: 'move-leader', queue: { vhost, name, id }, epoch, version: replication.version, to };
+    });
+    this.options.metadata.submit(together(commands), false, UNHEEDED);
   }
 
   /** Asks the leaders of these queues to hand them over. */
@@ -120,8 +150,15 @@ export class LeaderMoves implements FrameHandler {
     }
   }
 
-  onFrame(_nodeId: string, _link: number, frame: Uint8Array): void {
-    this.take(LeaderMovesFrame.decode(frame).moves);
+  onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
+    const { moves } = LeaderMovesFrame.decode(frame);
+    const self = this.options.node.nodeId;
+    const offered = moves.flatMap(({ queueId, to }): Ready[] => {
+      const copy = this.copies.get(queueId);
+      return copy?.queue.leader === nodeId && to === self ? [{ copy, to }] : [];
+    });
+    this.propose(offered);
+    this.take(moves.filter(({ to }) => to !== self));
   }
 
   private take(moves: readonly LeaderMove[]): void {

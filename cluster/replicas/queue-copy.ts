@@ -275,7 +275,7 @@ export class QueueCopy implements LeaderOutput {
     this.endWhenQuiet();
   }
 
-  /** The next leader would repeat the dead letters in transit. Returns true if the broker's queue has ended. */
+  /** Waits for work that the next leader would repeat. Returns true if the broker's queue has ended. */
   private endWhenQuiet(): boolean {
     if (this.commits?.permit?.close() === false && this.host.nowMs() < this.endsAtMs) return false;
     this.endLeadership();

@@ -1,8 +1,8 @@
 /**
- * Moves the leadership of queues whose leader is alive but sick (`Health`), or whose links lose data. The controller
- * gives these queues to a healthier in-sync member without asking the leader, as if its node were dead (rule 48).
- * Publishes that the former leader had not committed are sent again by the nodes of the clients. A leader with a disk
- * alarm is asked first, because it can usually still commit, and its clients then get no message twice.
+ * Moves the leadership of queues whose leader is alive but sick (`Health`), or whose links lose data. A slow or full
+ * leader is asked to hand them over, so that its clients get no message twice. If it does not, or if it is stalled or cut
+ * off, the controller gives the queues to a healthier in-sync member as if the node were dead (rule 48). Publishes that
+ * the former leader had not committed are sent again by the nodes of the clients.
  *
  * A link that loses data is closed. If no other node can relay within 300 ms, the node counts as cut off, even if it
  * was heard a moment ago.
@@ -17,18 +17,18 @@ import type { ReplicationOptions } from './options.ts';
 
 /** Maximum number of leaders that are moved by one command. */
 const MOVES_MAX = 1000;
-/** Time until the next check if no other member can take over. */
+/** Time until the next check if no leader was replaced. */
 const AGAIN_MS = 500;
-/** Time that a full node gets to hand over its queues. */
-const HAND_OVER_MS = 2000;
+/** Time that a leader gets to hand over a queue. It covers the waits for dead letters and for a complete member. */
+const HAND_OVER_MS = 4000;
 /** Time in which a relayed link must replace one that lost data. */
 const RELAY_MS = 300;
 
 export class SickLeaders implements PeerListener {
   private readonly options: ReplicationOptions;
   private readonly askToMove: (moves: readonly PlannedMove[]) => void;
-  /** By node id: since when it is full. */
-  private readonly fullSinceMs = new Map<string, number>();
+  /** By queue id: since when the queue should move. */
+  private askedSinceMs = new Map<number, number>();
   private isAsked = false;
   private lookAtMs = 0;
   /** By node id: the time when the last link ended because it lost data. */
@@ -54,20 +54,26 @@ export class SickLeaders implements PeerListener {
     // A controller whose disk hangs does not learn that it was replaced, but it loses its lease.
     if (this.isAsked || nowMs < this.lookAtMs || !liveness.isLeaseHeld(nowMs)) return;
     const sick = this.sickNodes(nowMs);
-    if (sick.size === 0) return;
+    const formerSinceMs = this.askedSinceMs;
+    if (sick.size === 0) {
+      formerSinceMs.clear();
+      return;
+    }
+    this.askedSinceMs = new Map();
     const moves: MoveLeader[] = [];
     const asked: PlannedMove[] = [];
     const names = new Set<string | undefined>();
     for (const queue of metadata.view.rows('queues')) {
       const move = sick.has(queue.leader) ? this.moveOf(queue, sick) : null;
       if (move === null) continue;
-      if (nowMs - (this.fullSinceMs.get(queue.leader) ?? -Infinity) < HAND_OVER_MS) {
-        asked.push({ queueId: queue.id, from: queue.leader, to: move.to });
-      } else {
+      const sinceMs = formerSinceMs.get(queue.id) ?? nowMs;
+      this.askedSinceMs.set(queue.id, sinceMs);
+      if (sick.get(queue.leader) !== Severity.stalled && nowMs - sinceMs < HAND_OVER_MS) {
+        if (asked.length < MOVES_MAX) asked.push({ queueId: queue.id, from: queue.leader, to: move.to });
+      } else if (moves.length < MOVES_MAX) {
         names.add(metadata.view.get('nodes', queue.leader)?.name);
         moves.push(move);
       }
-      if (moves.length + asked.length === MOVES_MAX) break;
     }
     this.askToMove(asked);
     if (moves.length === 0) {
@@ -96,8 +102,6 @@ export class SickLeaders implements PeerListener {
     for (const { nodeId } of rows) {
       const severity = isConnected && isCutOff(nodeId) ? Severity.stalled : health.severityOf(nodeId);
       if (severity !== Severity.none) sick.set(nodeId, severity);
-      if (severity !== Severity.full) this.fullSinceMs.delete(nodeId);
-      else if (!this.fullSinceMs.has(nodeId)) this.fullSinceMs.set(nodeId, nowMs);
     }
     return sick;
   }

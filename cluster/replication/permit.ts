@@ -14,8 +14,8 @@ import type { LeaderLog } from './leader-log.ts';
 const UNCOMMITTED_MAX = 8;
 
 export interface PermitUser {
-  /** True while dead letters are unsent or unconfirmed. */
-  readonly isDeadLettering: boolean;
+  /** True while the next leader would repeat unfinished work, such as dead letters in transit. */
+  readonly isBusy: boolean;
   /** Called when more may be allowed than before. */
   onPermitted(): void;
   /** Called before the log ends. This is the last chance to lower the bound. */
@@ -31,10 +31,11 @@ export class Permit {
   isUnsent = false;
   /** True if the user waits for `isLeading`. `advance` must be called meanwhile. */
   isWaiting = false;
+  /** True during a hand-over. */
+  isClosed = false;
   user: PermitUser | null = null;
   private readonly leader: LeaderLog;
   private readonly requestAppend: () => void;
-  private isClosed = false;
   private committed: Bound;
   private readonly uncommitted: { readonly position: number; readonly bound: Bound }[] = [];
 
@@ -107,10 +108,10 @@ export class Permit {
     this.requestAppend();
   }
 
-  /** Allows no more deliveries or deaths, because a hand-over begins. Returns false while dead letters are left. */
+  /** Allows no more deliveries or deaths, because a hand-over begins. Returns false while the user is busy. */
   close(): boolean {
     this.isClosed = true;
-    return this.user?.isDeadLettering !== true;
+    return this.user?.isBusy !== true;
   }
 
   /** Commits the bound without delay, because a client waits for it. */

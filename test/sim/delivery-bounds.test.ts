@@ -304,3 +304,17 @@ for (const plan of [QUORUM, MIRRORED]) {
     assert.deepEqual(new Set(reader.replies.map(({ type }) => type)), new Set(['got']));
   });
 }
+
+for (const plan of [QUORUM, MIRRORED]) {
+  test(`a hand-over of a ${plan.type} queue with reject-publish stores each publish in transit once`, async () => {
+    const limit = [['x-max-length', 1000] as const, ['x-overflow', 'reject-publish'] as const];
+    const life = await Backlog.begin({ ...plan, arguments: limit }, 0);
+    const { others, world } = life;
+    for (const node of life.nodes) node.diskDelayMs = 10;
+    for (let i = 0; i < COUNT; i++) world.after(i, () => life.publish(1, others[0]!));
+    await world.live(COUNT / 2);
+    await handOver(life);
+    await world.live(2000);
+    assert.deepEqual([await markedOf(life, COUNT), life.confirmedCount], [[], COUNT]);
+  });
+}

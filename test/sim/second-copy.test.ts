@@ -294,3 +294,14 @@ test('a slow mirror stays in sync, or is taken back when the leader stops', asyn
     await assertNothingLost();
   }
 });
+
+test('a slow successor does not hand the queue back to a node that is still stopping', async () => {
+  const { world, leader, mirror } = await serve(ALONE);
+  mirror.diskDelayMs = 300;
+  await world.live(8000);
+  world.brokerOf(leader)!.driver.handOver(() => {});
+  await world.liveUntil(() => world.definitionOf('q')!.leader === mirror.nodeId, 3000, 'the hand-over');
+  const { epoch } = world.definitionOf('q')!;
+  await world.live(6000);
+  assert.equal(world.definitionOf('q')!.epoch, epoch);
+});

@@ -101,7 +101,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.lanes = new ReadyLanes(context.limits.windowBytesMax, definition.type === 'quorum');
     this.flow = new QueueFlow(context.limits);
     this.awaiting = new AwaitingStore(queue);
-    this.dying = new Dying(queue, this, context.deadLetters, context.permit ?? null);
+    this.dying = new Dying(queue, this, context.deadLetters, context.positions !== null);
     this.log = context.store.open(definition.id, definition.epoch, this);
     const { nextPosition, lanes } = this.log.recovered;
     this.positions = context.positions;
@@ -182,6 +182,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     const { eviction } = this;
     const { messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
+    if (overflow !== 'drop-head' && this.lookAhead?.permit.isClosed === true) return PublishOutcome.moved;
     if (this.flow.isFull) this.pausePublisher(sink);
     if (message.isIdempotent && this.repeats.has(message)) return this.repeats.confirm(sink, token);
     if (eviction.limits.isSet && overflow !== 'drop-head' && !message.isRestored && eviction.wouldOverflow(bodyBytes)) {
@@ -228,6 +229,14 @@ export class Contents implements QueueLogListener, DyingOwner {
     } else this.uncommitted.push(item);
     if (item.isPersistent || this.uncommitted !== null) this.log.append(item);
     return false;
+  }
+
+  /**
+   * True while the next leader would repeat a dead letter or a publish. It cannot recognise the publishes of a queue that
+   * may refuse some (rule 20), so such a queue takes no more during a hand-over.
+   */
+  get isBusy(): boolean {
+    return this.dying.isInFlight || (this.settings.overflow !== 'drop-head' && !this.awaiting.isEmpty);
   }
 
   get isAllReady(): boolean {

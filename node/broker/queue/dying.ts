@@ -8,7 +8,6 @@
  * `isFull` first. Dead letters are published in the order of their deaths, also if some must be read from disk.
  * `revive` reads the content of a message that is requeued at the tail.
  */
-import type { Permit } from '../../../cluster/replication/permit.ts';
 import { annotated } from '../../../proto/amqp10/annotate.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -51,8 +50,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
    * while this node may have been replaced (rules 36 and 57).
    */
   private uncommitted: QueuedMessage[] = [];
-  /** Null unless the queue is replicated. */
-  private readonly permit: Permit | null;
+  private readonly isReplicated: boolean;
   /** The reason of each dead letter that is not published yet, by position. Null for a message passed to `revive`. */
   private readonly reasons = new LazyMap<number, DeathReason | null>();
   /** The annotations to merge when the content is used, by position. Created at first use. */
@@ -64,11 +62,11 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   private begunThisTurn = 0;
   private isBeginning = false;
 
-  constructor(queue: Queue, owner: DyingOwner, deadLetters: DeadLetters, permit: Permit | null) {
+  constructor(queue: Queue, owner: DyingOwner, deadLetters: DeadLetters, isReplicated: boolean) {
     this.queue = queue;
     this.owner = owner;
     this.deadLetters = deadLetters;
-    this.permit = permit;
+    this.isReplicated = isReplicated;
   }
 
   get count(): number {
@@ -100,7 +98,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   /** Also true during a hand-over, because the next leader would mark the messages that have left their lanes. */
   private get isLeading(): boolean {
-    return this.permit?.isWitnessed !== false;
+    return this.owner.lookAhead?.permit.isWitnessed !== false;
   }
 
   private mayEnter(item: QueuedMessage): boolean {
@@ -114,7 +112,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
     this.add(item, annotations);
-    if (this.permit !== null && !(this.mayEnter(item) && this.isLeading)) {
+    if (this.isReplicated && !(this.mayEnter(item) && this.isLeading)) {
       this.reasons.set(item.position, reason);
       this.uncommitted.push(item);
     } else this.enter(item, reason);

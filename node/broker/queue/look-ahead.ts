@@ -29,7 +29,7 @@ export class LookAhead implements PermitUser {
   /** See `Bound.isDoubtful`. */
   isDoubtful: boolean;
   private readonly queue: DispatchedQueue;
-  private readonly permit: Permit;
+  readonly permit: Permit;
   private readonly cluster: ClusterFacts;
   /** Without the feature, the log has no bound, which allows everything. */
   private isEnabled = false;
@@ -61,8 +61,8 @@ export class LookAhead implements PermitUser {
     return this.permit.isLeading;
   }
 
-  get isDeadLettering(): boolean {
-    return this.queue.contents.dying.isInFlight;
+  get isBusy(): boolean {
+    return this.queue.contents.isBusy;
   }
 
   /** True while the first consumer waits for the commit of its bound. New messages and questions then wait too. */

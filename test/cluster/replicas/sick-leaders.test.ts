@@ -101,10 +101,16 @@ test('a sick leader is replaced by the healthiest member, if that one is healthi
     const asked: string[] = [];
     const leaders = new SickLeaders(options, (moves) => asked.push(...moves.map(({ to }) => to)));
     leaders.tick(0);
-    const isAskedFirst = severities[0] === 2 && leader !== 'A';
-    if (isAskedFirst)
-      assert.deepEqual([asked, metadata.settle()], [[leader], []], 'a full leader may hand over itself');
-    if (isAskedFirst) leaders.tick(2000);
+    const isAskedFirst = severities[0] !== 3 && leader !== 'A';
+    if (isAskedFirst) {
+      leaders.tick(3500);
+      assert.deepEqual(
+        [asked, metadata.settle()],
+        [[leader, leader], []],
+        'a slow or full leader may hand over itself',
+      );
+      leaders.tick(4000);
+    }
     metadata.settle();
     assert.equal(metadata.queue('queue').leader, leader, severities.join());
   }

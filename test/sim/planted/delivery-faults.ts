@@ -18,7 +18,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader that may have been replaced makes no dead letters (rule 57)',
     file: 'node/broker/queue/dying.js',
-    from: 'this.permit?.isWitnessed !== false',
+    from: 'this.owner.lookAhead?.permit.isWitnessed !== false',
     to: 'true',
     by: REPLACED,
   },
