@@ -50,17 +50,13 @@ test('when the node of a queue dies, clients on other nodes get errors, and its 
   await onFirst.channel.assertQueue('q', { durable: true });
   await onFirst.channel.assertQueue('mine', { exclusive: true });
   await publish(onSecond.channel, 'q', ['kept']);
-  let onCancelled: () => void = () => {};
-  const cancelled = new Promise<void>((resolve) => {
-    onCancelled = resolve;
-  });
-  await new Promise((onDelivered) => {
-    void onSecond.channel.consume('q', (message) => (message === null ? onCancelled() : onDelivered(message)));
-  });
+  const received: (string | undefined)[] = [];
+  await onSecond.channel.consume('q', (message) => received.push(message?.content.toString()));
+  await eventually(['kept'], () => received);
   process.kill(first!.pid, 'SIGKILL');
-  await cancelled;
   onSecond.channel.sendToQueue('q', Buffer.from('refused'), { persistent: true });
   await assert.rejects(onSecond.channel.waitForConfirms(), /nacked/);
+  assert.deepEqual(received, ['kept'], 'the consumer is not cancelled');
   onSecond.channel.on('error', () => {}); // the consume below is rejected with the same error
   await assert.rejects(
     onSecond.channel.consume('q', () => {}),
