@@ -40,7 +40,8 @@ export class WindDown {
   /** @param close closes the connections */
   async run(close: () => Promise<void>): Promise<void> {
     const used = this.usedQueues();
-    for (const { holders } of used) holders.setPaused(true);
+    // An auto-delete queue ends with its consumers, and would lose the messages that arrive during the pause.
+    for (const { holders, definition } of used) if (!definition.isAutoDelete) holders.setPaused(true);
     const isCommitting = await this.barrier();
     await this.until(ACKS_MS_MAX, () => !used.some(({ holders }) => holders.hasUnsettled));
     if (isCommitting) {

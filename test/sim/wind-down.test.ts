@@ -122,3 +122,22 @@ test('a leader that does not answer delays the end by 3 s, and no publisher is p
   assert.ok(ms >= 3000 && ms < 3100, `${ms} ms`);
   assert.equal(client.pauses, 0);
 });
+
+test('the consumer of an auto-delete queue gets every message that is confirmed before it is closed', async () => {
+  const life = new Backlog();
+  await life.start();
+  life.world.setPolicy(MIRRORED);
+  await life.world.live(1000);
+  const kind = { isPassive: false, isDurable: true, isExclusive: false, isAutoDelete: true };
+  void life.connect(life.nodes[0]!).session.declareQueue({ name: 'jobs', ...kind, arguments: [] });
+  await life.world.live(1000);
+  const node = life.others[0]!;
+  const reader = life.reader(node).consume();
+  const client = publishOn(life, life.leader, { everyMs: 20 });
+  await life.world.live(100);
+  let lostCount = Number.NaN;
+  await windDown(life, node, () => {
+    lostCount = Math.max(0, client.confirmed - reader.deliveries.length);
+  });
+  assert.deepEqual([lostCount, client.confirmed > 10], [0, true]);
+});

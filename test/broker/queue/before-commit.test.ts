@@ -165,7 +165,10 @@ test('get, counts and purge on a quorum queue wait until earlier publishes are c
   log.isFlowing = false;
   bench.publish('c');
   queue.get(7, true, replies, 5);
-  assert.deepEqual(types().at(-1), '5 empty', 'nobody knows when it will be committed');
+  queue.counts(replies, 6);
+  assert.deepEqual(types().slice(-2), ['4 empty', '6 counts'], 'only the get waits for a slow commit');
+  log.commit();
+  assert.deepEqual(types().at(-1), '5 got');
 });
 
 test('a channel that is closed while its get waits for a commit gets nothing', () => {
