@@ -288,12 +288,13 @@ export class QueueCopy implements LeaderOutput {
   }
 
   /**
-   * True if a stop would lose the only complete copy of a queue that is not durable, while a replica that could take over
-   * is catching up (rule 54).
+   * True if a stop would lose transient messages or a queue that is not durable, while a replica that could take over is
+   * catching up (rule 54).
    */
   get awaitsMember(): boolean {
-    const { queue, host } = this;
-    if (queue.isDurable || this.leader === null || this.isHandingOver || this.hasMembers) return false;
+    const { queue, host, replica } = this;
+    if (this.leader === null || this.isHandingOver || this.hasMembers) return false;
+    if (queue.isDurable && replica.log.lanes().every((lane) => lane.persistentCount === lane.count)) return false;
     return queue.replication.replicas.some(({ nodeId }) => nodeId !== host.nodeId && host.mayLead(nodeId));
   }
 

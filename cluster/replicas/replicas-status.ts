@@ -9,7 +9,7 @@ export interface ReplicaStatus {
   readonly nodeId: string;
   /** The replica has every confirmed message and may lead. */
   readonly isInSync: boolean;
-  /** It is in sync, but has restarted or is being repaired, and was not found complete since then. */
+  /** It is a member of the in-sync set, but has restarted or is being repaired, and was not found complete since then. */
   readonly isMarked: boolean;
   /** Share of the log that it has, from 0 to 1. Null if this node does not know it. */
   readonly synced: number | null;
@@ -50,9 +50,10 @@ export function statusOf(queue: ReplicatedDefinition, copy: LocalCopy | null, is
   const { inSync, marked, minInSync, neededCount } = replication;
   const isShort = neededCount !== undefined || inSync.length - marked.length < Math.min(minInSync, inSync.length);
   const replicas = replication.replicas.map(({ nodeId }): ReplicaStatus => {
-    const isInSync = inSync.includes(nodeId);
+    const isMarked = marked.includes(nodeId);
+    const isInSync = inSync.includes(nodeId) && !isMarked;
     const end = nodeId === leader ? (log?.nextPosition ?? null) : endOf(nodeId, log);
-    return { nodeId, isInSync, isMarked: marked.includes(nodeId), synced: isInSync ? 1 : syncedOf(nodeId, log), end };
+    return { nodeId, isInSync, isMarked, synced: isInSync ? 1 : syncedOf(nodeId, log), end };
   });
   const committed = log === null ? null : log.watermark + 1;
   const status = { leader, epoch, minInSync, isShort, committed, replicas, isSyncStopped };

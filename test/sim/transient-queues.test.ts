@@ -198,6 +198,27 @@ test('in a rolling restart, a leader waits until the restarted replica is comple
   assert.deepEqual(reader.bodies, numbers(0, BACKLOG_COUNT));
 });
 
+test('so does the leader of a durable queue with transient messages, and shows no mirror as complete before', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const { world } = life;
+  const [leader, first, second] = life.nodes as [SimNode, SimNode, SimNode];
+  life.publish(BACKLOG_COUNT, leader, 0, 1);
+  await life.until(() => life.confirmedCount === BACKLOG_COUNT);
+  await stop(life, first);
+  await life.until(() => recordOf(life)!.inSync.length === 2);
+  await stop(life, second);
+  world.start(second, life.nodes);
+  await life.until(() => world.brokerOf(second) !== null && recordOf(life)!.marked.length === 1);
+  const { replicas } = world.brokerOf(leader)!.driver.status(world.definitionOf(MIRRORED.name)!)!;
+  assert.deepEqual(
+    replicas.flatMap(({ nodeId, isInSync }) => (isInSync ? [nodeId] : [])),
+    [leader.nodeId],
+  );
+  await stop(life, leader);
+  await life.start();
+  assert.deepEqual((await life.read(first, BACKLOG_COUNT)).bodies, numbers(0, BACKLOG_COUNT));
+});
+
 test('an incomplete replica leads when the complete ones have ended, and consumers stay', async () => {
   const life = await Backlog.begin({ ...PAIR, policy: { ...PAIR.policy, 'ha-min-in-sync': 1 } }, 10);
   const { world, nodes } = life;

@@ -18,7 +18,7 @@ export interface ReplicaRow {
   readonly nodeName: string;
   readonly isLeader: boolean;
   readonly isInSync: boolean;
-  /** In sync, but not found complete since a restart or repair. */
+  /** A member of the in-sync set that was not found complete since a restart or repair. */
   readonly isMarked: boolean;
   /** Whether the replica's node is running, as seen from this node. */
   readonly isRunning: boolean;

@@ -16,7 +16,7 @@ type Policies = Pick<EffectivePolicy, 'policy' | 'definition'>;
 /** Explains a queue in the state `minority`. */
 export function tooFewCopies(queue: Queue, { rows }: Pick<QueueReplicas, 'rows'>, policies: Policies): Finding {
   const down = rows.filter(({ isRunning }) => !isRunning).map(({ nodeName }) => nodeName);
-  const filling = rows.filter((row) => row.isRunning && !isComplete(row)).map(({ nodeName }) => nodeName);
+  const filling = rows.filter((row) => row.isRunning && !row.isInSync).map(({ nodeName }) => nodeName);
   const lack = filling.length === 0 ? 'running' : 'complete';
   const advice = [
     ...(filling.length === 0 ? [] : [`It continues by itself when the replicas on ${names(filling)} have caught up.`]),
@@ -29,11 +29,11 @@ export function tooFewCopies(queue: Queue, { rows }: Pick<QueueReplicas, 'rows'>
 
 /** Returns the commands after which the complete replicas are enough for a confirm. */
 function forcing({ vhost, name, type }: Queue, rows: readonly ReplicaRow[], { policy, definition }: Policies): string {
-  const spare = rows.filter((row) => !row.isLeader && !(row.isRunning && isComplete(row)));
+  const spare = rows.filter((row) => !row.isLeader && !(row.isRunning && row.isInSync));
   if (type !== 'classic') {
     const command = type === 'stream' ? 'delete_replica' : 'delete_member';
     // Members go last, because the in-sync set may shrink only when the majority has become smaller.
-    const ordered = spare.sort((a, b) => Number(a.isInSync) - Number(b.isInSync));
+    const ordered = spare.sort((a, b) => Number(isMember(a)) - Number(isMember(b)));
     return ordered.map(({ nodeName }) => commandLine(command, '-p', vhost, name, nodeName)).join(' && ');
   }
   // Only one policy applies to a queue, so the new one repeats the present keys. Sessions have replicas without any.
@@ -65,8 +65,8 @@ export function describeReplica({ nodeName, isInSync, isRunning }: ReplicaState)
   return `${nodeName}: ${isRunning ? 'running' : 'not running'}, ${isInSync ? 'has all messages' : 'lacks messages'}`;
 }
 
-function isComplete({ isInSync, isMarked }: ReplicaRow): boolean {
-  return isInSync && !isMarked;
+function isMember({ isInSync, isMarked }: ReplicaRow): boolean {
+  return isInSync || isMarked;
 }
 
 export function commandLine(...words: readonly string[]): string {
