@@ -10,20 +10,17 @@
  *
  * Source: docs/internals/replication.md, rule 37.
  */
+
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import { hasFeature } from '../metadata/features.ts';
 import { isOnlySilent } from '../metadata/state.ts';
 import type { PeerNetwork } from '../peer-network.ts';
+import { SILENCE_MS_MAX } from '../replication/silence.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 
 /** Delay between a closed link and `node-down`, in which a living node can link again. See also `proposeEnded`. */
 const REFUSED_GRACE_MS = 50;
-/**
- * Silence after which a node's exclusive and transient queues are deleted. Until then, the node may only be cut off,
- * and its clients may still use them.
- */
-const LIFE_SILENCE_MS = 60_000;
 /** How long a node must be heard before it counts as up again. */
 const STEADY_MS = 300;
 
@@ -127,7 +124,7 @@ export class NodeStates {
 
   private hasEnded(nodeId: string, signs: NodeSigns, nowMs: number): boolean {
     if (signs.isPortClosed && !this.mayBeHeard(nodeId) && this.life.isSilent(nodeId, nowMs)) return true;
-    return this.life.isSilent(nodeId, nowMs, LIFE_SILENCE_MS) || this.isRefused(nodeId, signs, nowMs);
+    return this.life.isSilent(nodeId, nowMs, SILENCE_MS_MAX) || this.isRefused(nodeId, signs, nowMs);
   }
 
   /** Returns whether the other end closed the link, and no member has heard from the node since. */

@@ -9,13 +9,14 @@
  *
  * Source: replication rules 55 and 56.
  */
+
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import type { ReplicatedDefinition } from '../metadata/election.ts';
 import { hasFeature } from '../metadata/features.ts';
 import type { PlacementNode } from '../metadata/placement.ts';
 import { isOnlySilent } from '../metadata/state.ts';
-import { ALONE_AFTER_MS } from '../replication/in-sync-set.ts';
 import { Severity } from '../replication/role.ts';
+import { SILENCE_MS_MAX } from '../replication/silence.ts';
 import type { ReplicationOptions } from './options.ts';
 
 /** Time for which a node must be silent or sick before its replicas are replaced. A short pause copies no messages. */
@@ -99,7 +100,7 @@ export class SecondCopies {
     const isFailing = this.options.health.severityOf(nodeId) >= Severity.full;
     trouble.failingSinceMs = isFailing ? Math.min(trouble.failingSinceMs, nowMs) : Infinity;
     trouble.isUnfit = nowMs - trouble.sinceMs >= REPLACE_AFTER_MS;
-    trouble.isGivenUp = nowMs - trouble.failingSinceMs >= ALONE_AFTER_MS;
+    trouble.isGivenUp = nowMs - trouble.failingSinceMs >= SILENCE_MS_MAX;
     return known === undefined || trouble.isUnfit !== isUnfit || trouble.isGivenUp !== isGivenUp;
   }
 

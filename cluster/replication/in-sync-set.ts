@@ -10,9 +10,6 @@
 import type { LeaderOutput } from './leader-output.ts';
 import { type QueueRole, type ReplicaRole, Severity } from './role.ts';
 
-/** Longest time for which a leader waits for its last mirror before it confirms alone (rule 55). */
-export const ALONE_AFTER_MS = 60_000;
-
 /** The contents of an AlterInSync command. */
 export interface InSyncChange {
   readonly epoch: number;
@@ -45,7 +42,7 @@ export class InSyncSet {
   private isProposalOpen = false;
   /** Members of the required set, except this node. */
   required: readonly string[] = [];
-  /** True if nothing could be committed for `ALONE_AFTER_MS`. No mirror is awaited then. */
+  /** True if nothing could be committed for `SILENCE_MS_MAX`. No mirror is awaited then. */
   isStuck = false;
 
   constructor(self: string, role: QueueRole, nodes: Pick<LeaderOutput, 'severityOf'>) {

@@ -28,12 +28,13 @@ import { Bound, UNKNOWN_BOUND } from './bound.ts';
 import { provenCommitted } from './diff-sync.ts';
 import type { FollowerSession } from './follower-session.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
-import { ALONE_AFTER_MS, InSyncSet, ReplicaHealth } from './in-sync-set.ts';
+import { InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { LeaderOptions, LeaderOutput } from './leader-output.ts';
 import { type LogReader, LogReads } from './log-reads.ts';
 import { PUBLISHER_ID_MAX } from './publisher-table.ts';
 import { type Replica, type ReplicaOwner, UNKNOWN } from './replica.ts';
 import { type QueueRole, replicaOf } from './role.ts';
+import { SILENCE_MS_MAX } from './silence.ts';
 
 /** If commits stall for this long, this node may be isolated. Deliveries then wait for the commit (rule 8). */
 const FLOWING_MS = 200;
@@ -485,7 +486,7 @@ export class LeaderLog implements ReplicaOwner {
 
   private review(): void {
     if (this.isStopped) return;
-    this.set.isStuck = this.nowMs - this.stuckSinceMs >= ALONE_AFTER_MS;
+    this.set.isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
     const change = this.set.review(this.healthOf);
     if (change === null) return;
     this.output.propose(change);

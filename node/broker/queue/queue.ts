@@ -18,6 +18,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification } from '../../../proto/peer/queue-frames.ts';
@@ -135,7 +136,7 @@ export const FAILURE: Modification = { isFailed: true, annotations: null };
 export const WAITING_ANNOTATIONS_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Longer than the minute after which a silent node has ended. Only a node without a majority waits this long. */
-export const UNREACHABLE_MS_MAX = 70_000;
+export const UNREACHABLE_MS_MAX = SILENCE_MS_MAX + 10_000;
 
 export interface QueueCounts {
   readonly ready: number;

@@ -9,7 +9,9 @@
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
  */
+
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import {
@@ -43,9 +45,6 @@ import { ServedPublisher } from './served-publisher.ts';
 import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
 import { isTakenOver } from './taken-over.ts';
-
-/** How long holders keep their subscriptions and messages without a link, unless their node ends earlier (rule 59). */
-export const GRACE_MS = 60_000;
 
 export interface ServedPeerContext {
   /** Returns the queue with this id as this node's own clients use it, or null if there is none. */
@@ -120,7 +119,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       holder.updateFlow();
     }
     const context = this.context();
-    context?.deadlines.set(this, context.monotonicMs() + GRACE_MS);
+    context?.deadlines.set(this, context.monotonicMs() + SILENCE_MS_MAX);
   }
 
   /** Requeues all messages of the node's clients, because the node has died or restarted. */

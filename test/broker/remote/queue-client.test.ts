@@ -2,12 +2,13 @@
  * A queue that another node leads behaves like a local one. Links may break at any time, but no message is lost,
  * reordered, or duplicated without the redelivered flag.
  */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { QueueClient } from '../../../node/broker/remote/queue-client.ts';
-import { GRACE_MS } from '../../../node/broker/remote/served-peer.ts';
 import { PublishResult } from '../../../node/broker/session.ts';
 import { Client } from '../support/client.ts';
 import { NODE_A, NODE_B, TwoBrokers } from '../support/two-brokers.ts';
@@ -320,7 +321,7 @@ describe('the link breaks', () => {
     two.settle();
     two.cut();
     onA.subscribe();
-    two.pass(GRACE_MS - 1);
+    two.pass(SILENCE_MS_MAX - 1);
     assert.deepEqual(onA.bodies, []);
     two.pass(2);
     assert.deepEqual(

@@ -1,9 +1,10 @@
 /** Clients wait for a node that is only silent, and get errors when it has ended (rule 59). */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { FEATURE_LEVEL, levelOf } from '../../../cluster/metadata/features.ts';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { GRACE_MS } from '../../../node/broker/remote/served-peer.ts';
 import { HELD_REPLY_BYTES_MAX } from '../../../node/broker/reply-to.ts';
 import { PublishResult } from '../../../node/broker/session.ts';
 import { SUBSCRIBE_DEFAULTS, tableOf } from '../../support/queues/test-bench.ts';
@@ -28,7 +29,7 @@ async function scene(options = {}, name = 'q', level = FEATURE_LEVEL) {
     silence(nodeId: string): void {
       two.cut();
       apply('node-down', nodeId);
-      two.pass(GRACE_MS - 1);
+      two.pass(SILENCE_MS_MAX - 1);
     },
     comeBack(nodeId: string): void {
       two.connect();

@@ -1,9 +1,10 @@
 /** A stream as the front ends use it: deduplication, stored offsets, retention, filters, groups and limits. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
-import { GRACE_MS } from '../../../node/broker/remote/served-peer.ts';
 import { UNANSWERED_BYTES_MAX } from '../../../node/broker/stream/appender.ts';
 import { recoverChunks } from '../../../node/broker/stream/recovering.ts';
 import type { StreamClient } from '../../../node/broker/stream/stream-client.ts';
@@ -367,7 +368,7 @@ describe('groups', () => {
       const second = await scene.reader(scene.two.a, null, { group });
       await scene.append(scene.on(), '', ['a']);
       scene.two.cut();
-      await scene.pass(GRACE_MS / 1000 + 2);
+      await scene.pass(SILENCE_MS_MAX / 1000 + 2);
       assert.deepEqual([first.events, second.events], [whileCut, [true]]);
       scene.two.connect();
       await scene.pass(1);
