@@ -70,7 +70,14 @@ export class LeaderMoves implements FrameHandler {
     const isAnySick = [...metadata.view.rows('nodes')].some((row) => health.severityOf(row.nodeId) !== Severity.none);
     if (isAnySick && metadata.view.get('nodes', nodeId)?.drain === undefined)
       metadata.submit({ type: 'drain-node', nodeId, incarnation, isLeaving: false }, false, UNHEEDED);
-    this.shed(done);
+    this.shed((leftCount) => {
+      // Nodes that did not know of the stop may have handed queues to this one meanwhile.
+      const late = [...this.copies.values()].filter((copy) => copy.mayHandOver && leftCount === 0);
+      this.begin(
+        late.map((copy) => ({ copy, to: null })),
+        (lateCount) => done(leftCount + lateCount),
+      );
+    });
   }
 
   /** Hands over all leaderships. Unless this node is stopping, it leads a queue again if no other member takes it. */

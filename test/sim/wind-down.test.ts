@@ -141,3 +141,19 @@ test('the consumer of an auto-delete queue gets every message that is confirmed 
   });
   assert.deepEqual([lostCount, client.confirmed > 10], [0, true]);
 });
+
+test('a node that stops also hands over a queue that it gets during its hand-over', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const { world, leader } = life;
+  await life.declare({ ...MIRRORED, name: 'late' }, life.others[0]!);
+  const { vhost, name, id, epoch, replication } = world.definitionOf('late')!;
+  const { version } = replication!;
+  world.submit({ type: 'move-leader', queue: { vhost, name, id }, epoch, version, to: leader.nodeId });
+  let isHandedOver = false;
+  world.brokerOf(leader)!.driver.handOver(() => {
+    isHandedOver = true;
+  });
+  await life.until(() => isHandedOver);
+  const late = world.definitionOf('late')!;
+  assert.deepEqual([late.epoch, late.leader === leader.nodeId], [epoch + 2, false]);
+});
