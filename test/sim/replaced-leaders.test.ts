@@ -40,6 +40,22 @@ for (const plan of [QUORUM, MIRRORED]) {
     await world.live(3000);
     assert.deepEqual(waiting.bodies, ['0']);
   });
+
+  test(`the replaced leader of a ${plan.type} queue passes a purge on instead of answering it`, async () => {
+    const life = await Backlog.begin(plan, 3);
+    const { leader, others, world } = life;
+    const operator = life.reader(leader);
+    life.cutOff(leader);
+    await life.until(() => life.leader !== leader);
+    operator.purge();
+    await world.live(1000);
+    assert.deepEqual(operator.replies, []);
+    world.network.unblockAll();
+    await life.until(() => operator.replies.length > 0);
+    const getter = life.reader(others[0]!).get();
+    await life.until(() => getter.replies.length > 0);
+    assert.deepEqual([operator.replies, getter.replies], [[{ type: 'purged', count: 3 }], [{ type: 'empty' }]]);
+  });
 }
 
 test('a leader that is cut off does not dead-letter what expires or is rejected', async () => {

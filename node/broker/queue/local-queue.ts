@@ -439,9 +439,12 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    const count = this.contents.purge();
+    const purged = { type: 'purged', count: this.contents.purge() } as const;
     this.wake();
-    sink.onQueueReply(this, token, { type: 'purged', count });
+    const onQueueReply: QueueReplySink['onQueueReply'] = (_queue, _token, reply) =>
+      sink.onQueueReply(this, token, reply.type === 'stored' ? purged : reply);
+    if (this.definition.replication === null) sink.onQueueReply(this, token, purged);
+    else this.barrier({ onQueueReply }, token); // only a commit shows that no other node leads
   }
 
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {

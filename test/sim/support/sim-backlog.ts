@@ -45,6 +45,10 @@ export class Reader extends FakeConsumer {
     return this.ask((queue, sink, token) => queue.get(this.holder, false, sink, token));
   }
 
+  purge(): this {
+    return this.ask((queue, sink, token) => queue.purge(sink, token));
+  }
+
   /** Settles the deliveries that have arrived since the last call. */
   settleAll(outcome: SettleOutcome = SettleOutcome.accept): void {
     for (const { epoch, position } of this.deliveries.slice(this.ackedCount)) {
