@@ -304,10 +304,10 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/transient-queues.test.js' },
   },
   {
-    name: 'a leader that stops waits for a complete replica of a queue that is not durable (rule 54)',
+    name: 'a leader that stops waits for a complete replica of its transient messages (rule 54)',
     file: 'cluster/replicas/queue-copy.js',
-    from: 'if (queue.isDurable || this.leader === null',
-    to: 'if (true || this.leader === null',
+    from: 'if (queue.isDurable && replica.log.lanes()',
+    to: 'if (true || replica.log.lanes()',
     by: { test: 'sim/transient-queues.test.js' },
   },
 ];
