@@ -123,11 +123,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.recovered = {
       nextPosition: leader.nextPosition,
       lastEpoch: leader.epoch,
-      lanes: lanes.map(({ lane, count, bodyBytes }) => ({
-        lane,
-        count,
-        bodyBytes,
-        handedOutBelow: Math.min(this.permit.inherited.below(lane), leader.nextPosition),
+      lanes: lanes.map((sums) => ({
+        ...sums,
+        handedOutBelow: Math.min(this.permit.inherited.below(sums.lane), leader.nextPosition),
         ...delayed,
       })),
     };

@@ -46,6 +46,9 @@ export interface RecoveredLane {
   /** Live messages on disk, and the total size of their bodies. Exact. */
   readonly count: number;
   readonly bodyBytes: number;
+  /** The same for the persistent ones among them. Absent if the log recovers no others. */
+  readonly persistentCount?: number;
+  readonly persistentBytes?: number;
   /**
    * The answer of `QueueLogListener.handedOutBelow` at the last stop, if that was a normal one. Otherwise it is above
    * every position, because the deliveries are unknown.

@@ -239,3 +239,24 @@ test('a queue ends when no replica has kept running', async () => {
   await life.start();
   await life.until(() => life.world.definitionOf(TRANSIENT.name) === null);
 });
+
+for (const [kind, isTransient, persistent] of [
+  ['durable', false, 2],
+  ['not durable', true, 0],
+] as const) {
+  test(`a new leader of a queue that is ${kind} does not count transient messages as persistent`, async () => {
+    const life = await Backlog.begin({ ...MIRRORED, isTransient }, 2);
+    life.publish(3, life.leader, 0, 1);
+    await life.world.live(500);
+    life.leader.kill();
+    await life.world.live(5000);
+    const counts = (): number[] => {
+      const status = life.reader(life.leader).queue.status();
+      return [status.ready, status.persistent, status.persistentBytes];
+    };
+    assert.deepEqual(counts(), [5, persistent, persistent]);
+    (await life.read(life.leader, 5)).settleAll();
+    await life.world.live(500);
+    assert.deepEqual(counts(), [0, 0, 0]);
+  });
+}

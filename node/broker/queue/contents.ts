@@ -112,8 +112,8 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (lanes.length > 0) this.lanes.restsUntilMs = context.firstReads.plan(context.clock.monotonicMs());
     for (const lane of lanes) {
       this.lanes.recover(lane, nextPosition - 1);
-      this.persistentCount += lane.count;
-      this.persistentBytes += lane.bodyBytes;
+      this.persistentCount += lane.persistentCount ?? lane.count;
+      this.persistentBytes += lane.persistentBytes ?? lane.bodyBytes;
     }
     this.configure(this.settings, policy);
   }

@@ -4,6 +4,10 @@
  */
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { RecoveredLane } from '../../../storage/messages/message-store.ts';
+
+type Sums = Omit<RecoveredLane, 'lane' | 'handedOutBelow'>;
+const EMPTY: Sums = { count: 0, bodyBytes: 0 };
 
 export class Gap {
   first = 0;
@@ -18,12 +22,14 @@ export class Gap {
    */
   private excluded: PositionSet | null = null;
 
-  /** Sets the messages that the log had when it was opened. Only persistent messages survive a restart. */
-  recover(last: number, count: number, bodyBytes: number): void {
+  /** Sets the messages that the log had when it was opened. */
+  recover(last: number, { count, bodyBytes, persistentCount, persistentBytes }: Sums): void {
     this.first = 0;
     this.last = last;
-    this.count = this.persistentCount = count;
-    this.bytes = this.persistentBytes = bodyBytes;
+    this.count = count;
+    this.bytes = bodyBytes;
+    this.persistentCount = persistentCount ?? count;
+    this.persistentBytes = persistentBytes ?? bodyBytes;
   }
 
   /** Appends a message that has left memory. */
@@ -48,7 +54,7 @@ export class Gap {
   }
 
   clear(): void {
-    this.recover(-1, 0, 0);
+    this.recover(-1, EMPTY);
   }
 
   /** Returns whether a message that the log returned belongs to the gap. */

@@ -123,11 +123,11 @@ export class ReadyLane {
   }
 
   /** Puts the messages that the log had when it was opened into the gap. */
-  recover({ count, bodyBytes, handedOutBelow }: RecoveredLane, last: number): void {
-    this.handedOutBelow = handedOutBelow;
-    this.gap.recover(last, count, bodyBytes);
-    this.totals.count += count;
-    this.totals.bytes += bodyBytes;
+  recover(lane: RecoveredLane, last: number): void {
+    this.handedOutBelow = lane.handedOutBelow;
+    this.gap.recover(last, lane);
+    this.totals.count += lane.count;
+    this.totals.bytes += lane.bodyBytes;
   }
 
   /** Takes a recovered message out of the gap, because a client holds it. Only before the first read. */
