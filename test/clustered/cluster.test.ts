@@ -57,10 +57,9 @@ test('when the node of a queue dies, clients on other nodes get errors, and its 
   onSecond.channel.sendToQueue('q', Buffer.from('refused'), { persistent: true });
   await assert.rejects(onSecond.channel.waitForConfirms(), /nacked/);
   assert.deepEqual(received, ['kept'], 'the consumer is not cancelled');
-  onSecond.channel.on('error', () => {}); // the consume below is rejected with the same error
   await assert.rejects(
-    onSecond.channel.consume('q', () => {}),
-    /NOT_FOUND - home node 'warren1@localhost' of durable queue 'q' in vhost '\/' is down or inaccessible/,
+    control(second!, 'purge_queue', 'q'),
+    /home node 'warren1@localhost' of durable queue 'q' in vhost '\/' is down or inaccessible/,
   );
   // The exclusive queue of the dead node is deleted, and its name is free.
   await eventually('q\tdown\n', () => control(second!, 'list_queues', '-s', 'name', 'state'));

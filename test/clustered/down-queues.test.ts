@@ -36,13 +36,11 @@ test('a queue whose only node is down can be deleted, and its messages do not re
   }
   process.kill(first.pid, 'SIGKILL');
   const { channel } = await clientOf(context, second);
-  await eventually(true, async () => {
-    const probe = await clientOf(context, second);
-    probe.channel.on('error', () => {}); // the call below is rejected with the same error
-    return /is down or inaccessible/.test(await probe.channel.checkQueue('kept').then(String, String));
-  });
+  await eventually(true, async () =>
+    /is down or inaccessible/.test(await control(second, 'delete_queue', 'kept', '--if-empty').then(String, String)),
+  );
+  const waiting = (await clientOf(context, second)).channel.assertQueue('kept', { durable: true });
 
-  await assert.rejects(control(second, 'delete_queue', 'kept', '--if-empty'), /is down or inaccessible/);
   assert.deepEqual(await deleteOverHttp(second, 'kept?if-unused=true'), [400, null]);
   assert.deepEqual(await channel.deleteQueue('amqp'), { messageCount: 0 });
   assert.match(await controlVerbosely(second, 'delete_queue', 'ctl'), /deleted with an unknown number of messages/);
@@ -52,6 +50,7 @@ test('a queue whose only node is down can be deleted, and its messages do not re
   await channel.assertQueue('amqp', { durable: true });
   await publish(channel, 'amqp', ['new']);
   cluster.startEnded();
+  assert.equal((await waiting).messageCount, 3, 'a declaration waits for the node');
   await eventually('amqp\trunning, kept\trunning', queues);
   assert.deepEqual(await deleteOverHttp(second, 'kept'), [204, '3']);
   assert.equal((await channel.checkQueue('amqp')).messageCount, 1);

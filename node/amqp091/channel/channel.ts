@@ -71,6 +71,7 @@ export class Channel {
     this.host = host;
     this.leftQueues = leftQueues;
     this.asker = new LeaderAsker(host.session, host.timers, (reply, question) => this.onAnswer(reply, question));
+    this.asker.waitsForReturn = true;
     this.publishing = new ChannelPublish(this);
     this.consuming = new ChannelConsume(this);
   }

@@ -2,12 +2,12 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { QueueCounters } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
+import { NodeDownRefusal, type Refusal } from '../refusal.ts';
 
 export const countedElsewhere: QueueCounters = Object.freeze(new QueueCounters());
 
 /** Returns RabbitMQ's error for a queue whose node is down. */
 export function downRefusal({ name, vhost }: QueueDefinition, leaderName: string): Refusal {
   const text = `home node '${leaderName}' of durable ${resourceText('queue', name, vhost)} is down or inaccessible`;
-  return new Refusal('not-found', text);
+  return new NodeDownRefusal('not-found', text);
 }

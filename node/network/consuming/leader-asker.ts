@@ -9,7 +9,7 @@
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Timers } from '../../base/timers.ts';
 import { type Queue, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { NodeDownRefusal, Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 
 /** Repetitions of a question, and the pause between them. After about 5 s, the queue counts as unavailable. */
@@ -29,6 +29,8 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   /** The question that has no answer yet. */
   question: Question | null = null;
   retriesMax = MOVED_RETRIES_MAX;
+  /** Whether a question also waits for a node that has ended. RabbitMQ's channels do so for about a minute. */
+  waitsForReturn = false;
   private readonly lookUp: QueueLookUp;
   private readonly timers: Timers;
   private readonly onAnswer: (reply: QueueReply, question: Question) => void;
@@ -71,7 +73,18 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
     const { question } = this;
     if (question === null || token !== this.token || this.isStopped) return;
     if (reply.type === 'moved') this.askAgain(question);
+    else if (this.awaitsReturn(reply, question.queue)) this.waitForNode(question);
     else this.answer(reply, question);
+  }
+
+  private awaitsReturn(reply: QueueReply, { definition }: Queue): boolean {
+    if (reply.type !== 'refused' || !(reply.refusal instanceof NodeDownRefusal)) return false;
+    return this.waitsForReturn && definition.type !== 'stream' && this.unreachableMs < UNREACHABLE_MS_MAX;
+  }
+
+  private waitForNode(question: Question): void {
+    this.unreachableMs += MOVED_RETRY_MS;
+    this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
   }
 
   private answer(reply: QueueReply, question: Question): void {
@@ -83,10 +96,8 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   }
 
   private askAgain(question: Question): void {
-    if (question.queue.isUnreachable === true && this.unreachableMs < UNREACHABLE_MS_MAX) {
-      this.unreachableMs += MOVED_RETRY_MS;
-      this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
-    } else if (++this.movedCount === 1) this.findAndAsk(question);
+    if (question.queue.isUnreachable === true && this.unreachableMs < UNREACHABLE_MS_MAX) this.waitForNode(question);
+    else if (++this.movedCount === 1) this.findAndAsk(question);
     else if (this.movedCount <= this.retriesMax) this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
     else {
       const { name, vhost } = question.queue.definition;
