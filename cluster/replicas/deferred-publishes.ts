@@ -17,6 +17,11 @@ export interface WaitingPublish {
   readonly sequence: number;
 }
 
+export function hasPublisher(publishes: RingQueue<WaitingPublish>, publisherId: number): boolean {
+  for (let i = 0; i < publishes.length; i++) if (publishes.at(i).publisherId === publisherId) return true;
+  return false;
+}
+
 /** Receives all positions, in order. */
 export interface DeferredTarget {
   /** Appends a message. It may be settled already. */
@@ -26,7 +31,7 @@ export interface DeferredTarget {
 }
 
 export class DeferredPublishes {
-  private readonly publishes = new RingQueue<WaitingPublish>();
+  readonly publishes = new RingQueue<WaitingPublish>();
   private skippedCount = 0;
   /** Size of the messages that are still referenced. */
   bytes = 0;

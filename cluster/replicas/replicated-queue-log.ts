@@ -34,7 +34,7 @@ import type {
 import { delayedPart } from '../../storage/messages/return-table.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import { Permit } from '../replication/permit.ts';
-import { DeferredPublishes, type DeferredTarget, type WaitingPublish } from './deferred-publishes.ts';
+import { DeferredPublishes, type DeferredTarget, hasPublisher, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
 import { LogBarriers } from './log-barriers.ts';
@@ -257,6 +257,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   hasPublish(publisherId: number, sequence: number): boolean {
     return this.leader.admit(publisherId, sequence) >= 0;
+  }
+
+  /** Returns whether a message of this publisher has a position, but is not in the log yet. */
+  hasUnwritten(publisherId: number): boolean {
+    return hasPublisher(this.waiting, publisherId) || hasPublisher(this.deferred.publishes, publisherId);
   }
 
   private write(item: QueuedMessage, publisherId: number, sequence: number): void {

@@ -125,9 +125,8 @@ export class LedQueue implements DeadlineItem {
   }
 
   /** Called when a node repeats publishes, and this node does not remember which of them it has taken. */
-  onRepeating(nodeId: string): void {
-    const hasUnwritten = this.log !== null && this.log.next > this.leader.nextPosition;
-    if (hasUnwritten && !this.unheard.has(nodeId)) this.unsure.add(nodeId);
+  onRepeating(nodeId: string, publisherId: number): void {
+    if (this.log?.hasUnwritten(publisherId) === true) this.unsure.add(nodeId);
   }
 
   /** Returns whether a consumer may get, or may have had, another copy of a publish that is stored again (rule 22). */

@@ -203,7 +203,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (publisher === undefined) {
       publisher = new ServedPublisher(this.currentSession, queue, sequence - 1, !isRepeated);
       this.publishers.set(queueId, publisher);
-      if (isRepeated) this.ledOf(queueId)?.onRepeating(this.nodeId);
+      if (isRepeated)
+        this.ledOf(queueId)?.onRepeating(this.nodeId, this.context()!.publisherIdOf(this.nodeId, this.incarnation));
     } else if (sequence <= publisher.lastSequence) {
       if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
       return;

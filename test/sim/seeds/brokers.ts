@@ -11,6 +11,7 @@ export const BROKER_SEEDS: readonly { readonly seed: number; readonly found: str
   { seed: 202493, found: 'a repeated and requeued publish was dead-lettered twice, and was not marked as redelivered' },
   { seed: 2016655, found: 'a purge from a broken link removed messages that were published after its repetition' },
   { seed: 2081183, found: 'dead letters were dropped while only an isolated controller knew their new target queue' },
+  { seed: 5830800, found: 'publishes that a link had lost were marked because those of another node were deferred' },
 ];
 
 /** Seeds that have found a bug in the scenario `adoption`. */
