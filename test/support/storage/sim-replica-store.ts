@@ -334,9 +334,10 @@ export class SimReplicaLog implements ReplicaLog {
   lanes(): readonly ReplicaLane[] {
     const sums = new LaneSums();
     for (const { isPersistent, entry } of this.state.messages.values()) {
-      const reader = new RecordReader(entry, true);
-      invariant(reader.next(), 'an entry is one message');
-      sums.add(reader.lane, isPersistent, 1, reader.bodyBytes);
+      // Simulations without a broker use a number in place of a message.
+      const reader = entry.length > 8 ? new RecordReader(entry, true) : null;
+      invariant(reader?.next() ?? true, 'an entry is one message');
+      sums.add(reader?.lane ?? 0, isPersistent, 1, reader?.bodyBytes ?? 0);
     }
     return sums.lanes;
   }
