@@ -209,7 +209,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     const isLate = message.isRepeated && body[0] === EntryKind.offsets;
     this.whenOpen((failure) => {
       if (failure !== null) return sink.onPublished(this, token, PublishOutcome.rejected);
-      const isRepeated = isIdempotent && this.writer.admit(publisherId, sequence) >= 0;
+      const isRepeated = (isIdempotent || message.isRepeated) && this.writer.admit(publisherId, sequence) >= 0;
       const batch = isLate ? this.content.tracking.forward(body, (name) => this.readers.groups.hasActive(name)) : body;
       const { clock, cluster, messageTime } = this.context;
       const timeMs = cluster.hasFeature('steady_expiry') ? messageTime.nowMs() : null;

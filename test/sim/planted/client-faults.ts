@@ -164,7 +164,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'messages that a former leader may have delivered are redelivered (rule 36)',
     file: 'cluster/replicas/replicated-queue-log.js',
-    from: 'this.permit.inherited.below(lane)',
+    from: 'this.permit.inherited.below(sums.lane)',
     to: '0',
     by: { lives: 'brokers' },
   },

@@ -67,7 +67,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a queue that never had a consumer marks nothing (rule 36)',
     file: 'cluster/replicas/replicated-queue-log.js',
-    from: 'this.permit.inherited.below(lane)',
+    from: 'this.permit.inherited.below(sums.lane)',
     to: 'Infinity',
     by: { lives: 'brokers' },
   },
