@@ -22,15 +22,17 @@ RUN apt-get update && apt-get install -y --no-install-recommends python3 && rm -
 COPY --from=build /installed/usr /usr
 # Derived images call the entry point by the name that it has in RabbitMQ's image. The base image has a file of that name.
 RUN ln -sf /usr/bin/start-warren /usr/local/bin/docker-entrypoint.sh
-RUN install -d -o 1000 -g 1000 -m 700 /var/lib/warren
-# A new volume gets the owner of the folder at which it is mounted.
-RUN install -d -o 1000 -g 1000 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+# A second name of user 1000, for `--user rabbitmq` and `COPY --chown=rabbitmq:rabbitmq`.
+RUN groupadd -o -g 1000 rabbitmq && useradd -o -u 1000 -g rabbitmq -M -d /var/lib/rabbitmq rabbitmq
+# A new volume gets the owner and the mode of the folder at which it is mounted. This mode lets any `--user` start a
+# node, which keeps its messages, users and cookie private.
+RUN install -d -o 1000 -g 1000 -m 1777 /var/lib/warren /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
 # Writable, for `RUN rabbitmq-plugins enable --offline ...` in derived images.
-RUN install -d -o 1000 -g 1000 /etc/rabbitmq
+RUN install -d -o 1000 -g 1000 /etc/rabbitmq /etc/rabbitmq/conf.d
 ENV RABBITMQ_ENABLED_PLUGINS_FILE=/etc/rabbitmq/enabled_plugins
 # Lets other nodes join this one with join_cluster.
 ENV WARREN_JOIN_PORT=25672
-# The image's user "node", as a number: Kubernetes checks that it is not root.
+# A number, because Kubernetes checks that the user is not root.
 USER 1000:1000
 VOLUME /var/lib/warren
 WORKDIR /var/lib/warren

@@ -42,7 +42,8 @@ done
 set_guest_default "${given:-$data}"
 if [ -n "$given" ]; then exec warren "$@"; fi
 
-if ! mkdir -p -m 700 $data 2>/dev/null || [ ! -w $data ]; then
+# Every user can write to a new volume, but not to the subfolders that another user has created in it.
+if ! mkdir -p -m 700 $data 2>/dev/null || [ ! -w $data ] || { [ -e $data/lock ] && [ ! -w $data/lock ]; }; then
   repair="mkdir -p $data && chown -R $(id -u):$(id -g) $data"
   if [ $volume != $data ] && [ ! -x $volume ]; then repair="$repair && chmod a+x $volume"; fi
   printf '%s\n' >&2 \

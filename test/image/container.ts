@@ -24,8 +24,8 @@ export interface RunOptions {
   /** Maps paths in the container to folders of this machine. */
   readonly mounts?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
-  /** Replaces the user of the image. */
-  readonly user?: number;
+  /** Replaces the user of the image. A number is also the group; a text is the value of `--user`. */
+  readonly user?: number | string;
   readonly hostName?: string;
   /** The words that run a program in a network namespace. By default, the command gets one with only a loopback interface. */
   readonly network?: readonly string[];
@@ -90,10 +90,17 @@ export class Container {
     return this.execute(['sh', '-euc', script], options);
   }
 
+  /** Returns a folder with the files, the owner and the mode that the image has at `path`, like a new volume of Docker. */
+  newVolume(path: string): string {
+    const folder = temporaryFolder('volume');
+    execFileSync('cp', ['-aT', join(this.root, path), folder]);
+    return folder;
+  }
+
   /** Starts the entry point with these arguments, like `docker run`. SIGKILL for the result kills all its processes. */
-  start(parameters: readonly string[], options: RunOptions): ChildProcess {
+  start(parameters: readonly string[], options: RunOptions, output: 'inherit' | 'pipe' = 'inherit'): ChildProcess {
     const [program, ...words] = this.wordsOf([...this.entrypoint, ...parameters], options);
-    return spawn(program!, words, { stdio: ['ignore', 'inherit', 'inherit'] });
+    return spawn(program!, words, { stdio: ['ignore', output, output] });
   }
 
   private wordsOf(command: readonly string[], options: RunOptions): readonly string[] {
@@ -104,7 +111,7 @@ export class Container {
       `--hostname=${hostName}`,
       ...Object.entries(mounts).map(([inside, outside]) => `--volume=${outside}:${inside}`),
       ...Object.entries(environment).map(([name, value]) => `--env=${name}=${value}`),
-      ...(user === undefined ? [] : [`--user=${user}:${user}`]),
+      ...(user === undefined ? [] : [`--user=${typeof user === 'number' ? `${user}:${user}` : user}`]),
       ...(isRestricted ? ['--cap-drop=ALL'] : []),
     ];
     return [...network, ...OWN_PROCESSES, 'buildah', 'run', ...flags, this.name, '--', ...command];

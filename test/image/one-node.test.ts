@@ -3,7 +3,6 @@
  * image, and as the base of another image.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -23,7 +22,7 @@ const START = `docker-entrypoint.sh rabbitmq-server -detached --ready-file /tmp/
   until [ -e /tmp/ready ]; do sleep 0.1; done`;
 
 test('the image works for an unprivileged user on a read-only system', () => {
-  const volume = temporaryFolder('volume');
+  const volume = container.newVolume('/var/lib/warren');
   const configuration = volumeOf(0);
   mkdirSync(join(configuration, 'conf.d'));
   writeFileSync(join(configuration, 'rabbitmq.conf'), 'default_user = of-the-file\ndefault_vhost = shop\n');
@@ -34,8 +33,6 @@ test('the image works for an unprivileged user on a read-only system', () => {
   assert.deepEqual([container.defaultCommand, container.volumes], [['start-warren'], ['/var/lib/warren']]);
   const installed = Number(container.run('du -sb /usr/lib/warren').split('\t')[0]);
   assert.ok(installed < installedBytesMax, `${installed} bytes, at most ${installedBytesMax}`);
-  // As in Docker, a new volume gets the files, the owner and the mode that the image has in its place.
-  execFileSync('cp', ['-aT', join(container.root, 'var/lib/warren'), volume]);
   const said = container.run(
     `start-warren --ready-file ready.json 2>log &
     until [ -e ready.json ]; do kill -0 $! || { cat log; exit 1; }; sleep 0.1; done
@@ -64,6 +61,27 @@ test('the image works for an unprivileged user on a read-only system', () => {
   assert.ok(readdirSync(volume).includes('messages'), 'what it keeps is in the volume');
 });
 
+for (const [user, path, data] of [
+  ['12345', '/var/lib/warren', '/var/lib/warren'],
+  ['12345:12345', '/var/lib/rabbitmq', '/var/lib/rabbitmq/warren'],
+  ['rabbitmq', '/var/lib/warren', '/var/lib/warren'],
+] as const) {
+  test(`--user ${user} starts with a new volume at ${path}, whose data other users can't read`, () => {
+    const mounts = { '/var/lib/warren': container.newVolume('/var/lib/warren'), [path]: container.newVolume(path) };
+    const said = container.run(
+      `${START}; rabbitmq-plugins enable rabbitmq_shovel; rabbitmqadmin declare queue name=kept; rabbitmqctl stop`,
+      { user, mounts: { ...mounts, '/tmp': container.newVolume('/tmp') } },
+    );
+    assert.match(said, /^queue declared$/m);
+
+    const stranger = { user: 23456, mounts };
+    const readable = container.run(`cd ${data} 2>/dev/null || exit 0; find . -readable -type f || true`, stranger);
+    assert.doesNotMatch(readable, /cookie|messages|raft/);
+    const refusal = container.run('start-warren 2>&1 || echo "ended with $?"', stranger);
+    assert.match(refusal, new RegExp(`chown -R 23456:23456 ${data}\n.*\nended with 1`));
+  });
+}
+
 test("RabbitMQ's volume is refused until the printed command has run, and its files stay untouched", () => {
   const volume = volumeOf(999);
   writeFileSync(join(volume, '.erlang.cookie'), 'of RabbitMQ', { mode: 0o400 });
@@ -78,18 +96,22 @@ test("RabbitMQ's volume is refused until the printed command has run, and its fi
   assert.deepEqual([statSync(volume).uid, statSync(join(volume, '.erlang.cookie')).uid], [999, 0]);
 });
 
-test('a derived image has a plugin of a third party', (context) => {
+test('a derived image has a plugin of a third party, and a private file of the user rabbitmq in conf.d', (context) => {
   const file = join(temporaryFolder('derived'), 'Dockerfile');
   writeFileSync(
     file,
     `FROM ${IMAGE}
     COPY prefix-exchange /opt/warren/plugins/prefix-exchange
-    RUN rabbitmq-plugins set --offline prefix-exchange`,
+    RUN rabbitmq-plugins set --offline prefix-exchange
+    USER root
+    RUN cd /etc/rabbitmq/conf.d && umask 077 && echo 'default_vhost = shop' >20.conf && chown rabbitmq:rabbitmq 20.conf
+    USER rabbitmq`,
   );
   buildah('build', '--pull-never', '--tag=derived', `--file=${file}`, join(repositoryRoot, 'examples/plugins'));
   const derived = new Container(context, 'derived');
   assert.equal(derived.run('cat /etc/rabbitmq/enabled_plugins'), "['prefix-exchange'].\n");
-  const said = derived.run(`${START}; rabbitmq-plugins list -E`);
+  const said = derived.run(`${START}; rabbitmq-plugins list -E; rabbitmqctl list_vhosts`);
+  assert.match(said, /^shop$/m);
   assert.match(said, /^\[E\*\] prefix-exchange 1\.0\.0$/m);
 });
 

@@ -1,7 +1,7 @@
 /**
  * Imitates the image of a built checkout in a few seconds, for the pods of test/deploy/life. The RUN instructions of
- * the Dockerfile run on a temporary machine, except those that download or compile. The base image is this system with
- * its Node.js. `.ci/image` builds the real image.
+ * the Dockerfile run on a temporary machine, except those that download, compile or add users. The base image is this
+ * system with its Node.js. `.ci/image` builds the real image.
  *
  * Source: Dockerfile reference.
  */
@@ -19,7 +19,7 @@ export interface Image {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-const LEFT_OUT = /^(npm ci|node deploy\/tooling\/build\.mjs|apt-get .*)$/;
+const LEFT_OUT = /^(npm ci|node deploy\/tooling\/build\.mjs|(apt-get|groupadd) .*)$/;
 
 /** @param root a built checkout */
 export function imitateImage(context: Owner, root: string): Image {
