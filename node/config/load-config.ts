@@ -5,6 +5,7 @@ import { missingPassword, requireDefaultLogin } from './environment/default-logi
 import { withEnvFile } from './environment/env-file.ts';
 import { readErlangArguments } from './environment/erlang-arguments.ts';
 import { readSecretFiles, tolerateLoginProblems } from './environment/secret-files.ts';
+import { entriesOfTlsVariables } from './environment/tls-variables.ts';
 import { unusedVariableWarnings } from './environment/unused-variables.ts';
 import { loadConfigFiles } from './load-files.ts';
 import type { PluginSettings } from './plugin-settings.ts';
@@ -33,11 +34,21 @@ export function loadConfig(
     ...readErlangArguments(plugins, environment),
     { ...secrets, problems: [] },
   ];
+  const entries = [
+    ...sources.flatMap((source) => source.entries),
+    ...entriesOfEnvironment(environment),
+    ...line.entries,
+  ];
+  const tls = entriesOfTlsVariables(environment, entries);
+  const unused = unusedVariableWarnings(
+    environment,
+    tls.map(({ origin }) => origin),
+  );
   const config = resolveConfig(
     plugins,
-    [...sources.flatMap((source) => source.entries), ...entriesOfEnvironment(environment), ...line.entries],
+    [...tls, ...entries],
     sources.flatMap((source) => source.problems),
-    [...warnings, ...sources.flatMap((source) => source.warnings), ...unusedVariableWarnings(environment)],
+    [...warnings, ...sources.flatMap((source) => source.warnings), ...unused],
     environment,
   );
   requireDefaultLogin(config, environment);

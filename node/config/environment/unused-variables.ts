@@ -30,8 +30,10 @@ const advice: readonly (readonly [name: RegExp, text: string])[] = [
   [/ERL_|^(IO_THREAD|SCHEDULER|DISTRIBUTION|MAX_NUMBER_OF)_/, 'Warren does not use the Erlang runtime'],
 ];
 
-export function unusedVariableWarnings(environment: Environment): readonly string[] {
-  const used = [...otherVariables, ...Object.values(settings).flatMap((setting) => setting.environment ?? [])];
+/** @param applied variables that have an effect in this configuration only */
+export function unusedVariableWarnings(environment: Environment, applied: readonly string[]): readonly string[] {
+  const declared = Object.values(settings).flatMap((setting) => setting.environment ?? []);
+  const used = [...otherVariables, ...declared, ...applied];
   return Object.entries(environment)
     .filter(([name, value]) => name.startsWith('RABBITMQ_') && value && !isServiceLink(name, value))
     .filter(([name]) => !used.includes(name))
