@@ -21,7 +21,7 @@ import type { TrustStore } from '../network/tls/trust-store.ts';
 
 /** Returns one sentence for each default port that could not be opened. @throws StartError */
 export async function openAmqpPorts(
-  { config, frontEnds, sharedCertificates }: PortParts,
+  { config, frontEnds, log, sharedCertificates }: PortParts & Pick<NodeParts, 'log'>,
   stops: Stops,
 ): Promise<readonly string[]> {
   const accept = protocolAcceptor([amqp091(frontEnds.context), ...frontEnds.amqpProtocols], frontEnds.context);
@@ -33,9 +33,16 @@ export async function openAmqpPorts(
     } else {
       frontEnds.ports.add({ status: () => statusOf(listener), setListening: (isOn) => listener.setListening(isOn) });
       stops.add(() => listener.close());
+      log.info(startedText(listener));
     }
   }
   return faults;
+}
+
+/** Returns RabbitMQ's text for an open port. Testcontainers for Go waits for the one with TLS. */
+function startedText({ host, port, tls }: Listener): string {
+  const place = host?.includes(':') ? `[${host}]` : (host ?? '[::]');
+  return `started ${tls === null ? 'TCP' : 'TLS (SSL)'} listener on ${place}:${port}`;
 }
 
 function statusOf({ host, port, tls }: Listener): ListenerStatus {

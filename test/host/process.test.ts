@@ -95,6 +95,27 @@ test('the address of the web UI has the scheme, interface, port and path prefix 
   assert.equal(line.split(', ').at(-1), `web UI at https://127.0.0.1:${ports.management}/mq/\n`);
 });
 
+for (const format of ['json', 'plaintext']) {
+  test(`the ${format} log has the texts of RabbitMQ for which Testcontainers waits, once and in order`, async (context) => {
+    const folder = temporaryFolder('process');
+    const settings = Object.entries({
+      ...tlsFiles('ssl_options'),
+      'listeners.ssl.default': '0',
+      'log.console.formatter': format,
+    }).flatMap(([key, value]) => ['--set', `${key}=${value}`]);
+    const node = serve(context, folder, '--ready-file', 'ready.json', ...settings);
+    await node.firstLine;
+    const { ports } = JSON.parse(readFileSync(join(folder, 'ready.json'), 'utf8'));
+    node.child.kill('SIGTERM');
+    assert.deepEqual((await node.ended).err.match(/started .* listener on \S+:\d+|serving|Server startup complete/g), [
+      `started TCP listener on [::]:${ports.amqp}`,
+      `started TLS (SSL) listener on [::]:${ports.amqps}`,
+      'serving',
+      'Server startup complete',
+    ]);
+  });
+}
+
 test('two signals at the same time, as from a terminal and npm, cause a normal stop', async (context) => {
   const node = serve(context, temporaryFolder('process'));
   await node.firstLine;
