@@ -50,7 +50,7 @@ x-node: &node
   # The stop timeout gives a node time to hand its queues over.
   stop_grace_period: 1m
   healthcheck:
-    test: [CMD, warrenctl, -t, '10', check_port_connectivity]
+    test: [CMD, warrenctl, -q, -t, '10', check_port_connectivity]
     interval: 30s
     timeout: 12s
     start_period: 1m

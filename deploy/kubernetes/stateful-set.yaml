@@ -149,17 +149,17 @@ spec:
               containerPort: 25672
           # These probes also pass while the node waits for other nodes. They tolerate 10 minutes without an answer at
           # startup, and 2 minutes afterwards. A node that fails them cannot hand over its queues, so they have a
-          # shorter grace period than the pod.
+          # shorter grace period than the pod. With -q, a probe that passes does not start Node.js.
           startupProbe:
             exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
+              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', ping]
             periodSeconds: 10
             timeoutSeconds: 12
             failureThreshold: 60
             terminationGracePeriodSeconds: 30
           livenessProbe:
             exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
+              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', ping]
             periodSeconds: 30
             timeoutSeconds: 12
             failureThreshold: 4
@@ -167,7 +167,7 @@ spec:
           # Passes when the node accepts clients. It keeps passing without a majority, so that clients stay connected.
           readinessProbe:
             exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', check_port_connectivity]
+              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', check_port_connectivity]
             periodSeconds: 10
             timeoutSeconds: 12
             failureThreshold: 3

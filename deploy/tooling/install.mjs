@@ -40,6 +40,9 @@ const browserCopy = /protobufjs[\\/]dist$/;
 const warrenctl = `#!/bin/sh
 # Addresses the node of this machine, unless the caller passes another --data-dir.
 . "$(dirname "$0")/../lib/warren/environment.sh"
+case " $* " in *' ping '* | *' check_port_connectivity '*)
+  timeout 1 bash "$(dirname "$0")/../lib/warren/probe.bash" --data-dir "$data" "$@" 2>/dev/null && exit
+esac
 exec "$(dirname "$0")/../lib/warren/bin/warrenctl" --data-dir "$data" "$@"
 `;
 
@@ -57,6 +60,7 @@ export function install(root, target, cpu = process.arch) {
   writeFileSync(join(programs, 'warrenctl'), warrenctl, { mode: 0o755 });
   cpSync(join(checkout, 'deploy', target, 'start.sh'), join(programs, 'start-warren'));
   cpSync(join(checkout, 'deploy', target, 'environment.sh'), join(library, 'environment.sh'));
+  cpSync(join(checkout, 'deploy/tooling/probe.bash'), join(library, 'probe.bash'));
   makeReadable(join(root, 'usr'));
 }
 

@@ -159,6 +159,7 @@ export const longTests = [
   'bench/bench',
   'deploy/debian',
   'deploy/npm-scripts',
+  'deploy/probe',
   'pack/pack',
 
   // Many lives of simulated clusters, and many walks through the model.

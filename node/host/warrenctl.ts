@@ -3,10 +3,10 @@
  */
 
 import { readFileSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { isatty } from 'node:tty';
 import { fileText } from '../../proto/base/file-text.ts';
+import { canConnect } from '../admin/port-check.ts';
 import { isProcessRunning, registeredNodes } from '../admin/reach/node-records.ts';
 import { isReaderGone, writeText } from '../base/standard-output.ts';
 import type { CliWorld } from '../cli/command.ts';
@@ -40,15 +40,7 @@ export const world: CliWorld = {
   isFile,
   readBytes,
   writeBytes,
-  canConnect: (host, port, patienceMs) =>
-    new Promise((resolve) => {
-      const socket = connect({ host, port, timeout: patienceMs });
-      const end = (isOpen: boolean) => () => {
-        socket.destroy();
-        resolve(isOpen);
-      };
-      socket.once('connect', end(true)).once('error', end(false)).once('timeout', end(false));
-    }),
+  canConnect,
   readStdin: async () => {
     const parts: Buffer[] = [];
     for await (const part of process.stdin) parts.push(part);

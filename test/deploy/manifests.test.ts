@@ -176,7 +176,8 @@ test('probes and hook run valid warrenctl commands and have enough time', () => 
   };
   const { startupProbe, livenessProbe, readinessProbe, lifecycle } = container as Required<Container>;
   for (const probe of [startupProbe, livenessProbe, readinessProbe] satisfies Probe[]) {
-    assert.ok(probe.timeoutSeconds! > secondsOf(probe), 'warrenctl gives up first, and says why');
+    assert.ok(probe.timeoutSeconds! > secondsOf(probe) + 1, 'warrenctl gives up first, and says why');
+    assert.ok(probe.exec!.command!.includes('-q'), 'a quiet probe does not start Node.js');
   }
   assert.ok(secondsOf(lifecycle.preStop!) + STOP_SECONDS <= spec.terminationGracePeriodSeconds!);
 });

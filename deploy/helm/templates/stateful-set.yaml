@@ -168,21 +168,21 @@ spec:
             {{- end }}
           startupProbe:
             exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
+              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', ping]
             periodSeconds: 10
             timeoutSeconds: 12
             failureThreshold: 60
             terminationGracePeriodSeconds: 30
           livenessProbe:
             exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
+              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', ping]
             periodSeconds: 30
             timeoutSeconds: 12
             failureThreshold: 4
             terminationGracePeriodSeconds: 30
           readinessProbe:
             exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', check_port_connectivity]
+              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', check_port_connectivity]
             periodSeconds: 10
             timeoutSeconds: 12
             failureThreshold: 3

@@ -5,6 +5,7 @@
  *
  * Clock and randomness are injected. Independent of gRPC.
  */
+import { createHash, timingSafeEqual } from 'node:crypto';
 import { type Challenge, deriveKey, isProofOf, makeProof, NONCE_BYTES } from '../../../cluster/drivers/peer-auth.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 
@@ -42,15 +43,20 @@ export class AdminAuth {
   readonly instanceId: string;
   /** The keys of the cookie and, during a rotation, of the secondary cookie. */
   private readonly keys: readonly Buffer[];
+  private readonly probeProofs: readonly Buffer[];
   private readonly clock: Clock;
   private readonly random: (count: number) => Buffer;
   private readonly givenByPeer = new Map<string, Given>();
 
   constructor(cookie: string, clock: Clock, random: (count: number) => Buffer, secondaryCookie: string | null = null) {
-    this.keys = [cookie, secondaryCookie].filter((text) => text !== null).map(deriveKey);
+    const cookies = [cookie, secondaryCookie].filter((text) => text !== null);
+    this.keys = cookies.map(deriveKey);
     this.clock = clock;
     this.random = random;
     this.instanceId = random(16).toString('hex');
+    this.probeProofs = cookies.map((text) =>
+      createHash('sha256').update(`warren-probe ${this.instanceId} ${text}`).digest(),
+    );
   }
 
   /** Creates a challenge for this peer. Returns null if the client's nonce is not 32 bytes long. */
@@ -82,6 +88,11 @@ export class AdminAuth {
     const token = this.random(NONCE_BYTES).toString('base64url');
     this.remember(tokens, token, tokenLifetimeMs, tokensMax);
     return token;
+  }
+
+  /** Checks the proof of a probe (`admin-probe.ts`): 32 bytes, which are valid as long as this process runs. */
+  isProbeProof(proof: Buffer): boolean {
+    return this.probeProofs.some((expected) => timingSafeEqual(expected, proof));
   }
 
   isValid(peer: string, token: string): boolean {

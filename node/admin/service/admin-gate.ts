@@ -7,6 +7,7 @@
  *
  * The decision uses only the headers, before grpc-js sees the call or its message is read. A refusal is a single
  * frame. The two methods that prove the cookie are open to everyone; their messages must be small and uncompressed.
+ * Probes have their own proof, and never reach grpc-js (`admin-probe.ts`).
  */
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
@@ -19,6 +20,7 @@ import type { Log } from '../../plugin-api/log.ts';
 import type { AdminOperations } from '../operations.ts';
 import type { AdminAuth } from './admin-auth.ts';
 import { failureOf, NotAdmitted } from './admin-failures.ts';
+import { answerProbe, PROBE_PATH } from './admin-probe.ts';
 
 export const tokenKey = 'warren-token';
 /** Header that the gate sets for the handlers: the URL-encoded name of the administrator, or '' for the cookie. */
@@ -32,7 +34,7 @@ export interface AdminGateOptions {
   /** Paths of the methods that need no authentication. */
   readonly openPaths: ReadonlySet<string>;
   readonly auth: AdminAuth;
-  readonly operations: Pick<AdminOperations, 'logins'>;
+  readonly operations: Pick<AdminOperations, 'logins' | 'process' | 'node'>;
   /** Passwords are accepted only if this is true. */
   readonly isEncrypted: boolean;
   readonly log: Log;
@@ -48,7 +50,7 @@ export class AdminGate {
   }
 
   readonly decide: StreamGate = (stream, headers, serve) => {
-    const { listener, openPaths, auth } = this.options;
+    const { listener, openPaths, auth, operations, isEncrypted } = this.options;
     const address = addressOf(stream);
     if (auth.hasProved(address)) listener.admit(address);
     const stranger = listener.strangerAt(address);
@@ -56,7 +58,10 @@ export class AdminGate {
     stream.on('error', () => {}); // the caller may disconnect before grpc-js takes over
     headers[userKey] = '';
     const token = headers[tokenKey];
-    if (typeof token === 'string' && auth.isValid(address, token)) {
+    const probe = !isEncrypted && address.startsWith('127.0.0.1:') ? PROBE_PATH.exec(headers[':path'] ?? '') : null;
+    if (probe !== null && auth.isProbeProof(Buffer.from(probe[2]!, 'hex'))) {
+      void answerProbe(stream, probe[1]!, operations);
+    } else if (typeof token === 'string' && auth.isValid(address, token)) {
       if (headers[':path']?.endsWith('/Restore') === true) widenWindow(stream);
       serve();
     } else if (!openPaths.has(headers[':path'] ?? '')) {

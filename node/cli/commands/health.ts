@@ -8,6 +8,7 @@
 import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
 import { type Fields, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
+import { hostOfListener, portsPassed } from '../../admin/port-check.ts';
 import { type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { findNode } from '../reach/find-node.ts';
@@ -15,8 +16,6 @@ import { resourceAlarmLines } from './cluster.ts';
 import { listenerLine } from './node.ts';
 
 const command = commandWith({ group: 'Monitoring, observability and health checks' });
-/** Interfaces of a listener that listens on all addresses. */
-const EVERY_INTERFACE: readonly string[] = ['[::]', '::', '0.0.0.0'];
 const LOOPBACK = /^(localhost|127\..*|\[?::1\]?)$/;
 
 export const healthCommands = [
@@ -93,13 +92,14 @@ async function checkPorts(context: CommandContext): Promise<void> {
   const { link, nodeName, world, options } = context;
   const host = parsePeerAddress(findNode(options, world).address)?.host ?? 'localhost';
   const isHere = LOOPBACK.test(host);
+  const nodeHost = isHere ? 'localhost' : host;
   const all = messagesOf(await link.call('Status', {}), 'listeners');
   const listeners = all.filter((listener) => isHere || !LOOPBACK.test(textField(listener, 'interface')));
   const patienceMs = (options.timeoutSeconds * 1000) / (listeners.length + 1);
   const isOpen = await Promise.all(
     listeners.map((listener) =>
       world.canConnect(
-        String(options.own['listenerAddress'] ?? hostOf(listener, isHere ? 'localhost' : host)),
+        String(options.own['listenerAddress'] ?? hostOfListener(textField(listener, 'interface'), nodeHost)),
         numberOf(listener, 'port'),
         patienceMs,
       ),
@@ -110,14 +110,8 @@ async function checkPorts(context: CommandContext): Promise<void> {
     const head = `Connection to ports of the following listeners on node ${nodeName} failed: `;
     throw new CommandFailure(ExitCode.unavailable, [head, ...failed.map(listenerLine)].join('\n'));
   }
-  const ports = listeners.map((listener) => numberOf(listener, 'port')).sort((a, b) => a - b);
-  const text = `Successfully connected to ports ${ports.join(', ')} on node ${nodeName}.`;
-  pass(context, text, { node: nodeName, listeners });
-}
-
-function hostOf(listener: Fields, nodeHost: string): string {
-  const host = textField(listener, 'interface');
-  return EVERY_INTERFACE.includes(host) ? nodeHost : host;
+  const ports = listeners.map((listener) => numberOf(listener, 'port'));
+  pass(context, portsPassed(ports, nodeName), { node: nodeName, listeners });
 }
 
 /** @param details for output formats that programs read */

@@ -1,6 +1,7 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, mapOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
+import { PING_PASSED } from '../../admin/port-check.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { bold } from '../formatters.ts';
 import { sizeFormat } from './command-parts.ts';
@@ -15,7 +16,7 @@ export const nodeCommands: readonly CliCommand[] = [
     needs: () => 'nothing',
     run: async ({ link, print }) => {
       await link.call('Ping', {});
-      print('Ping succeeded\n');
+      print(`${PING_PASSED}\n`);
     },
   }),
   command({
