@@ -5,11 +5,17 @@
 # nameOverride is appended to the name of the release, and fullnameOverride replaces it.
 nameOverride: ''
 fullnameOverride: ''
+# Labels for all resources and pods. Selectors and volume claims do not get them, so they can be changed later.
+commonLabels: {}
 
 image:
   repository: warren
   # Default: the version of the chart.
   tag: ''
+  # Such as sha256:4f53... It replaces the tag.
+  digest: ''
+  # Always, IfNotPresent or Never. Default: that of Kubernetes.
+  pullPolicy: ''
 imagePullSecrets: []
 
 replicas: 3
@@ -40,6 +46,17 @@ extraEnv: []
 extraEnvFrom: []
 extraVolumeMounts: []
 extraVolumes: []
+# More containers for the pod of each node.
+sidecars: []
+
+serviceAccount:
+  annotations: {}
+
+# Fields of a Kubernetes probe, such as periodSeconds, that override those in deploy/kubernetes/stateful-set.yaml.
+# exec, httpGet, tcpSocket or grpc replaces the check. `enabled: false` removes the probe.
+startupProbe: {}
+livenessProbe: {}
+readinessProbe: {}
 
 zones:
   # Pods are spread evenly over zones. If true, a pod waits instead of starting in a zone that has more pods.

@@ -5,7 +5,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
-import type { ConfigMap, Service } from 'kubernetes-types/core/v1.js';
+import type { ConfigMap, Service, ServiceAccount } from 'kubernetes-types/core/v1.js';
 import type { Ingress } from 'kubernetes-types/networking/v1.js';
 import type { Role } from 'kubernetes-types/rbac/v1.js';
 import { parse } from 'yaml';
@@ -133,4 +133,55 @@ test('Kustomize also renames the service by which pods find each other, and the 
   assert.equal(service, find<StatefulSet>(resources, 'StatefulSet', 'a-warren-z').spec!.serviceName);
   assert.equal(find<Service>(resources, 'Service', service).spec!.clusterIP, 'None');
   assert.deepEqual(find<Role>(resources, 'Role', 'a-warren-z').rules![0]!.resourceNames, ['a-warren-z']);
+});
+
+const EVERY_RESOURCE = {
+  backup: { enabled: true, claimName: 'b' },
+  zones: { readNode: true },
+  ingress: { enabled: true, host: 'a' },
+  serviceMonitor: { enabled: true },
+  definitions: { vhosts: [] },
+};
+
+test('the digest and the pull policy reach each container of Warren', () => {
+  const digest = `sha256:${'4f'.repeat(32)}`;
+  const text = JSON.stringify(render({ ...EVERY_RESOURCE, image: { tag: 'other', digest, pullPolicy: 'Always' } }));
+  const expected = `"image":"warren@${digest}","imagePullPolicy":"Always"`;
+  assert.deepEqual(text.match(/"image":"[^"]*"(,"imagePullPolicy":"\w+")?/g), Array(3).fill(expected));
+});
+
+test('common labels are on all resources and pods, and in no field that Kubernetes refuses to change', () => {
+  const resources = render({ ...EVERY_RESOURCE, commonLabels: { team: 7, tier: 'a' }, podLabels: { tier: 'b' } });
+  for (const { kind, metadata } of resources) {
+    assert.deepEqual(metadata.labels, { 'app.kubernetes.io/name': 'mq', team: '7', tier: 'a' }, kind);
+  }
+  assert.deepEqual(podOf(resources).metadata.labels, { 'app.kubernetes.io/name': 'mq', team: '7', tier: 'b' });
+  assert.equal(JSON.stringify(resources).match(/"team"/g)!.length, resources.length + 2, 'and two pod templates');
+});
+
+test('the ServiceAccount gets its annotations, and sidecars follow the node', () => {
+  const annotations = { 'example.com/role': 'mq' };
+  const sidecars = [{ name: 'logs', image: 'logs:1', args: ['--follow'] }];
+  const resources = render({ serviceAccount: { annotations }, sidecars });
+  assert.deepEqual(find<ServiceAccount>(resources, 'ServiceAccount').metadata!.annotations, annotations);
+  assert.deepEqual(podOf(resources).spec.containers, [podOf(render({})).container, ...sidecars]);
+});
+
+test('a probe can be tuned, replaced or removed', () => {
+  const { container } = podOf(
+    render({
+      startupProbe: { enabled: false },
+      livenessProbe: { timeoutSeconds: 30, initialDelaySeconds: 0 },
+      readinessProbe: { tcpSocket: { port: 'amqp' } },
+    }),
+  );
+  assert.equal(container.startupProbe, undefined);
+  assert.deepEqual(container.livenessProbe, {
+    ...podOf(render({})).container.livenessProbe,
+    exec: { command: ['warrenctl', '--data-dir', '/var/lib/warren', '-q', '-t', '28', 'ping'] },
+    timeoutSeconds: 30,
+    initialDelaySeconds: 0,
+  });
+  const timing = { periodSeconds: 10, timeoutSeconds: 12, failureThreshold: 3 };
+  assert.deepEqual(container.readinessProbe, { tcpSocket: { port: 'amqp' }, ...timing });
 });

@@ -10,7 +10,26 @@ pods that a rollout has not replaced yet.
 {{- end }}
 
 {{- define "warren.image" -}}
-{{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote -}}
+{{- $image := .Values.image }}
+{{- $version := ternary (print ":" ($image.tag | default .Chart.AppVersion)) (print "@" $image.digest) (empty $image.digest) -}}
+image: {{ print $image.repository $version | quote }}
+{{- with $image.pullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
+{{- end }}
+
+{{- /* Takes a list: the root context, the name for selectors, and labels that override commonLabels. */}}
+{{- define "warren.labels" -}}
+{{- $labels := deepCopy ((first .).Values.commonLabels | default dict) }}
+{{- range $key, $value := last . }}{{ $_ := set $labels $key $value }}{{ end }}
+{{- include "warren.strings" (set $labels "app.kubernetes.io/name" (index . 1)) }}
+{{- end }}
+
+{{- /* The defaults of the probes. `check` is a command of warrenctl. */}}
+{{- define "warren.probes" -}}
+startupProbe: { check: ping, periodSeconds: 10, timeoutSeconds: 12, failureThreshold: 60, terminationGracePeriodSeconds: 30 }
+livenessProbe: { check: ping, periodSeconds: 30, timeoutSeconds: 12, failureThreshold: 4, terminationGracePeriodSeconds: 30 }
+readinessProbe: { check: check_port_connectivity, periodSeconds: 10, timeoutSeconds: 12, failureThreshold: 3 }
 {{- end }}
 
 {{- define "warren.hasDefinitions" -}}

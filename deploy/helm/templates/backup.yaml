@@ -13,8 +13,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ trunc 45 $name }}-backup
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 spec:
   schedule: {{ $backup.schedule | default "0 3 * * *" | quote }}
   concurrencyPolicy: Forbid
@@ -27,17 +26,15 @@ spec:
           {{- with $backup.podAnnotations }}
           annotations: {{- include "warren.strings" . | indent 12 }}
           {{- end }}
-          labels:
-            # The Services and the disruption budget must not select this pod.
-            app.kubernetes.io/name: {{ $name }}-backup
-            {{- include "warren.strings" .Values.podLabels | indent 12 }}
+          # The Services and the disruption budget must not select this pod.
+          labels: {{- include "warren.labels" (list $ (print $name "-backup") .Values.podLabels) | indent 12 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           {{- include "warren.podFields" . | nindent 10 }}
           containers:
             - name: backup
-              image: {{ include "warren.image" . }}
+              {{- include "warren.image" . | nindent 14 }}
               command: [sh, -euc, {{ .Files.Get "files/backup.sh" | toJson }}]
               workingDir: /backup
               env:

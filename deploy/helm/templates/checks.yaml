@@ -1,6 +1,8 @@
 {{- /* Refuses values that would stall a rollout. This file creates no resource. */}}
-{{- if hasKey (.Values.podLabels | default dict) "app.kubernetes.io/name" }}
-{{- fail "podLabels has app.kubernetes.io/name, which the selectors use: expected other labels" }}
+{{- range $key := list "podLabels" "commonLabels" }}
+{{- if hasKey (get $.Values $key | default dict) "app.kubernetes.io/name" }}
+{{- fail (print $key " has app.kubernetes.io/name, which the selectors use: expected other labels") }}
+{{- end }}
 {{- end }}
 {{- $clusterTls := .Values.clusterTls | default dict }}
 {{- if and .Release.IsUpgrade (not (and $clusterTls.secretName $clusterTls.allowPlain)) }}

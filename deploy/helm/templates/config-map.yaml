@@ -6,8 +6,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 data:
   {{- if not (regexMatch "(?m)^\\s*cluster_formation.k8s.service_name\\s*=" (.Values.config | default "")) }}
   service_name: {{ $name }}-nodes
@@ -71,8 +70,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-definitions
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 data:
   chart-definitions.json: {{ toJson .Values.definitions | quote }}
   chart-policies.json: {{ toJson (dict "policies" $policies) | quote }}

@@ -3,8 +3,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow

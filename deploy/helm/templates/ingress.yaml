@@ -10,8 +10,7 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
   {{- with $ingress.annotations }}
   annotations: {{- include "warren.strings" . | indent 4 }}
   {{- end }}

@@ -3,15 +3,16 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{- include "warren.strings" . | indent 4 }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -25,8 +26,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -41,8 +41,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $global }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 rules:
   - apiGroups: ['']
     resources: [nodes]
@@ -52,8 +51,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $global }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

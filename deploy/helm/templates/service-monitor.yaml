@@ -7,11 +7,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
-    {{- range $key, $value := .Values.serviceMonitor.labels }}
-    {{ $key }}: {{ quote $value }}
-    {{- end }}
+  labels: {{- include "warren.labels" (list $ $name .Values.serviceMonitor.labels) | indent 4 }}
 spec:
   selector:
     matchLabels:

@@ -4,8 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
   {{- with $service.annotations }}
   annotations: {{- include "warren.strings" . | indent 4 }}
   {{- end }}
@@ -35,8 +34,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-nodes
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -8,8 +8,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ quote $name }}
-  labels:
-    app.kubernetes.io/name: {{ quote $name }}
+  labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ $name }}-nodes
@@ -30,9 +29,7 @@ spec:
       {{- with $annotations }}
       annotations: {{- include "warren.strings" . | indent 8 }}
       {{- end }}
-      labels:
-        app.kubernetes.io/name: {{ quote $name }}
-        {{- include "warren.strings" .Values.podLabels | indent 8 }}
+      labels: {{- include "warren.labels" (list $ $name .Values.podLabels) | indent 8 }}
     spec:
       serviceAccountName: {{ quote $name }}
       terminationGracePeriodSeconds: 600
@@ -61,7 +58,7 @@ spec:
       {{- if $zones.readNode }}
       initContainers:
         - name: zone
-          image: {{ include "warren.image" . }}
+          {{- include "warren.image" . | nindent 10 }}
           command: [node, --input-type=module, --eval, {{ .Files.Get "files/zone.mjs" | toJson }}]
           workingDir: /etc/warren-zone
           env:
@@ -79,7 +76,7 @@ spec:
       {{- end }}
       containers:
         - name: warren
-          image: {{ include "warren.image" . }}
+          {{- include "warren.image" . | nindent 10 }}
           command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
           {{- if $clusterTls.secretName }}
           args:
@@ -166,26 +163,19 @@ spec:
             - name: admin-tls
               containerPort: 25671
             {{- end }}
-          startupProbe:
-            exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', ping]
-            periodSeconds: 10
-            timeoutSeconds: 12
-            failureThreshold: 60
-            terminationGracePeriodSeconds: 30
-          livenessProbe:
-            exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', ping]
-            periodSeconds: 30
-            timeoutSeconds: 12
-            failureThreshold: 4
-            terminationGracePeriodSeconds: 30
-          readinessProbe:
-            exec:
-              command: [warrenctl, --data-dir, /var/lib/warren, -q, -t, '10', check_port_connectivity]
-            periodSeconds: 10
-            timeoutSeconds: 12
-            failureThreshold: 3
+          {{- range $kind, $probe := include "warren.probes" . | fromYaml }}
+          {{- $given := get $.Values $kind | default dict }}
+          {{- if dig "enabled" true $given }}
+          {{- range $key, $value := omit $given "enabled" }}{{ $_ := set $probe $key $value }}{{ end }}
+          {{- if not (pick $given "exec" "httpGet" "tcpSocket" "grpc") }}
+          {{- /* warrenctl gives up before the kubelet does, so that the event has the reason. */}}
+          {{- $seconds := max 1 (sub (int $probe.timeoutSeconds) 2) | toString }}
+          {{- $command := list "warrenctl" "--data-dir" "/var/lib/warren" "-q" "-t" $seconds $probe.check }}
+          {{- $_ := set $probe "exec" (dict "command" $command) }}
+          {{- end }}
+          {{ $kind }}: {{ omit $probe "check" | toJson }}
+          {{- end }}
+          {{- end }}
           lifecycle:
             preStop:
               exec:
@@ -220,6 +210,9 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+        {{- range .Values.sidecars }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
         - name: configuration
           configMap:
