@@ -1,8 +1,8 @@
 // Starts a cluster on this machine, for trying Warren out. `npm run cluster -- --help` lists the options.
 //
 // Each node is a process with its own folder and free ports. When all nodes are ready, the script prints example
-// commands. Ctrl-C stops the nodes, and SIGUSR2 restarts those that have exited. Running the script again with the same
-// folder restores the cluster on the same peer ports.
+// commands. Ctrl-C stops the nodes, and SIGUSR2 (on Windows, the Enter key) restarts those that have exited. Running the
+// script again with the same folder restores the cluster on the same peer ports.
 //
 // --demo adds the traffic of a shop (`demo/`) and four problems. It starts with new data, by default in a temporary
 // folder that is deleted at the end.
@@ -23,6 +23,10 @@ const ownProgram = fileURLToPath(new URL('../bin/warren', import.meta.url));
 // A build without the plugin refuses the settings of STOMP.
 const isBuilt = (setting) =>
   !/^(web_)?stomp\./.test(setting) || existsSync(new URL('../node/plugins/stomp', import.meta.url));
+const isWindows = process.platform === 'win32';
+const restartCommand = isWindows ? 'the Enter key' : `kill -USR2 ${process.pid}`;
+// On Windows, the time that the nodes get to stop after Ctrl-C.
+const stopMsMax = 30_000;
 const nodesMax = 9;
 // Interval of the notes about a node that is still starting.
 const noteEveryMs = 20_000;
@@ -109,7 +113,9 @@ async function main() {
   const nodes = await Promise.all(plan.map(async (node) => (await ready(node)) ?? stop(1)));
   if (isStopping) return;
   publish(nodes);
-  process.on('SIGUSR2', () => void startAgain(plan, cookieFile));
+  const restart = () => void startAgain(plan, cookieFile);
+  if (isWindows) process.stdin.on('data', restart);
+  else process.on('SIGUSR2', restart);
   if (values.demo) await startDemo(nodes);
   else explain(nodes);
 }
@@ -127,7 +133,7 @@ async function startDemo(nodes) {
 The Overview leads to four problems and their fixes: a stuck consumer, a full queue, a wrong binding, and a node that
 is down. The queue orders.dead has dead letters to browse and return.
 
-  kill -USR2 ${process.pid}    starts the node again
+  ${restartCommand}    starts the node again
 
 Ctrl-C stops the demo.`);
 }
@@ -225,7 +231,8 @@ function start(node, plan, cookieFile, ports = {}) {
       : []),
     'log.console.level=warning',
     // The demo has no spare node. The long timeout prevents a busy machine from looking like a second node failure.
-    ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),
+    ...(values.demo ? ['cluster.node_timeout=10000'] : []),
+    ...(values.demo && !isWindows ? [`cluster.start_command=${restartCommand}`] : []),
     ...(zone ? [`node_tags.az=${zone}`] : []),
     ...values.set,
   ];
@@ -278,16 +285,17 @@ function explain(nodes) {
       `  ${nodeName}: amqp://localhost:${ports.amqp}, mqtt://localhost:${ports.mqtt}, stomp://localhost:${ports.stomp}, http://127.0.0.1:${ports.management}, process ${pid}`,
   );
   console.log(`A cluster of ${nodes.length}, in ${root}:\n${lines.join('\n')}\n`);
-  const control = `bin/warrenctl --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;
+  const [bin, kill] = isWindows ? ['node bin', 'taskkill /f /pid'] : ['bin', 'kill -9'];
+  const control = `${bin}/warrenctl --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;
   console.log(`Its queues are there on every node, whichever you connect to. Things to try:
 
   ${control} cluster_status
   ${control} list_queues name pid messages state
   curl -u guest:guest http://127.0.0.1:${first.ports.management}/api/overview
   http://127.0.0.1:${first.ports.webStomp}/examples/ in a browser: STOMP and MQTT over WebSocket
-  bin/warren perf --uri amqp://localhost:${first.ports.amqp} --duration 5
-  kill -9 ${nodes.at(-1).pid}      a node dies: the others say so, and go on
-  kill -USR2 ${process.pid}    it is started again
+  ${bin}/warren perf --uri amqp://localhost:${first.ports.amqp} --duration 5
+  ${kill} ${nodes.at(-1).pid}      a node dies: the others say so, and go on
+  ${restartCommand}    it is started again
 
 Ctrl-C stops all of them.`);
 }
@@ -296,7 +304,9 @@ async function stop(code) {
   if (isStopping) return;
   isStopping = true;
   const all = [...children.values()];
-  for (const child of all) child.kill('SIGTERM');
+  // On Windows, `kill` ends a process at once. Ctrl-C has reached the nodes too, because they share the console.
+  const waitMs = isWindows && code === 0 ? stopMsMax : 0;
+  for (const child of all) setTimeout(() => child.kill('SIGTERM'), waitMs);
   await Promise.all(all.map((child) => new Promise((done) => child.once('exit', done))));
   process.exit(code);
 }

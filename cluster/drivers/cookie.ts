@@ -65,7 +65,8 @@ export async function readCookieFile(file: string): Promise<string> {
   } catch (error) {
     throw new Error(`cookie file ${file} can't be read: ${errorText(error)}`, { cause: error });
   }
-  if ((mode & 0o077) !== 0) {
+  // Windows has access control lists instead of modes. Node.js cannot read them, and reports 0666.
+  if (process.platform !== 'win32' && (mode & 0o077) !== 0) {
     const found = `has mode 0${mode.toString(8)}, others than its owner may use it`;
     throw new Error(`cookie file ${file} ${found}: expected 0600, run chmod 600 ${file}`);
   }

@@ -98,7 +98,7 @@ async function bundlePage(folder, outDir) {
 function packagesOf(inputs) {
   const packages = new Set();
   for (const input of inputs) {
-    const name = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(input)?.[1];
+    const name = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(input.replaceAll('\\', '/'))?.[1];
     if (name !== undefined) packages.add(name);
   }
   return [...packages].sort();

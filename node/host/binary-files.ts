@@ -1,9 +1,10 @@
 /** Reads and writes files of any size for warrenctl, with back-pressure. The path `-` is standard input or output. */
 import { randomBytes } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync, realpathSync, rmSync, statSync } from 'node:fs';
-import { open, rename } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { renameOver, syncFolder } from '../../storage/database/file-names.ts';
 
 const PART_BYTES = 512 * 1024;
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
@@ -30,10 +31,8 @@ export async function writeBytes(given: string, parts: AsyncIterable<Buffer>): P
   for (const signal of SIGNALS) process.once(signal, onSignal);
   try {
     await pipeline(parts, file.createWriteStream({ highWaterMark: 4 * PART_BYTES, flush: true }));
-    await rename(partial, path);
-    if (process.platform === 'win32') return; // it cannot sync a directory
-    const directory = await open(dirname(path));
-    await directory.sync().finally(() => directory.close());
+    await renameOver(partial, path);
+    await syncFolder(dirname(path));
   } finally {
     for (const signal of SIGNALS) process.off(signal, onSignal);
     rmSync(partial, { force: true });

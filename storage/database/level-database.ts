@@ -243,7 +243,7 @@ async function openLevel(path: string, options: LevelDatabaseOptions): Promise<B
 function openError(path: string, error: Error): Error {
   const cause = error.cause instanceof Error ? error.cause : error;
   if ('code' in cause && cause.code === 'LEVEL_LOCKED') return new DatabaseLocked(path, cause);
-  if (/Corruption|CURRENT file|does not exist|No such file/.test(cause.message)) {
+  if (/Corruption|CURRENT file|does not exist|No such file|cannot find the file/.test(cause.message)) {
     return new DamageError(`${path} can not be opened: ${cause.message}`, { cause });
   }
   return new Error(`${path} can not be opened: ${cause.message}`, { cause });

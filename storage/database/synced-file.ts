@@ -2,8 +2,9 @@
  * Writes small files atomically, also if the power fails: it writes and syncs a temporary file, renames it,
  * and syncs the directory.
  */
-import { open, readFile, rename } from 'node:fs/promises';
+import { open, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { renameOver, syncFolder } from './file-names.ts';
 
 /**
  * Replaces a file atomically.
@@ -18,13 +19,8 @@ export async function writeFileSynced(path: string, content: string | Buffer): P
   } finally {
     await file.close();
   }
-  await rename(beside, path);
-  const directory = await open(dirname(path), 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+  await renameOver(beside, path);
+  await syncFolder(dirname(path));
 }
 
 /** Returns null if the file does not exist. */

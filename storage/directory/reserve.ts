@@ -8,7 +8,7 @@
  *
  * A file that is too short shows the next start that the disk was full.
  */
-import { open, rm, stat, statfs, truncate } from 'node:fs/promises';
+import { constants, open, rm, stat, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isNoSpace } from '../database/key-value.ts';
 
@@ -138,10 +138,11 @@ export class Reserve {
 
   /** Appends zeros, because a sparse file would reserve nothing. */
   private async grow(from: number, to: number, releases: number): Promise<void> {
-    const handle = await open(this.file, 'a', 0o600);
+    // Windows cannot truncate a file that is open for appending.
+    const handle = await open(this.file, constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
       for (let size = from; size < to && releases === this.releases; ) {
-        size += (await handle.write(ZEROS, 0, Math.min(ZEROS.length, to - size))).bytesWritten;
+        size += (await handle.write(ZEROS, 0, Math.min(ZEROS.length, to - size), size)).bytesWritten;
         await handle.datasync();
       }
     } catch {

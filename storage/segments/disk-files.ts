@@ -4,9 +4,10 @@
  */
 import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
-import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError } from '../../proto/base/error-text.ts';
+import { type Folder, openFolder, renameOver } from '../database/file-names.ts';
 import type { Done, Files } from './files.ts';
 import { ReadBuffers } from './read-buffers.ts';
 
@@ -25,12 +26,12 @@ export class DiskFiles implements Files {
   readonly buffers = new ReadBuffers();
   /** A write waits for this call, and fails with its error. */
   beforeWrite = async (_name: string, _bytes: number): Promise<void> => {};
-  private readonly folder: FileHandle;
+  private readonly folder: Folder;
   private readonly openMax: number;
   /** In the order of their last use. */
   private readonly opened = new Map<string, OpenFile>();
 
-  private constructor(path: string, folder: FileHandle, openMax: number) {
+  private constructor(path: string, folder: Folder, openMax: number) {
     this.path = path;
     this.folder = folder;
     this.openMax = openMax;
@@ -41,7 +42,7 @@ export class DiskFiles implements Files {
    * @param descriptors the share of the reserved descriptors that open files may take
    */
   static async open(path: string, descriptors = OPEN_FILES_MAX): Promise<DiskFiles> {
-    const folder = await open(path, 'r');
+    const folder = await openFolder(path);
     await folder.sync();
     return new DiskFiles(path, folder, Math.max(1, Math.min(descriptors, OPEN_FILES_MAX)));
   }
@@ -89,7 +90,7 @@ export class DiskFiles implements Files {
   move(name: string, to: string | null, done: Done): void {
     const path = join(this.path, name);
     this.forget(name);
-    finish(to === null ? unlink(path) : rename(path, join(this.path, to)), (error) => {
+    finish(to === null ? unlink(path) : renameOver(path, join(this.path, to), () => this.forget(to)), (error) => {
       this.forget(to ?? name); // a read may have opened the former file meanwhile
       done(error !== null && 'code' in error && error.code === 'ENOENT' ? null : error);
     });
