@@ -31,8 +31,8 @@ const [fileMsMax, upgradeFileMsMax] = [600_000, 1_500_000];
 const slowFilesMax = 8;
 const failureLinesMax = 200;
 // Folders that run only on request. Their tests need client libraries from apt, the container image, a machine without
-// other load, Chromium, or an older release that is built first.
-const onRequestFolders = ['clients-apt', 'image', 'quiet', 'ui', 'upgrade'];
+// other load, Chromium, an older release that is built first, or Windows.
+const onRequestFolders = ['clients-apt', 'image', 'quiet', 'ui', 'upgrade', 'windows'];
 // Folders whose tests install packages with npm.
 const installingFolders = ['deploy', 'pack', 'upgrade'];
 const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);

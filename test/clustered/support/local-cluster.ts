@@ -39,7 +39,7 @@ export class LocalCluster {
     this.folder = temporaryFolder('cluster');
     context.after(async () => {
       await this.stop();
-      rmSync(this.folder, { recursive: true, force: true });
+      rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
     });
   }
 
@@ -65,7 +65,7 @@ export class LocalCluster {
       process.execPath,
       [script, '--data-dir', join(this.folder, 'data'), '--ready-file', readyFile, ...this.options, ...flags],
       {
-        stdio: ['ignore', 'pipe', 'pipe'],
+        stdio: 'pipe',
         env: this.environment,
       },
     );
@@ -94,7 +94,8 @@ export class LocalCluster {
 
   /** Restarts the nodes whose processes have ended. */
   startEnded(): void {
-    this.child?.kill('SIGUSR2');
+    if (process.platform === 'win32') this.child?.stdin?.write('\n');
+    else this.child?.kill('SIGUSR2');
   }
 
   /** Restarts a node that was killed, and returns it with its new process and ports. */
@@ -134,7 +135,9 @@ export async function clientOf(
 ): Promise<{ model: ChannelModel; channel: ConfirmChannel }> {
   const model = await connect(`amqp://127.0.0.1:${node.ports.amqp}/${vhost}`);
   model.on('error', () => {}); // expected when the test kills the node
-  context.after(() => model.close().catch(() => {})); // the connection may be closed already
+  // The connection may be closed already. If its node has just been killed, `close` never settles.
+  const closed = new Promise((resolve) => model.once('close', resolve));
+  context.after(() => Promise.race([closed, model.close().catch(() => {})]));
   return { model, channel: await model.createConfirmChannel() };
 }
 
