@@ -8,9 +8,10 @@
  *
  * A file that is too short shows the next start that the disk was full.
  */
-import { constants, open, rm, stat, statfs, truncate } from 'node:fs/promises';
+import { constants, open, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isNoSpace } from '../database/key-value.ts';
+import { freeSpaceReader } from './free-space.ts';
 
 const MIB = 1024 * 1024;
 export const RESERVE_BYTES = 64 * MIB;
@@ -39,7 +40,7 @@ export class Reserve {
   /** File operations run one after the other. */
   private work: Promise<unknown> = Promise.resolve();
 
-  constructor(dataDir: string, freeBytes = () => freeBytesOf(dataDir)) {
+  constructor(dataDir: string, freeBytes = freeSpaceReader(dataDir)) {
     this.file = join(dataDir, 'reserve');
     this.freeBytes = freeBytes;
   }
@@ -172,9 +173,4 @@ export class Reserve {
 function nextStep(size: number): number {
   if (size > LAST_BYTES) return size > HALF_BYTES ? HALF_BYTES : LAST_BYTES;
   return size > PAGE_BYTES ? Math.floor(size / 2) : 0;
-}
-
-async function freeBytesOf(path: string): Promise<number> {
-  const { bavail, bsize } = await statfs(path);
-  return bavail * bsize;
 }
