@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 
-const isLinux = process.platform === 'linux';
+const skip = process.platform !== 'linux' && 'only Linux has a priority for each thread';
 const module = new URL('../../node/host/v8-threads.js', import.meta.url).href;
 
 /** Runs `lines` in a new process and parses its output as JSON. */
@@ -24,7 +24,7 @@ function inProcess(flags: readonly string[], lines: string): unknown {
   return JSON.parse(stdout);
 }
 
-test('compiler threads get a lower priority, but the event loop and file threads do not', { skip: !isLinux }, () => {
+test('compiler threads get a lower priority, but the event loop and file threads do not', { skip }, () => {
   const result = inProcess(
     [],
     `
@@ -48,7 +48,7 @@ test('compiler threads get a lower priority, but the event loop and file threads
   assert.deepEqual(result, { count: 5, areLower: true, othersAsBefore: true, compiled: true });
 });
 
-test('priorities stay unchanged if --v8-pool-size is set', { skip: !isLinux }, () => {
+test('priorities stay unchanged if --v8-pool-size is set', { skip }, () => {
   const lines = `
     const own = getPriority();
     console.log(JSON.stringify([lowerV8Threads(), threads().every((id) => getPriority(id) === own)]));`;

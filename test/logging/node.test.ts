@@ -26,7 +26,9 @@ test('a refused login is logged with user, address and reason, and without the p
   assert.doesNotMatch(lines.join(), /s3cret/);
 });
 
-test('a node serves clients while the disk of its log file is full', { skip: !existsSync('/dev/full') }, async (t) => {
+test('a node serves clients while the disk of its log file is full', {
+  skip: !existsSync('/dev/full') && 'this system has no /dev/full',
+}, async (t) => {
   const errors: string[] = [];
   const log = { ...silentLog, error: (text: string) => void errors.push(text) };
   const { amqpUrl } = await startApiNode(t, { log, config: { 'log.file': '/dev/full' } });

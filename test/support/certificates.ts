@@ -1,11 +1,17 @@
 /**
- * Creates an authority and certificates for tests of TLS, with openssl.
+ * Creates an authority and certificates for tests of TLS, with openssl. Every call must also work with LibreSSL 3.3,
+ * which is the openssl of macOS.
  */
 import { execFileSync } from 'node:child_process';
-import { X509Certificate } from 'node:crypto';
+import { sign, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { derValues, Tag } from '../../proto/x509/der.ts';
+import { pemBlocks } from '../../proto/x509/pem.ts';
 import { temporaryFolder } from './temporary-folder.ts';
+
+/** By default, LibreSSL writes the parameters of the curve instead of its name. TLS refuses such keys. */
+const EC_KEY = ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-pkeyopt', 'ec_param_enc:named_curve'];
 
 export interface TestCertificate {
   readonly certFile: string;
@@ -93,6 +99,17 @@ export class TestAuthority implements TestCertificate {
     return openssl(['ca', '-gencrl', '-md', 'sha256', '-crldays', '1', ...signer, ...options]);
   }
 
+  /** Returns a list like `revoke`, but issued yesterday and in DER format. LibreSSL has no option for this date. */
+  revokeYesterday(revoked: readonly TestCertificate[]): Buffer {
+    const [list] = derValues(Buffer.from(pemBlocks(this.revoke(revoked))[0]!.base64, 'base64'));
+    const [fields, algorithm] = derValues(list!.content);
+    const issuedAt = derValues(fields!.content).find(({ tag }) => tag === Tag.utcTime)!;
+    issuedAt.content.write(new Date(Date.now() - 86_400_000).toISOString().replace(/^\d\d|[-:T]|\.\d+/g, ''));
+    const signed = der(Tag.sequence, fields!.content);
+    const signature = der(Tag.bits, Buffer.of(0), sign('sha256', signed, this.key));
+    return der(Tag.sequence, signed, der(Tag.sequence, algorithm!.content), signature);
+  }
+
   /** Returns an intermediate authority whose certificate is signed by this authority. */
   intermediate(name: string): TestAuthority {
     return new TestAuthority(this.folder, this.issue(name, { subject: `/CN=${name}`, isAuthority: true }));
@@ -111,6 +128,8 @@ function issue(
   const configFile = join(folder, `${name}.conf`);
   const extensions = [
     `basicConstraints = critical,CA:${isAuthority ? 'TRUE' : 'FALSE'}`,
+    'subjectKeyIdentifier = hash',
+    ...(issuer === null ? [] : ['authorityKeyIdentifier = keyid']),
     ...(request.usage === undefined ? [] : [`extendedKeyUsage = ${request.usage}`]),
     ...(request.listUrl === undefined ? [] : [`crlDistributionPoints = URI:${request.listUrl}`]),
     ...(alternativeNames === undefined ? [] : [`subjectAltName = ${alternativeNames}`]),
@@ -119,8 +138,7 @@ function issue(
   const requestFile = join(folder, `${name}.csr`);
   const protection = password === undefined ? ['-nodes'] : ['-passout', `pass:${password}`];
   const common = ['-config', configFile, '-utf8', '-multivalue-rdn', '-subj', subject, '-keyout', keyFile];
-  const keyType =
-    request.isRsa === true ? [`rsa:${request.bits ?? 2048}`] : ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
+  const keyType = request.isRsa === true ? [`rsa:${request.bits ?? 2048}`] : EC_KEY;
   const newKey = ['-newkey', ...keyType, ...protection];
   if (issuer === null) {
     openssl([
@@ -142,6 +160,14 @@ function issue(
     openssl(['x509', '-req', '-in', requestFile, ...signed, ...added, '-out', certFile]);
   }
   return { certFile, keyFile, cert: readFileSync(certFile), key: readFileSync(keyFile) };
+}
+
+/** Encodes a value of less than 64 KiB. */
+function der(tag: number, ...parts: readonly Buffer[]): Buffer {
+  const content = Buffer.concat(parts);
+  const size = content.length;
+  const length = size < 0x80 ? [size] : size < 0x100 ? [0x81, size] : [0x82, size >> 8, size & 0xff];
+  return Buffer.concat([Buffer.of(tag, ...length), content]);
 }
 
 export function openssl(words: readonly string[]): Buffer {

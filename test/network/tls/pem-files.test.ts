@@ -70,13 +70,18 @@ test('an authority that is commented out is not trusted', async (context) => {
 });
 
 test('an unusable file is named with the cause and the remedy, also for gRPC', async (context) => {
-  const legacy = ['-provider', 'legacy', '-provider', 'default'];
+  const hasProviders = !/^(LibreSSL|OpenSSL 1\.)/.test(String(openssl(['version'])));
+  const legacy = hasProviders ? ['-provider', 'legacy', '-provider', 'default'] : [];
   const obsolete = /\/k can't be used: .* obsolete cipher, such as PBE-MD5-DES; convert it with `openssl pkey/;
   for (const [cert, key, text] of [
     [weak.cert, weak.key, /\/c can't be used: CN=weak has a key of 512 bits, .* at least 2048 bits/],
     [own.cert, openssl(['pkcs8', '-topk8', '-v1', 'PBE-MD5-DES', ...legacy, ...locking]), obsolete],
     [own.cert, openssl(['ec', '-des', ...legacy, ...locking]), obsolete],
-    [own.cert, openssl(['pkcs8', '-topk8', ...locking]), /\/k can't be used: it is encrypted.*password/],
+    [
+      own.cert,
+      openssl(['pkcs8', '-topk8', '-v2', 'aes-256-cbc', ...locking]),
+      /\/k can't be used: it is encrypted.*password/,
+    ],
     [own.cert, own.key.subarray(0, 99), /\/k can't be used: the private key in it is damaged/],
     [own.cert, own.cert, /\/k can't be used: it contains no private key, only CERTIFICATE/],
     [new X509Certificate(own.cert).raw, own.key, /\/c can't be used: .* `openssl x509 -inform der`/],

@@ -22,7 +22,6 @@ const bob = authority.issue('bob', { subject: '/CN=bob' });
 const carol = sentWith(middle.issue('carol', { subject: '/CN=carol' }), middle);
 const none = authority.revoke([]);
 const ofAlice = authority.revoke([alice]);
-const YESTERDAY = ['-crl_lastupdate', new Date(Date.now() - 86_400_000).toISOString().replace(/[-:T]|\.\d+/g, '')];
 const REVOKED = /^the client's certificate \(CN=\w+\) is revoked \(serial number \w+ of CN=.*\); issue a new/;
 const NO_LIST = /there is no complete revocation list signed by CN=/;
 const ACCEPTED = /^accepted$/;
@@ -69,8 +68,8 @@ test('the mode and the lists decide which clients are accepted', async (context)
     ['a revoked authority', 'true', [ofMiddle, byMiddle], carol, /depends on an authority that is revoked/],
     ['a revoked authority', 'best_effort', [ofMiddle], carol, /depends on an authority that is revoked/],
     ['a revoked authority', 'peer', [ofMiddle, byMiddle], carol, ACCEPTED],
-    ['an ended suspension', 'true', [authority.revoke([alice], YESTERDAY), none], alice, ACCEPTED],
-    ['an outdated list', 'true', [authority.revoke([], YESTERDAY), ofAlice], alice, REVOKED],
+    ['an ended suspension', 'true', [authority.revokeYesterday([alice]), none], alice, ACCEPTED],
+    ['an outdated list', 'true', [authority.revokeYesterday([]), ofAlice], alice, REVOKED],
     ['a delta list', 'true', [none, delta], alice, REVOKED],
     ['only a delta list', 'true', [delta], bob, NO_LIST],
     ['a list for users', 'true', [scoped('onlyuser:TRUE')], bob, ACCEPTED],
@@ -169,8 +168,9 @@ test('an authority that only has the name of the issuer does not hide a revocati
   const identifier = /Key Identifier: *\n *(\S+)/.exec(
     String(openssl(['x509', '-in', authority.certFile, '-text'])),
   )![1];
-  const name = ['-subj', '/CN=test authority', '-addext', `subjectKeyIdentifier=${identifier}`];
-  openssl(['req', '-x509', '-key', bob.keyFile, ...name, '-addext', 'authorityKeyIdentifier=none', '-out', namesake]);
+  const name = ['-subj', '/CN=test authority', '-config', join(authority.folder, 'authority.conf')];
+  const extensions = ['-addext', `subjectKeyIdentifier=${identifier}`, '-addext', 'basicConstraints=critical,CA:TRUE'];
+  openssl(['req', '-new', '-x509', '-key', bob.keyFile, ...name, ...extensions, '-out', namesake]);
   const hiding = { ...alice, cert: Buffer.concat([alice.cert, readFileSync(namesake)]) };
   const listener = await start(context, 'best_effort', folderWith([ofAlice]));
   assert.match(await listener.verdict(hiding), REVOKED);

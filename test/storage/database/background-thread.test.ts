@@ -10,10 +10,8 @@ import { findBackgroundThread, lowerBackgroundThread } from '../../../storage/da
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 
-const isLinux = process.platform === 'linux';
-
 test('LevelDB’s thread gets a lower priority than the event loop, and other threads keep theirs', {
-  skip: !isLinux,
+  skip: process.platform !== 'linux' && 'only Linux has a priority for each thread',
 }, async (t) => {
   const folder = temporaryFolder('thread');
   const database = await LevelDatabase.open(folder, { writeBufferBytes: 64 * 1024, createIfMissing: true });

@@ -262,7 +262,7 @@ test('on a real disk, more streams than open files are written, and read after a
   const ids = range(1, openMax + 30);
   const fail = (cause: unknown): void => assert.fail(String(cause));
   const events = { acceptDamage: false, onLoss: fail, onDamage: fail, onNoSpace: fail, onFatal: fail };
-  const openCount = (): number => (process.platform === 'linux' ? readdirSync('/proc/self/fd').length : 0);
+  const openCount = (): number => (process.platform === 'win32' ? 0 : readdirSync('/dev/fd').length);
   const before = openCount();
   for (const position of [0, 1]) {
     const files = await DiskFiles.open(path, openMax);
