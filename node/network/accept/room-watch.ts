@@ -91,6 +91,8 @@ function numberOr(value: number, other: number): number {
   return Number.isFinite(value) ? value : other;
 }
 
+const DESCRIPTORS_FOLDER = process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd';
+
 export const systemDescriptors: DescriptorReaders = {
   lowestFree: () => {
     try {
@@ -105,9 +107,9 @@ export const systemDescriptors: DescriptorReaders = {
   used: () => {
     try {
       // Since Linux 6.2, the size of the folder is the count. Listing it is slow with many connections.
-      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // minus the listing's own
+      return statSync(DESCRIPTORS_FOLDER).size || readdirSync(DESCRIPTORS_FOLDER).length - 1; // minus the listing's own
     } catch {
-      return -1; // expected: not Linux, or no free descriptor
+      return -1; // expected: Windows, or no free descriptor
     }
   },
 };
