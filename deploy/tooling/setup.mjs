@@ -4,7 +4,7 @@
 // The `prepare` script in package.json runs this file for an installation from a git URL, which has no `prepack` step.
 // npm also calls `prepare` after `npm ci`, but without npm_package_resolved; the script then does nothing.
 import { spawn } from 'node:child_process';
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, realpathSync, statSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -24,6 +24,7 @@ if (major < 20 || (major === 20 && minor < 19)) {
   process.exit(1);
 }
 
+removeLinkToClone();
 if (changedAt('package-lock.json') > changedAt('node_modules/.package-lock.json')) {
   const quiet = ['--no-audit', '--no-fund', '--loglevel=error'];
   // Overrides options that are inherited from the calling npm, as in `npm pack --dry-run`.
@@ -32,6 +33,20 @@ if (changedAt('package-lock.json') > changedAt('node_modules/.package-lock.json'
 }
 if (!process.argv.includes('--install') && newestSource() > changedAt('dist/stamp')) {
   await step('building', process.execPath, [join(root, 'deploy/tooling/build.mjs')]);
+}
+
+// Repairs `npm install -g GIT-URL`. npm prepares its temporary clone with a second `npm install`, which inherits `-g`
+// and replaces the folder of the package by a link to the clone. The package would be deleted with the clone.
+//
+// The second npm also deletes the dependencies that the first one has unpacked so far. This is the reason for
+// `bundleDependencies` in package.json: npm unpacks a package with a bundle before any of its dependencies.
+function removeLinkToClone() {
+  const { _PACOTE_NO_PREPARE_: gitUrls, npm_config_global_prefix: prefix } = process.env;
+  if (gitUrls === undefined || prefix === undefined) return; // the link of `npm link` must stay
+  const folder = join(prefix, process.platform === 'win32' ? '' : 'lib', 'node_modules/warren-mq');
+  if (!existsSync(folder) || realpathSync(folder) !== realpathSync(root)) return;
+  unlinkSync(folder);
+  mkdirSync(folder);
 }
 
 async function step(what, command, args) {

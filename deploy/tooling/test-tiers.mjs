@@ -72,6 +72,7 @@ export const nightlyTests = [
   'clients-apt/migration-applications',
   'clients-apt/oslo-messaging',
   'deploy/help',
+  'pack/git-install',
   'clustered/scale-down',
   'discovery/stateful-set',
   'clustered/lost-disks',

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -57,26 +57,26 @@ test('npm pack builds once', () => {
   assert.equal(run(clone, 'tar', '-xzOf', tarball, 'package/dist/lib/builds'), 'built;');
 });
 
-test('an installation from a git URL builds once', () => {
+test('a local or global installation from a git URL builds once, and outlasts the temporary clone of npm', () => {
   const clone = freshClone();
   run(clone, 'git', 'init');
   run(clone, 'git', 'add', '.');
-  run(
-    clone,
-    'git',
-    '-c',
-    'user.name=test',
-    '-c',
-    'user.email=test@example.com',
-    'commit',
-    '--no-gpg-sign',
-    '-m',
-    'all',
-  );
+  run(clone, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '--no-gpg-sign', '-mall');
   const project = temporaryFolder('project');
   writeFileSync(join(project, 'package.json'), '{}');
-  run(project, 'npm', 'install', '--no-audit', `git+${pathToFileURL(clone)}`);
-  assert.equal(readFileSync(join(project, 'node_modules/warren-mq/dist/lib/builds'), 'utf8'), 'built;');
+  for (const [options, modules] of [
+    [[], 'node_modules'],
+    [['-g', '--prefix', project], 'lib/node_modules'],
+  ] as const) {
+    run(project, 'npm', 'install', '--no-audit', ...options, `git+${pathToFileURL(clone)}`);
+    assert.equal(readFileSync(join(project, modules, 'warren-mq/dist/lib/builds'), 'utf8'), 'built;');
+  }
+});
+
+test('a global installation of a checkout stays a link to it', () => {
+  const [clone, prefix] = [freshClone(), temporaryFolder('prefix')];
+  run(clone, 'npm', 'install', '--no-audit', '-g', '--prefix', prefix, '.');
+  assert.equal(realpathSync(join(prefix, 'lib/node_modules/warren-mq')), realpathSync(clone));
 });
 
 test('npm start announces each step, and forwards SIGTERM to the server', async () => {
