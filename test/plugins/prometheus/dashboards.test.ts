@@ -7,11 +7,15 @@ import { scrape } from './support/scrape.ts';
 
 const messages = (...names: readonly string[]) => names.map((name) => `global_messages_${name}_total`);
 
+/** A node knows its limit of open files only on Linux. */
+const WITH_DESCRIPTOR_LIMIT = [
+  ['process_max_fds', 'process_open_fds'],
+  ['process_max_tcp_sockets', 'process_open_tcp_sockets'],
+];
 /** A query adds or subtracts the metrics of one row. Prometheus pairs only series that have the same labels. */
 const COMBINED = [
   ['resident_memory_limit_bytes', 'process_resident_memory_bytes'],
-  ['process_max_fds', 'process_open_fds'],
-  ['process_max_tcp_sockets', 'process_open_tcp_sockets'],
+  ...(process.platform === 'linux' ? WITH_DESCRIPTOR_LIMIT : []),
   messages('received_confirm', 'confirmed'),
   messages('delivered_consume_auto_ack', 'delivered_consume_manual_ack'),
   ['raft_log_last_written_index', 'raft_log_commit_index', 'raft_log_snapshot_index'],

@@ -17,6 +17,8 @@ const absent: readonly RegExp[] = [
   /_stream_error_/, // appear with the first client of the stream protocol
   /_federation_/, // links have the metrics of tasks
   /_raft_entry_commit_latency_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
+  ...(process.platform === 'linux' ? [] : [/_process_max_/]), // the limit of open files is unknown
+  ...(process.platform === 'win32' ? [/_process_open_fds/] : []),
 ];
 
 /** Metrics with other labels than in RabbitMQ. Warren has no counters for pairs such as a channel and a queue. */
