@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 import { resolveNodeName } from '../../node/base/node-name.ts';
 import { withEnvFile } from '../../node/config/environment/env-file.ts';
@@ -131,7 +131,7 @@ test('encoding and line endings do not change the meaning of a file', () => {
 test('a later file of conf.d replaces a listener with the same key', () => {
   const files = [file('10.conf', 'listeners.tcp.default = 2'), file('20.conf', 'listeners.tcp.default = 3')];
   file('._10.conf', '\0\x05');
-  for (const place of [folder, join(folder, '*0.conf'), files.join(':')]) {
+  for (const place of [folder, join(folder, '*0.conf'), files.join(delimiter)]) {
     const { values } = load('listeners.tcp.default = 1', { RABBITMQ_CONFIG_FILES: place });
     assert.deepEqual(values.tcpListeners, [{ host: null, port: 3, isExplicit: true }]);
   }
