@@ -17,9 +17,13 @@ const absent: readonly RegExp[] = [
   /_stream_error_/, // appear with the first client of the stream protocol
   /_federation_/, // links have the metrics of tasks
   /_raft_entry_commit_latency_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
-  ...(process.platform === 'linux' ? [] : [/_process_max_/]), // the limit of open files is unknown
-  ...(process.platform === 'win32' ? [/_process_open_fds/] : []),
 ];
+
+/** Only Linux tells a node its limit of open files, and Windows does not tell their number. */
+function isUnknownHere(name: string): boolean {
+  if (name.includes('_process_max_')) return process.platform !== 'linux';
+  return name.endsWith('_process_open_fds') && process.platform === 'win32';
+}
 
 /** Metrics with other labels than in RabbitMQ. Warren has no counters for pairs such as a channel and a queue. */
 const otherLabels: readonly (readonly [name: RegExp, recorded: string, ours: string])[] = [
@@ -52,6 +56,7 @@ test("each endpoint and family has RabbitMQ's names, types and labels", async (c
   for (const path of new Set(recorded.map((row) => row.path))) {
     const { types, series } = await scrape(node, path);
     for (const { name, type, labels } of recorded.filter((row) => row.path === path && row.labels !== '?')) {
+      if (isUnknownHere(name)) continue;
       const isAbsent = absent.some((pattern) => pattern.test(name));
       const ownType = name.endsWith('_stream_segments') ? 'gauge' : type; // retention lowers it
       assert.equal(types.get(name), isAbsent ? undefined : ownType, `type of ${name} in ${path}`);
