@@ -280,26 +280,35 @@ test('long names apply to new nodes only', () => {
   assert.deepEqual(resolveNodeName('hare', folder, 'mq.example', null, true), { name: 'hare@mq', warning: null });
 });
 
+const tlsFiles = {
+  RABBITMQ_SSL_CACERTFILE: file('ca', ''),
+  RABBITMQ_SSL_CERTFILE: file('cert', ''),
+  RABBITMQ_SSL_KEYFILE: file('key', ''),
+};
+
 test('RABBITMQ_SSL_* add ports with TLS, which require a client certificate by default', () => {
-  const files = { RABBITMQ_SSL_CACERTFILE: 'ca', RABBITMQ_SSL_CERTFILE: 'cert', RABBITMQ_SSL_KEYFILE: 'key' };
   for (const [variables, checks] of [
     [{}, [true, true, 10]],
     [{ RABBITMQ_SSL_VERIFY: 'verify_none' }, [false, false, 10]],
     [{ RABBITMQ_SSL_FAIL_IF_NO_PEER_CERT: 'false', RABBITMQ_SSL_DEPTH: '2' }, [true, false, 2]],
   ] as const) {
-    const { values, warnings } = load('', { ...files, ...variables });
+    const { values, warnings } = load('', { ...tlsFiles, ...variables });
     const { caFile, certFile, keyFile, isPeerVerified, isPeerCertRequired, depth } = values.tlsOptions;
     const ports = [...values.tcpListeners, ...values.tlsListeners].map(({ port }) => port);
     assert.deepEqual([ports, warnings], [[5672, 5671], []]);
-    assert.deepEqual([caFile, certFile, keyFile], ['ca', 'cert', 'key']);
+    assert.deepEqual([caFile, certFile, keyFile], Object.values(tlsFiles));
     assert.deepEqual([isPeerVerified, isPeerCertRequired, depth], checks);
   }
-  assert.throws(() => load('', { ...files, RABBITMQ_SSL_VERIFY: 'yes' }), /RABBITMQ_SSL_VERIFY.*verify_peer/);
+  assert.throws(() => load('', { ...tlsFiles, RABBITMQ_SSL_VERIFY: 'yes' }), /RABBITMQ_SSL_VERIFY.*verify_peer/);
 });
 
-test('RABBITMQ_SSL_* only cause a warning if a file configures TLS', () => {
-  const content = 'listeners.ssl.1 = 5700\nssl_options.certfile = own';
-  const { values, warnings } = load(content, { RABBITMQ_SSL_CERTFILE: 'cert' });
-  assert.deepEqual(values, load(content).values);
-  assert.deepEqual(warnings, ['RABBITMQ_SSL_CERTFILE has no effect: set ssl_options.* in rabbitmq.conf']);
-});
+for (const [when, content, variables] of [
+  ['a file configures TLS', 'listeners.ssl.1 = 5700\nssl_options.certfile = own', {}],
+  ['one of their files is missing', '', { RABBITMQ_SSL_KEYFILE: join(folder, 'missing') }],
+] as const) {
+  test(`RABBITMQ_SSL_* only cause a warning if ${when}`, () => {
+    const { values, warnings } = load(content, { ...tlsFiles, ...variables });
+    assert.deepEqual(values, load(content).values);
+    assert.ok(warnings.includes('RABBITMQ_SSL_CERTFILE has no effect: set ssl_options.* in rabbitmq.conf'));
+  });
+}

@@ -3,6 +3,7 @@
  *
  * Source: RabbitMQ's image up to 3.8. The method `withSSL` of Testcontainers for Java sets them.
  */
+import { existsSync } from 'node:fs';
 import { type Entry, type Environment, Layer } from '../setting.ts';
 
 const FILE_KEYS = ['cacertfile', 'certfile', 'keyfile'];
@@ -11,8 +12,9 @@ const TLS_KEY = /^(listeners\.ssl|ssl_options|management\.(ssl|listener\.ssl))/;
 const CERTIFICATE_VARIABLE = 'RABBITMQ_SSL_CERTFILE';
 
 /**
- * Returns no entries if `others` configure TLS, because a mixture could change which clients are accepted. The entries
- * count as the first file, so all other sources override them.
+ * Returns no entries if `others` configure TLS, because a mixture could change which clients are accepted. Nor does it if
+ * a file is missing, so that outdated variables do not prevent a start. The entries count as the first file, so all other
+ * sources override them.
  */
 export function entriesOfTlsVariables(environment: Environment, others: readonly Entry[]): readonly Entry[] {
   if (!environment[CERTIFICATE_VARIABLE] || others.some(({ key }) => TLS_KEY.test(key))) return [];
@@ -22,6 +24,7 @@ export function entriesOfTlsVariables(environment: Environment, others: readonly
       const text = environment[origin];
       return text ? [{ key: `${prefix}.${name}`, text, layer: Layer.file, origin }] : [];
     });
+  if (!given('ssl_options', FILE_KEYS).every(({ text }) => existsSync(text))) return [];
   const verify = environment['RABBITMQ_SSL_VERIFY'] || 'verify_peer';
   const defaults = Object.entries({
     'listeners.ssl.default': '5671',
