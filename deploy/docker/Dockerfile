@@ -26,7 +26,7 @@ RUN ln -sf /usr/bin/start-warren /usr/local/bin/docker-entrypoint.sh
 RUN groupadd -o -g 1000 rabbitmq && useradd -o -u 1000 -g rabbitmq -M -d /var/lib/rabbitmq rabbitmq
 # A new volume gets the owner and the mode of the folder at which it is mounted. This mode lets any `--user` start a
 # node, which keeps its messages, users and cookie private.
-RUN install -d -o 1000 -g 1000 -m 1777 /var/lib/warren /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+RUN install -d -o 1000 -g 1000 -m 1777 /var/lib/warren /var/lib/rabbitmq /var/lib/rabbitmq/mnesia /var/log/rabbitmq
 # Writable, for `RUN rabbitmq-plugins enable --offline ...` in derived images.
 RUN install -d -o 1000 -g 1000 /etc/rabbitmq /etc/rabbitmq/conf.d
 ENV RABBITMQ_ENABLED_PLUGINS_FILE=/etc/rabbitmq/enabled_plugins

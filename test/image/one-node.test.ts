@@ -61,6 +61,15 @@ test('the image works for an unprivileged user on a read-only system', () => {
   assert.ok(readdirSync(volume).includes('messages'), 'what it keeps is in the volume');
 });
 
+test('any user can write a log file to /var/log/rabbitmq', () => {
+  const said = container.run(`${START}; rabbitmqctl stop; cat /var/log/rabbitmq/node.log`, {
+    user: '12345',
+    mounts: { '/var/lib/warren': container.newVolume('/var/lib/warren'), '/tmp': container.newVolume('/tmp') },
+    environment: { RABBITMQ_LOGS: '/var/log/rabbitmq/node.log' },
+  });
+  assert.match(said, /Server startup complete/);
+});
+
 for (const [user, path, data] of [
   ['12345', '/var/lib/warren', '/var/lib/warren'],
   ['12345:12345', '/var/lib/rabbitmq', '/var/lib/rabbitmq/warren'],
