@@ -8,15 +8,16 @@ import type { Answer } from './client.ts';
 
 export type Verdict =
   | { readonly type: 'stored' }
-  /** The answer concerns every line, or is unknown. */
+  /** The answer concerns every line. */
   | { readonly type: 'outage' }
   /**
    * - rejected: some lines are wrong
    * - limited: some lines need a new table or series, for which the server has no room
+   * - unclear: the cause may be a line, or something that all requests share
    *
    * `count` is the number of these lines, or 0 unless the answer says that all others are stored.
    */
-  | { readonly type: 'rejected' | 'limited'; readonly count: number };
+  | { readonly type: 'rejected' | 'limited' | 'unclear'; readonly count: number };
 
 const LIMITED = /max-(series-per-database|values-per-tag) limit|exceed number of tables|pending deletion/i;
 const REJECTED =
@@ -29,8 +30,10 @@ const LISTED = /^\{\s*"error":\s*"partial write of line protocol.*\]\s*\}$/s;
 export function verdictOf({ status, text }: Answer): Verdict {
   if (status === 204) return { type: 'stored' };
   if (status === 413) return { type: 'rejected', count: 0 };
+  if (status === 500 && /partial write/i.test(text)) return { type: 'unclear', count: 0 };
+  if (status !== 400 && status !== 422) return { type: 'outage' };
   const type = LIMITED.test(text) ? 'limited' : REJECTED.test(text) ? 'rejected' : null;
-  if (type === null || (status !== 400 && status !== 422)) return { type: 'outage' };
+  if (type === null) return { type: 'unclear', count: 0 };
   const count = LISTED.test(text) ? text.split('"line_number":').length - 1 : Number(DROPPED.exec(text)?.[1] ?? 0);
   return { type, count };
 }

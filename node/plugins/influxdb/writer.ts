@@ -1,7 +1,8 @@
 /**
  * The task of an exchange: writes its stored messages to InfluxDB, one batch at a time. A message leaves its queue when
  * InfluxDB has stored or rejected its line. Every other result is retried within the run, which keeps the gauge visible.
- * Points that exceed a limit of the server go to the end of the queue, so that they block no others.
+ * Points that exceed a limit of the server go to the end of the queue, so that they block no others. So do points that
+ * are refused for an unclear reason, but only if InfluxDB stores another point. Otherwise the refusal is an outage.
  */
 import type { ExchangeQueue, StoredDelivery, Task } from '../../plugin-api/index.ts';
 import { verdictOf } from './answers.ts';
@@ -20,6 +21,8 @@ const BATCH_CHARACTERS_MAX = 512 * 1024;
 const LIMITS = { prefetch: 2 * BATCH_POINTS_MAX, bytesMax: 8 * 1024 * 1024 };
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 5000;
+/** The fractions of its multiples are spread evenly, so that a long run of bad points does not get all probes. */
+const GOLDEN_RATIO = 0.618_033_988_75;
 
 export class Writer {
   private readonly task: Task;
@@ -28,6 +31,7 @@ export class Writer {
   private readonly points: Point[] = [];
   private readonly queue: ExchangeQueue;
   private isWriting = false;
+  private probeFraction = 0;
   private progressAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(task: Task, target: Target, queue: ExchangeQueue) {
@@ -40,8 +44,7 @@ export class Writer {
 
   start(): void {
     this.queue.consume(LIMITS, (delivery) => {
-      // Only a postponed point has come to the queue later than it was stored.
-      if (delivery.queuedAtMs <= delivery.storedAtMs) this.add(delivery);
+      if (!wasPostponed(delivery)) this.add(delivery);
       else
         this.task.after(Math.max(0, delivery.queuedAtMs + this.target.timeout - this.task.nowMs()), () =>
           this.add(delivery),
@@ -74,23 +77,30 @@ export class Writer {
         characters += line.length;
         if (++count === BATCH_POINTS_MAX || characters >= BATCH_CHARACTERS_MAX) break;
       }
-      await this.write(this.points.splice(0, count));
+      const batch = this.points.splice(0, count);
+      const isSuspect = batch.every(({ delivery }) => wasPostponed(delivery));
+      await this.write(batch, isSuspect);
     }
     this.isWriting = false;
   }
 
-  /** Halves a refused batch until the fate of its lines is known. Lines that are written twice are one point. */
-  private async write(batch: readonly Point[]): Promise<void> {
+  /**
+   * Halves a refused batch until the fate of its lines is known. Lines that are written twice are one point.
+   * @param isSuspect whether an unclear answer is blamed on the lines without a probe
+   */
+  private async write(batch: readonly Point[], isSuspect: boolean): Promise<void> {
     const { task } = this;
-    const { verdict, problem } = await this.send(batch.map(({ line }) => line).join('\n'));
+    const { verdict, problem } = await this.send(batch, isSuspect);
+    const areHalvesSuspect = isSuspect || verdict.type === 'unclear';
     let rejected = 0;
     if (verdict.type !== 'stored') {
       rejected = batch.length === 1 ? 1 : Math.min(batch.length, verdict.count);
       if (rejected === 0 || (verdict.type === 'limited' && rejected < batch.length)) {
-        await this.write(batch.slice(0, batch.length >> 1));
-        return this.write(batch.slice(batch.length >> 1));
+        await this.write(batch.slice(0, batch.length >> 1), areHalvesSuspect);
+        return this.write(batch.slice(batch.length >> 1), areHalvesSuspect);
       }
-      if (verdict.type === 'limited') return this.postpone(batch, problem);
+      if (verdict.type === 'limited') return this.postpone(batch, `points wait for a limit of InfluxDB: ${problem}`);
+      if (verdict.type === 'unclear') return this.postpone(batch, `a point is set aside for a retry: ${problem}`);
       task.warn(`InfluxDB has rejected a point: ${problem}`);
     }
     this.progressAtMs = task.nowMs();
@@ -101,9 +111,8 @@ export class Writer {
   }
 
   /** Moves the points to the end of the queue. */
-  private async postpone(batch: readonly Point[], problem: string): Promise<void> {
+  private async postpone(batch: readonly Point[], text: string): Promise<void> {
     const { task } = this;
-    const text = `points wait for a limit of InfluxDB: ${problem}`;
     if (task.nowMs() - this.progressAtMs >= this.target.timeout) task.setOutage(text);
     else task.warn(text);
     await Promise.all(batch.map(({ delivery }) => this.queue.add(delivery)));
@@ -111,15 +120,46 @@ export class Writer {
   }
 
   /** Repeats the request until InfluxDB decides about the lines. */
-  private async send(lines: string) {
+  private async send(batch: readonly Point[], isSuspect: boolean) {
     const { task, target } = this;
+    const lines = batch.map(({ line }) => line).join('\n');
+    let canBlameLines = isSuspect;
     for (let pauseMs = RETRY_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
       const answer = await this.client.write(lines).catch((fault: Error) => fault.message);
       const problem = typeof answer === 'string' ? answer : `status ${answer.status} ${answer.text}`;
       const verdict = typeof answer === 'string' ? null : verdictOf(answer);
-      if (verdict !== null && verdict.type !== 'outage') return { verdict, problem };
+      if (verdict?.type === 'unclear' && !canBlameLines) {
+        canBlameLines = await this.probe(batch);
+        // The batch is sent again, because an outage may have ended just before the probe.
+        if (canBlameLines) continue;
+      } else if (verdict !== null && verdict.type !== 'outage') return { verdict, problem };
+      canBlameLines = isSuspect;
       task.setOutage(`InfluxDB at ${target.host}:${target.port}: ${problem}`);
       await new Promise<void>((resolve) => task.after(pauseMs, resolve));
     }
   }
+
+  /** Sends up to four waiting points, each alone, and returns whether InfluxDB has stored one. It settles none. */
+  private async probe(batch: readonly Point[]): Promise<boolean> {
+    const all = [...batch, ...this.points];
+    const fresh = all.filter(({ delivery }) => !wasPostponed(delivery));
+    const samples = [fresh, fresh, fresh, all].flatMap((points) => {
+      this.probeFraction = (this.probeFraction + GOLDEN_RATIO) % 1;
+      return points[Math.floor(this.probeFraction * points.length)] ?? [];
+    });
+    for (const { line } of new Set(samples)) {
+      // A fault of the network proves nothing. The next request of the batch reports it.
+      const answer = await this.client.write(line).catch(() => null);
+      if (answer === null) return false;
+      if (verdictOf(answer).type !== 'stored') continue;
+      this.progressAtMs = this.task.nowMs();
+      return true;
+    }
+    return false;
+  }
+}
+
+/** Only a postponed point has come to the queue later than it was stored. */
+function wasPostponed({ queuedAtMs, storedAtMs }: StoredDelivery): boolean {
+  return queuedAtMs > storedAtMs;
 }

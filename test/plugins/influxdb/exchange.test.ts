@@ -143,6 +143,52 @@ test('status 422 discards no point unless the answer blames a line', async (t) =
   }
 });
 
+test('a point that is refused for an unknown reason is kept, and blocks no others', async (t) => {
+  const mock = new Mock();
+  const db = await startConnector(t, TYPE, { port: await serve(t, createServer(mock.listener)), timeout: 300 });
+  for (const [status, isPartial, error] of [
+    [400, false, 'unknown'],
+    [422, false, 'unknown'],
+    [500, true, 'partial write: unknown dropped=1'],
+  ] as const) {
+    mock.refusal = { status, isPartial, body: { error } };
+    mock.refused = 'bad';
+    await db.declare();
+    db.send('bad', '{"v":1}');
+    await db.expectTask({ state: 'failed', waiting: 1, lastError: new RegExp(`status ${status}`) });
+    for (const key of ['a', 'bad', 'bad', 'a', 'a']) db.send(key, '{"v":1}');
+    await db.expectTask({ written: 3, rejected: 0, waiting: 3, lastError: /set aside.*unknown/ });
+    db.send('a', '{"v":1}');
+    await db.expectTask({ written: 4, waiting: 3 });
+    mock.refused = 'none';
+    await db.expectTask({ state: 'running', written: 7, rejected: 0, waiting: 0 });
+  }
+  assert.equal(mock.stored.size, 21);
+});
+
+test('an unknown answer to every request is an outage, and sets no point aside', async (t) => {
+  const mock = new Mock();
+  // A point that was set aside would return only after an hour.
+  const db = await startConnector(t, TYPE, { port: await serve(t, createServer(mock.listener)), timeout: 3_600_000 });
+  await db.declare();
+  db.send('a', '{"v":1}');
+  await db.expectTask({ written: 1 });
+  for (const [index, [status, error]] of (
+    [
+      [400, 'invalid precision'],
+      [500, 'partial write'],
+    ] as const
+  ).entries()) {
+    mock.refusal = { status, isPartial: false, body: { error } };
+    mock.refused = 'a';
+    for (let v = 0; v < 50; v++) db.send('a', '{"v":1}');
+    await db.expectTask({ state: 'failed', waiting: 50, lastError: new RegExp(`^InfluxDB at .*${error}`) });
+    mock.refused = 'none';
+    await db.expectTask({ state: 'running', written: 51 + 50 * index, rejected: 0, waiting: 0 });
+  }
+  assert.equal(mock.stored.size, 101);
+});
+
 test('https verifies the name of the server', async (t) => {
   const authority = TestAuthority.create();
   const issue = (alternativeNames: string) => authority.issue('server', { subject: '/CN=db', alternativeNames });
