@@ -11,7 +11,12 @@ export class Backups extends Leaders {
   }
 
   /** Resolves with notes for the operator. @throws AdminRefusal */
-  restore(parts: AsyncIterable<Buffer>, definitions: DefinitionOperations, isCancelled: () => boolean) {
-    return new Restore(this, definitions, isCancelled).run(parts);
+  restore(
+    parts: AsyncIterable<Buffer>,
+    definitions: DefinitionOperations,
+    isCancelled: () => boolean,
+    withAccess: boolean,
+  ) {
+    return new Restore(this, definitions, isCancelled, withAccess).run(parts);
   }
 }

@@ -2,6 +2,7 @@
 import { randomInt } from 'node:crypto';
 import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX } from '../../../cluster/metadata/internal-queue.ts';
+import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import { JOURNAL_PREFIX, type SavedSession, savedSessions } from '../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { KEYED_ID_MIN, RESTORED_ID_MIN } from '../../../proto/entry/message.ts';
@@ -25,6 +26,8 @@ export interface Header {
   readonly id: number;
   readonly version: string;
   readonly createdAt: string;
+  /** The cluster that made the backup. Absent in the files of earlier releases. */
+  readonly clusterId?: string;
   /** The lists of definitions.json, without `parameters` below. */
   readonly definitions: Readonly<Record<string, readonly Row[]>>;
   /** The parameters of plugins with their authors, which definitions.json lacks. */
@@ -61,6 +64,10 @@ export function savedQueue({
   };
 }
 
+export function clusterIdOf(view: MetadataView): string {
+  return view.get('cluster', CLUSTER_KEY)?.clusterId ?? '';
+}
+
 /** @param only a vhost, or null for the whole cluster */
 export function headerOf(view: MetadataView, only: string | null, queues: readonly SavedQueue[]): Header {
   const isWanted = (vhost: unknown): boolean => only === null || vhost === only;
@@ -77,6 +84,7 @@ export function headerOf(view: MetadataView, only: string | null, queues: readon
     id: RESTORED_ID_MIN + randomInt((KEYED_ID_MIN - RESTORED_ID_MIN) / ATTEMPTS_MAX) * ATTEMPTS_MAX,
     version: warrenVersion,
     createdAt: new Date().toISOString(),
+    clusterId: clusterIdOf(view),
     definitions: { ...definitions, parameters: ofCore },
     parameters: [...view.rows('parameters')].filter(({ vhost }) => vhost !== '' && isWanted(vhost)),
     sessions: savedSessions(view).filter(({ vhost }) => isWanted(vhost)),

@@ -1,11 +1,9 @@
 /** Restores the metadata of a backup. Every step can be repeated, and returns its notes for the operator. */
 import type { Command } from '../../../cluster/metadata/commands.ts';
-import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { restoredSessions } from '../../../cluster/metadata/subscription-queue.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { isObject } from '../../../proto/base/json.ts';
-import { names } from '../../base/words.ts';
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
 import { reasonOf } from '../definitions/plan.ts';
 import type { NodeParts } from '../node-parts.ts';
@@ -14,25 +12,14 @@ import type { Header, Row, SavedQueue } from './header.ts';
 /** Number of commands that are proposed together. */
 const PROPOSALS_MAX = 256;
 
-/**
- * Imports the definitions, all or none. Existing users keep their passwords, tags and permissions, so that the operator
- * of this cluster is not locked out. @throws AdminRefusal
- */
+/** Imports the definitions, all or none. @throws AdminRefusal */
 export async function importDefinitions(
   { metadata: { view } }: NodeParts,
   operations: DefinitionOperations,
-  header: Header,
+  saved: Header['definitions'],
 ): Promise<string[]> {
-  const { users = [], permissions = [], topic_permissions: topics = [], policies = [] } = header.definitions;
+  const { policies = [] } = saved;
   const notes: string[] = [];
-  const userOf = (name: unknown) => view.get('users', String(name));
-  const others = users.filter(({ name, password_hash: hash }) => (userOf(name)?.passwordHash ?? hash) !== hash);
-  if (others.length > 0)
-    notes.push(`existing users keep their passwords and tags: ${names(others.map(({ name }) => String(name)))}`);
-  const saved = new Set(users.map(({ name }) => name));
-  const hasUser = ({ user }: Row): boolean => saved.has(user) || userOf(user) !== null;
-  const missing = new Set(permissions.filter((row) => !hasUser(row)).map(({ user }) => String(user)));
-  if (missing.size > 0) notes.push(`permissions were left out for users that do not exist: ${names([...missing])}`);
   const nodes = new Set<unknown>(Array.from(view.rows('nodes'), ({ name }) => name));
   const forTheseNodes = (policy: Row): Row => {
     const { definition, name, vhost } = policy;
@@ -41,15 +28,7 @@ export async function importDefinitions(
     notes.push(`policy '${name}' in vhost '${vhost}' names other nodes, and asks for any ${named.length} instead`);
     return { ...policy, definition: { ...definition, 'ha-mode': 'exactly', 'ha-params': named.length } };
   };
-  const definitions = {
-    ...header.definitions,
-    users: users.filter(({ name }) => userOf(name) === null),
-    permissions: permissions
-      .filter(hasUser)
-      .filter(({ user, vhost }) => view.get('permissions', rowKey(`${user}`, `${vhost}`)) === null),
-    topic_permissions: topics.filter(hasUser),
-    policies: policies.map(forTheseNodes),
-  };
+  const definitions = { ...saved, policies: policies.map(forTheseNodes) };
   const skipped = (await operations.import(JSON.stringify(definitions))) ?? [];
   return [...notes, ...skipped.map((line) => `left out: ${line}`)];
 }
@@ -71,7 +50,10 @@ export async function declareQueue(
 }
 
 /** Adds what must wait for the messages: persistent sessions, shovels and federation. @throws MetadataUnavailable */
-export async function activate({ metadata, nodeId, incarnation, time }: NodeParts, header: Header): Promise<string[]> {
+export async function activate(
+  { metadata, nodeId, incarnation, time }: NodeParts,
+  header: Pick<Header, 'sessions' | 'parameters'>,
+): Promise<string[]> {
   const commands: Command[] = [
     ...restoredSessions(metadata.view, header.sessions, { nodeId, incarnation, connectionId: null }, time.nowMs()),
     ...header.parameters.map((parameter) => ({ type: 'put-parameter', parameter }) as const),

@@ -25,6 +25,7 @@ import { setPaused } from '../objects/queue-pause.ts';
 import { ATTEMPTS_MAX, type Header, type SavedQueue, type SavedTracking } from './header.ts';
 import { type Leaders, unavailable } from './leaders.ts';
 import { Loader, WINDOW_BYTES } from './loader.ts';
+import { RestoredAccess } from './restore-access.ts';
 import { activate, declareQueue, importDefinitions } from './restore-definitions.ts';
 
 interface Target {
@@ -39,16 +40,19 @@ export class Restore {
   private readonly leaders: Leaders;
   private readonly definitions: DefinitionOperations;
   private readonly isCancelled: () => boolean;
+  private readonly withAccess: boolean;
   private readonly addresses = new AddressCache();
   private readonly targets: Target[] = [];
   private readonly notes = new Set<string>();
   /** The reader ensures that it comes first. */
   private header!: Header;
+  private access!: RestoredAccess;
   /** True if a queue has had messages of this backup before. */
   private isRepeated = false;
   private loader: Loader | null = null;
 
-  constructor(leaders: Leaders, definitions: DefinitionOperations, isCancelled: () => boolean) {
+  constructor(leaders: Leaders, definitions: DefinitionOperations, isCancelled: () => boolean, withAccess: boolean) {
+    this.withAccess = withAccess;
     this.leaders = leaders;
     this.definitions = definitions;
     this.isCancelled = isCancelled;
@@ -62,7 +66,8 @@ export class Restore {
       reader.end();
       await this.loader?.drain(0);
       this.noteOverflows();
-      return [...this.notes, ...(await activate(this.leaders.parts, this.header))];
+      const last = { sessions: this.header.sessions, parameters: this.access.parameters() };
+      return [...this.notes, ...(await activate(this.leaders.parts, last)), ...this.access.notes()];
     } catch (error) {
       if (error instanceof BadBackup) throw new AdminRefusal('invalid', `the backup ${error.message}`);
       throw error instanceof Refusal || error instanceof MetadataUnavailable ? unavailable(error.message) : error;
@@ -103,7 +108,9 @@ export class Restore {
       throw unavailable(`a restore of paused queues ${needsFeature('work_queues')}`);
     }
     await this.addTargets(header.queues);
-    for (const note of await importDefinitions(parts, this.definitions, header)) this.notes.add(note);
+    this.access = new RestoredAccess(parts.metadata.view, header, this.withAccess);
+    for (const note of await importDefinitions(parts, this.definitions, this.access.definitions()))
+      this.notes.add(note);
     for (const saved of header.queues) await this.pauseAsSaved(saved);
   }
 

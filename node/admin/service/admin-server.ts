@@ -220,8 +220,12 @@ function handlerOf(name: string, method: ServedMethod, context: Context): Untype
       };
     case 'upload':
       return (call: ServerReadableStream<Fields, Fields>, callback: sendUnaryData<Fields>) => {
-        const run = (): Promise<Fields> => method.handle(context.operations, uploaded(call), () => call.cancelled);
-        answer(callback, context.log, () => audited(context.audit, call, name, run));
+        answer(callback, context.log, async () => {
+          const requests = uploaded(call);
+          const first: Fields = (await requests.next()).value ?? {};
+          const run = () => method.handle(context.operations, dataOf(first, requests), () => call.cancelled, first);
+          return audited(context.audit, call, describeCall(name, { ...first, data: '' }), run);
+        });
       };
     case 'import':
       return (call: ServerReadableStream<Fields, Fields>, callback: sendUnaryData<Fields>) => {
@@ -285,11 +289,20 @@ async function download(call: ServerWritableStream<Fields, Fields>, pieces: Asyn
   return {};
 }
 
-async function* uploaded(call: ServerReadableStream<Fields, Fields>): AsyncGenerator<Buffer> {
+async function* uploaded(call: ServerReadableStream<Fields, Fields>): AsyncGenerator<Fields, undefined> {
   try {
-    for await (const fields of call) yield bytesOf(fields, 'data');
+    yield* call;
   } catch (error) {
     throw call.cancelled ? interrupted() : error;
+  }
+}
+
+async function* dataOf(first: Fields, rest: AsyncGenerator<Fields, undefined>): AsyncGenerator<Buffer> {
+  try {
+    yield bytesOf(first, 'data');
+    for await (const fields of rest) yield bytesOf(fields, 'data');
+  } finally {
+    await rest.return(undefined);
   }
 }
 

@@ -147,8 +147,8 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   },
   Restore: {
     kind: 'upload',
-    handle: async ({ backups, definitions }, parts, isCancelled) => ({
-      notes: await (await backups()).restore(parts, definitions, isCancelled),
+    handle: async ({ backups, definitions }, parts, isCancelled, firstPart) => ({
+      notes: await (await backups()).restore(parts, definitions, isCancelled, firstPart['withAccess'] === true),
     }),
   },
 

@@ -28,8 +28,9 @@ export const backupCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'restore',
-    usage: '<file_path | "-">',
+    usage: '<file_path | "-"> [--with-access]',
     summary: 'Loads a backup. It can be repeated after an interruption',
+    details: 'A cluster that is in use keeps its users, permissions and limits, unless --with-access is given.',
     args: 1,
     check: (_args, { isVhostGiven }) => {
       if (isVhostGiven) throw new UsageMistake('--vhost: a restore loads all vhosts of the backup, under their names');
@@ -39,7 +40,7 @@ export const backupCommands: readonly CliCommand[] = [
 ];
 
 async function restore(context: CommandContext): Promise<void> {
-  const { link, world, args } = context;
+  const { link, world, args, options } = context;
   const path = args[0]!;
   if (path !== '-' && world.isFile(path)) {
     await step(context, 'Verified', ExitCode.data, world.readBytes(path), async (checked) => {
@@ -48,7 +49,7 @@ async function restore(context: CommandContext): Promise<void> {
     await link.call('Ping', {}); // renews the token if that has taken long
   }
   await step(context, 'Restored', ExitCode.data, world.readBytes(path), async (checked) => {
-    const reply = await link.send('Restore', requestsOf(checked));
+    const reply = await link.send('Restore', requestsOf(checked, options.own['withAccess'] === true));
     for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
   });
 }
@@ -101,6 +102,6 @@ async function* dataOf(replies: AsyncIterable<Fields>): AsyncGenerator<Buffer> {
   for await (const reply of replies) yield bytesOf(reply, 'data');
 }
 
-async function* requestsOf(parts: AsyncIterable<Buffer>): AsyncGenerator<Fields> {
-  for await (const data of parts) yield { data };
+async function* requestsOf(parts: AsyncIterable<Buffer>, withAccess: boolean): AsyncGenerator<Fields> {
+  for await (const data of parts) yield { data, withAccess };
 }

@@ -17,7 +17,7 @@ const PART_BYTES = 256 * 1024;
 /** Starts a single node, or starts it again on its directory. */
 export async function startNode(context: TestContext, dataDir = join(temporaryFolder('backup'), 'data')) {
   const plugins = join(dataDir, '..', 'enabled_plugins');
-  writeFileSync(plugins, '[rabbitmq_shovel,rabbitmq_mqtt,rabbitmq_stream].');
+  writeFileSync(plugins, '[rabbitmq_management,rabbitmq_shovel,rabbitmq_mqtt,rabbitmq_stream].');
   const process = await WarrenProcess.start({
     dataDir,
     environment: { RABBITMQ_ENABLED_PLUGINS_FILE: plugins },
@@ -56,14 +56,14 @@ export async function backup(
 }
 
 /** @param halfway runs when half of the file is sent */
-export function restore(node: LocalNode, file: Buffer, halfway: (() => unknown) | null = null) {
+export function restore(node: LocalNode, file: Buffer, halfway: (() => unknown) | null = null, ...words: string[]) {
   async function* readBytes(): AsyncGenerator<Buffer> {
     for (let at = 0; at < file.length; at += PART_BYTES) {
       yield file.subarray(at, at + PART_BYTES);
       if (at < file.length / 2 && at + PART_BYTES >= file.length / 2) await halfway?.();
     }
   }
-  return run(node, ['restore', '-'], { readBytes });
+  return run(node, ['restore', '-', ...words], { readBytes });
 }
 
 /** Resolves with the warnings. */

@@ -1,0 +1,121 @@
+/** What a restore does with users, permissions and limits, in new clusters and in those that are in use. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { clientOf, control, type LocalNode } from '../../clustered/support/local-cluster.ts';
+import { eventually } from '../../support/wait-for.ts';
+import { backup, fill, numbers, restore, restored, startNode } from './support.ts';
+
+const SHOVEL = JSON.stringify({ 'src-uri': 'amqp://', 'src-queue': 'a', 'dest-uri': 'amqp://', 'dest-queue': 'b' });
+
+async function commands(node: LocalNode, ...lines: string[]): Promise<string[]> {
+  const output: string[] = [];
+  for (const line of lines) output.push(...(await control(node, ...line.split(' '))).split('\n'));
+  return output.sort();
+}
+
+const accessOf = (node: LocalNode) =>
+  commands(
+    node,
+    'list_users',
+    'list_permissions',
+    'list_topic_permissions',
+    'list_vhost_limits',
+    'list_operator_policies',
+  );
+
+test('a restore never widens access', async (context) => {
+  const [source, fresh] = await Promise.all([startNode(context), startNode(context)]);
+  await commands(
+    source,
+    'add_user former secret',
+    'set_user_tags former administrator',
+    'set_permissions former .* .* .*',
+    'add_user app secret',
+    'set_permissions app .* .* .*',
+    'set_topic_permissions app amq.topic .* .*',
+    'set_operator_policy cap ^capped$ {"max-length":1000}',
+    'set_global_parameter mqtt_port_to_vhost_mapping {"1":"/"}',
+  );
+  const { channel } = await clientOf(context, source);
+  await channel.assertQueue('q');
+  await fill(channel, 'q', numbers(300), 10_000);
+  const file = await backup(source);
+  const saved = await accessOf(source);
+  const withdraw = (node: LocalNode) =>
+    commands(
+      node,
+      'delete_user former',
+      'clear_permissions app',
+      'set_topic_permissions app amq.topic ^own ^own',
+      'set_vhost_limits {"max-connections":5}',
+      'set_operator_policy cap ^capped$ {"max-length":10}',
+      'clear_global_parameter mqtt_port_to_vhost_mapping',
+      'delete_queue q',
+    );
+
+  await context.test('the cluster of the backup is in use, also without queues and with new passwords', async () => {
+    await withdraw(source);
+    await commands(source, 'change_password app other', 'change_password guest guest');
+    const before = await accessOf(source);
+    const warnings = await restored(source, file);
+    assert.deepEqual(await accessOf(source), before);
+    assert.doesNotMatch(await control(source, 'list_global_parameters'), /mqtt_port/);
+    for (const text of [
+      /--with-access/,
+      /user 'former': .*administrator.* in the backup, none here/,
+      /permission of 'app' in vhost '\/': .* in the backup, none here/,
+      /topic permission of 'app' for 'amq.topic' in vhost '\/': .*"\.\*".* in the backup, .*"\^own".* here/,
+      /limits of vhost '\/': \{\} in the backup, \{"max-connections":5\} here/,
+      /operator policy 'cap'/,
+      /global parameter 'mqtt_port_to_vhost_mapping'/,
+    ])
+      assert.match(warnings, text);
+    assert.doesNotMatch(warnings, /permission of 'guest'/);
+  });
+
+  await context.test('--with-access restores it, except for the passwords of existing users', async () => {
+    assert.doesNotMatch(await restored(source, file, null, '--with-access'), /in the backup/);
+    assert.deepEqual(await accessOf(source), saved);
+    await commands(source, 'authenticate_user app other', 'authenticate_user former secret');
+    await eventually(true, () => /Restore withAccess=true/.test(source.process.output));
+  });
+
+  await context.test('a new cluster gets all users, also if the restore is interrupted', async () => {
+    await control(fresh, 'add_user', 'operator', 'secret');
+    const interrupted = await restore(fresh, file, async () => {
+      await eventually(true, async () => /^q\t/m.test(await control(fresh, 'list_queues')));
+      throw Object.assign(new Error('unreadable'), { code: 'EIO' });
+    });
+    assert.notEqual(interrupted.code, 0);
+    assert.doesNotMatch(await restored(fresh, file), /in the backup/);
+    await control(fresh, 'delete_user', 'operator');
+    assert.deepEqual(await accessOf(fresh), saved);
+  });
+
+  await context.test('a restored cluster is in use, and so is any cluster with a queue', async () => {
+    await withdraw(fresh);
+    const before = await accessOf(fresh);
+    for (const _ of ['shares a password hash', 'has a queue']) {
+      await restored(fresh, file);
+      assert.deepEqual(await accessOf(fresh), before);
+      await control(fresh, 'change_password', 'app', 'other');
+    }
+  });
+
+  await context.test('a link whose author has lost the login is not started again', async () => {
+    await commands(source, 'delete_queue q', 'set_user_tags app policymaker');
+    const response = await fetch(`http://127.0.0.1:${source.ports.management}/api/parameters/shovel/%2F/link`, {
+      method: 'PUT',
+      headers: { authorization: `Basic ${btoa('app:other')}`, 'content-type': 'application/json' },
+      body: `{"value":${SHOVEL}}`,
+    });
+    assert.equal(response.status, 201, await response.text());
+    const withLink = await backup(source);
+    await control(source, 'revoke_login', 'app');
+    const leftOut = /shovel 'link' in vhost '\/': .*"app".* in the backup/;
+    assert.match(await restored(source, withLink), leftOut);
+    await control(source, 'clear_parameter', 'shovel', 'link');
+    assert.match(await restored(source, withLink), leftOut);
+    assert.doesNotMatch(await control(source, 'list_parameters'), /link/);
+  });
+});
