@@ -17,6 +17,15 @@ export function takingTurns(): () => Promise<void> {
   };
 }
 
+/** A pattern can take milliseconds for a single name, so the requests of the whole process take turns with theirs. */
+const patternTurn = takingTurns();
+
+/** Waits for a turn, and returns the slices in which a request matches its pattern. */
+export async function patternSlices(): Promise<Slices> {
+  await patternTurn();
+  return new Slices(patternTurn);
+}
+
 export class Slices {
   private readonly wait: () => Promise<void>;
   private endsMs = performance.now() + SLICE_MS;

@@ -9,7 +9,7 @@
 import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { compareTexts } from '../admin/objects/order.ts';
-import { Slices, takingTurns } from '../base/slices.ts';
+import { patternSlices, Slices } from '../base/slices.ts';
 import { jsonPieces } from './json-output.ts';
 import { type Answer, ApiError, badRequest, json, rows } from './route.ts';
 import { sampleCountOf } from './statistics-json.ts';
@@ -27,9 +27,6 @@ const SORT_KEYS_AT_ONCE = 250;
  */
 const SAMPLES_AT_ONCE = 250;
 const SAMPLES_MAX = 50_000;
-
-/** A pattern can take milliseconds for a single name, so the requests of the whole process take turns with theirs. */
-const patternTurn = takingTurns();
 
 /** The parts of an object that a request needs. A source may return more. */
 export interface Wanted {
@@ -218,8 +215,7 @@ async function filtered<T>(source: ListSource<T>, all: readonly T[], query: URLS
   const lowerCase = text.toLowerCase();
   const isPattern = query.get('use_regex') === 'true';
   const matches = isPattern ? patternFilter(text) : (name: string) => name.toLowerCase().includes(lowerCase);
-  if (isPattern) await patternTurn();
-  const slices = isPattern ? new Slices(patternTurn) : new Slices();
+  const slices = isPattern ? await patternSlices() : new Slices();
   const found: T[] = [];
   for (const row of all) {
     const alias = source.aliasOf?.(row) ?? null;

@@ -9,6 +9,7 @@
 import { ByteReader } from '../base/byte-reader.ts';
 import type { AddressCache } from '../entry/address-cache.ts';
 import {
+  EntryError,
   entryBytes,
   hasParts,
   RECORD_HEADER_BYTES,
@@ -20,6 +21,13 @@ import { type Message, NO_PARTS, partsOf } from '../entry/message.ts';
 import type { QueuedMessage } from '../entry/queued-message.ts';
 import type { Run } from '../stream/batch.ts';
 import { CHUNK_HEADER_BYTES, type Chunk, ChunkField, chunkEntryEnd } from '../stream/chunk.ts';
+
+/**
+ * Limits for one frame, because decoded objects are much larger than their bytes. A backup writes a few thousand messages,
+ * or 1 MiB of chunks and one more chunk. An entry has at least 4 bytes, and a chunk at most 65535 entries.
+ */
+export const MESSAGES_MAX = 65_536;
+export const CHUNKS_AND_ENTRIES_MAX = 400_000;
 
 /** @param items with their content */
 export function encodeMessages(items: readonly QueuedMessage[]): Buffer {
@@ -39,6 +47,7 @@ export function decodeMessages(payload: Buffer, addresses: AddressCache): Messag
   const record = new RecordReader(take(reader.u32()));
   const messages: Message[] = [];
   while (record.next()) {
+    if (messages.length === MESSAGES_MAX) throw new EntryError(`a frame has more than ${MESSAGES_MAX} messages`);
     messages.push(record.decode(addresses, record.isInParts ? partsOf(take(record.bodyBytes)) : NO_PARTS).message!);
   }
   return messages;
@@ -51,11 +60,17 @@ export function encodeChunks(chunks: readonly Chunk[]): Buffer {
 export function decodeChunks(payload: Buffer): Run[] {
   const reader = new ByteReader(payload, 0, payload.length);
   const runs: Run[] = [];
+  let count = 0;
   while (reader.remaining > 0) {
     const matchesAnyFilter = reader.u8() !== 0;
     const header = reader.take(CHUNK_HEADER_BYTES);
+    const entryCount = payload.readUInt16BE(header + ChunkField.entries);
+    count += 1 + entryCount;
+    if (count > CHUNKS_AND_ENTRIES_MAX) {
+      throw new EntryError(`a frame has more than ${CHUNKS_AND_ENTRIES_MAX} chunks and entries`);
+    }
     const entries: Buffer[] = [];
-    for (let left = payload.readUInt16BE(header + ChunkField.entries); left > 0; left--) {
+    for (let left = entryCount; left > 0; left--) {
       const bytes = chunkEntryEnd(payload, reader.at) - reader.at || Infinity; // not a number beyond the end
       entries.push(payload.subarray(reader.take(bytes), reader.at));
     }

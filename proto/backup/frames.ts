@@ -65,6 +65,12 @@ export class FrameReader {
   private parts: Buffer[] = [];
   private bytes = 0;
   private neededBytes = START_BYTES;
+  private readonly checkSize: (kind: number, payloadBytes: number) => void;
+
+  /** @param checkSize may throw BadBackup, to refuse a frame before its payload is collected */
+  constructor(checkSize: FrameReader['checkSize'] = () => {}) {
+    this.checkSize = checkSize;
+  }
 
   /** Returns the frames that this part completes. @throws BadBackup */
   *push(part: Buffer): Generator<Frame> {
@@ -111,6 +117,7 @@ export class FrameReader {
     if (!isInPlace || kind > FrameKind.trailer || bytes > PAYLOAD_BYTES_MAX) {
       throw this.damaged(`unexpected frame of kind ${kind} with ${bytes} bytes`);
     }
+    this.checkSize(kind, bytes);
     this.expect('payload', bytes);
   }
 

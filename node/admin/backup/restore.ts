@@ -23,6 +23,7 @@ import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
 import { setPaused } from '../objects/queue-pause.ts';
 import { ATTEMPTS_MAX, type Header, type SavedQueue, type SavedTracking } from './header.ts';
+import { checkAnnounced, parsePayload } from './json-payload.ts';
 import { type Leaders, unavailable } from './leaders.ts';
 import { Loader, WINDOW_BYTES } from './loader.ts';
 import { RestoredAccess } from './restore-access.ts';
@@ -60,7 +61,7 @@ export class Restore {
 
   /** Resolves with notes for the operator when all messages are confirmed. @throws AdminRefusal */
   async run(parts: AsyncIterable<Buffer>): Promise<readonly string[]> {
-    const reader = new FrameReader();
+    const reader = new FrameReader(checkAnnounced);
     try {
       for await (const part of parts) for (const frame of reader.push(part)) await this.onFrame(frame);
       reader.end();
@@ -77,8 +78,8 @@ export class Restore {
   }
 
   private async onFrame({ kind, queue: index, payload }: Frame): Promise<void> {
-    if (kind === FrameKind.header) return this.begin(JSON.parse(payload.toString()));
-    if (kind === FrameKind.queue) return this.addTargets([JSON.parse(payload.toString())]);
+    if (kind === FrameKind.header) return this.begin(await parsePayload(payload));
+    if (kind === FrameKind.queue) return this.addTargets([await parsePayload(payload)]);
     if (kind === FrameKind.trailer) return;
     const target = this.targets[index];
     if (target === undefined) throw new BadBackup(`has messages for the unknown queue ${index}`);
@@ -93,7 +94,7 @@ export class Restore {
         for (const piece of piecesOf(this.writerName, run)) loader.append(queue, piece);
     } else {
       await loader.drain(0);
-      await this.track(queue, JSON.parse(payload.toString()));
+      await this.track(queue, await parsePayload(payload));
     }
   }
 

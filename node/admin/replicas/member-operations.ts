@@ -13,10 +13,10 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
+import { selectQueues } from '../objects/queue-selection.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
 import type { ClusterPeers } from '../peers/cluster-peers.ts';
 import type { Report } from '../peers/peer-questions.ts';
-import { patternOf } from './replica-operations.ts';
 
 /** The types of queues whose replicas an operator adds and removes. */
 export type MemberType = 'quorum' | 'stream';
@@ -140,16 +140,15 @@ export class MemberOperations {
     { nodeName, strategy, vhostPattern, queuePattern, sizeMax = Infinity }: GrowRequest,
     type: MemberType = 'quorum',
   ): Promise<readonly MemberOutcome[]> {
-    const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
+    const candidates = [...this.metadata.view.rows('queues')].filter((queue) => queue.type === type);
+    const isSelected = await selectQueues(candidates, { vhostPattern, queuePattern });
     const node = this.nodeOf(nodeName);
     if (node === null || !this.isRunning(node) || node.kind === 'ram') return [];
     const isMeant = (queue: QueueDefinition): boolean =>
-      queue.type === type &&
+      isSelected(queue) &&
       !membersOf(queue).includes(node.nodeId) &&
       membersOf(queue).length < sizeMax &&
-      (strategy === 'all' || membersOf(queue).length % 2 === 0) &&
-      vhosts.test(queue.vhost) === 'match' &&
-      queues.test(queue.name) === 'match';
+      (strategy === 'all' || membersOf(queue).length % 2 === 0);
     return this.changeAll(isMeant, { nodeId: node.nodeId, isMember: true });
   }
 

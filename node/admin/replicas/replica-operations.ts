@@ -12,13 +12,13 @@ import { membersOf } from '../../../cluster/metadata/members.ts';
 import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 import { mayReceive } from '../../../cluster/metadata/placement.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
-import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { count } from '../../base/words.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { MessageSource } from '../../broker/republishing.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { PolicyNames } from '../objects/policy-names.ts';
+import { selectQueues } from '../objects/queue-selection.ts';
 import { isMirrored, type ReplicaRows } from '../objects/replica-rows.ts';
 import type { MovePlanner, ReplicaControl } from '../peers/cluster-peers.ts';
 
@@ -194,13 +194,10 @@ export class ReplicaOperations {
     if (!REBALANCE_TYPES.includes(type)) {
       throw new AdminRefusal('invalid', `type ${type} is not supported. Try one of all, classic, quorum, stream.`);
     }
-    const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
-    const meant = new Set<number>();
-    for (const { id, type: own, vhost, name, replication } of this.view.rows('queues')) {
-      if (replication === null || replication.replicas.length < 2 || (type !== 'all' && type !== own)) continue;
-      if (vhosts.test(vhost) === 'match' && queues.test(name) === 'match') meant.add(id);
-    }
-    const isMeant = ({ id }: QueueDefinition): boolean => meant.has(id);
+    const candidates = [...this.view.rows('queues')].filter(
+      (queue) => (queue.replication?.replicas.length ?? 0) > 1 && (type === 'all' || type === queue.type),
+    );
+    const isMeant = await selectQueues(candidates, { vhostPattern, queuePattern });
     const { control, planner } = this;
     const notes = planner === null || isLeadersOnly === true ? [] : await this.moveReplicas(planner, isMeant);
     if (control !== null) await new Promise<void>((resolve) => control.rebalance(isMeant, resolve));
@@ -254,11 +251,4 @@ export class ReplicaOperations {
     }
     return [...counts.values()].sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1));
   }
-}
-
-/** @throws AdminRefusal invalid */
-export function patternOf(text: string): Pattern {
-  const pattern = compilePattern(text === '' ? '.*' : text);
-  if (pattern.type === 'pattern') return pattern;
-  throw new AdminRefusal('invalid', `not a valid regular expression: ${text}: ${pattern.message}`);
 }

@@ -8,8 +8,8 @@ import type { JsonObject } from '../../../../proto/base/json.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { listenerProtocolOf } from '../../../admin/listener-names.ts';
 import { type CriticalRule, criticalQueues } from '../../../admin/maintenance/critical-queues.ts';
+import { selectQueues } from '../../../admin/objects/queue-selection.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import { patternOf } from '../../../admin/replicas/replica-operations.ts';
 import { withSilentNodes } from '../../../http/list-query.ts';
 import { type Answer, type ApiUser, badRequest, json, notFound, type Route } from '../../../http/route.ts';
 
@@ -166,9 +166,10 @@ function leaderCheck(selection: string): Route {
     takesVisibleVhost: true,
     summary: 'Checks that the selected quorum queues have a leader that answers and has a majority.',
     handle: async ({ params: { vhost, pattern = '' }, user }, { objects, node }) => {
-      const names = patternOf(pattern);
-      const isMeant = (queue: QueueDefinition): boolean =>
-        queue.type === 'quorum' && queue.vhost === (vhost ?? queue.vhost) && names.test(queue.name) === 'match';
+      const candidates = [...objects.declared.rows('queues')].filter(
+        (queue) => queue.type === 'quorum' && queue.vhost === (vhost ?? queue.vhost),
+      );
+      const isMeant = await selectQueues(candidates, { vhostPattern: '', queuePattern: pattern });
       const queues = await criticalQueues(objects, node.name, 'leaderless', isMeant);
       return queuesAnswer(queues, user, 'Detected quorum queues without an elected leader');
     },

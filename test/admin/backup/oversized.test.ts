@@ -1,0 +1,40 @@
+/** Backups with correct checksums whose contents would not fit into the heap of the node. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FrameKind } from '../../../proto/backup/frames.ts';
+import type { LocalNode } from '../../clustered/support/local-cluster.ts';
+import { written } from '../../proto/backup/samples.ts';
+import { WarrenProcess } from '../../support/broker/warren-process.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { restore, restored } from './support.ts';
+
+const MIB = 2 ** 20;
+const START = '{"id":1,"definitions":{},"parameters":[],"sessions":[],"queues":[],"more":';
+const header = (value: string) => [FrameKind.header, `${START}${value}}`] as const;
+
+function fileOf(...frames: readonly (readonly [kind: number, text: string])[]): Buffer {
+  return Buffer.concat(
+    written(frames.map(([kind, text]) => ({ kind, queue: 0, count: 0, payload: Buffer.from(text) }))),
+  );
+}
+
+test('a node refuses the JSON of a backup that its heap cannot hold, and continues', async (context) => {
+  const environment = { NODE_OPTIONS: '--max-old-space-size=128' };
+  const process = await WarrenProcess.start({ dataDir: temporaryFolder('backup'), environment });
+  context.after(() => process.kill());
+  const node = process.ready as LocalNode;
+  const objects = `[${'{},'.repeat(3 * MIB)}{}]`;
+  const tooLarge = /the backup needs about \d+ MiB of heap .* --max-old-space-size/;
+  for (const [frames, expected] of [
+    [[header(objects)], tooLarge],
+    [[header(`"${'x'.repeat(130 * MIB)}"`)], tooLarge],
+    [[header('0'), [FrameKind.queue, objects]], tooLarge],
+    [[header('{')], /the backup is damaged: a frame is not JSON/],
+  ] as const) {
+    const { code, errors } = await restore(node, fileOf(...frames));
+    assert.notEqual(code, 0);
+    assert.match(errors, expected);
+  }
+  // The same bytes in a string take little memory.
+  await restored(node, fileOf(header(`"\\"${objects}"`)));
+});
