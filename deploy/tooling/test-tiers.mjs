@@ -19,6 +19,7 @@ export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 
 
 /** Long files that `--sample` leaves out. Each repeats a kind of check of which `.ci/run` has another form. */
 export const nightlyTests = [
+  'admin/backup/oversized',
   // The conformance suite on other queues. Kept: clustered/conformance.
   'conformance/stand-ins/late',
   'conformance/stand-ins/moved',

@@ -23,6 +23,7 @@ import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
+import { withinHeap } from './heap-guard.ts';
 import { withDefaults } from './imported-vhosts.ts';
 import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';
@@ -106,7 +107,7 @@ export class DefinitionOperations {
    * @throws AdminRefusal bad-definitions with one line for each mistake, unavailable
    */
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
-    const plan = await runInSlices(this.plan(input, options));
+    const plan = await runInSlices(withinHeap(this.plan(input, options)));
     if (plan === null) return null;
     if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan);
     return plan.skipped;
@@ -114,7 +115,7 @@ export class DefinitionOperations {
 
   /** Lists the changes of an import without making them. Throws the same errors as `import`. */
   async preview(input: DefinitionsInput, options: ImportOptions = {}): Promise<ImportPreview> {
-    const { items, skipped } = (await runInSlices(this.plan(input, options))) ?? { items: [], skipped: [] };
+    const { items, skipped } = (await runInSlices(withinHeap(this.plan(input, options)))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;
     const { changes, after } = await runInSlices(previewChanges(before, items));
     const warnings = await runInSlices(this.warningsOf(items));

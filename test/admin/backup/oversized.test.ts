@@ -1,12 +1,14 @@
-/** Backups with correct checksums whose contents would not fit into the heap of the node. */
+/** Backups with correct checksums, and definitions, that would not fit into the heap of the node. */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { FrameKind } from '../../../proto/backup/frames.ts';
 import type { LocalNode } from '../../clustered/support/local-cluster.ts';
 import { written } from '../../proto/backup/samples.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
-import { restore, restored } from './support.ts';
+import { restore, restored, run } from './support.ts';
 
 const MIB = 2 ** 20;
 const START = '{"id":1,"definitions":{},"parameters":[],"sessions":[],"queues":[],"more":';
@@ -18,7 +20,7 @@ function fileOf(...frames: readonly (readonly [kind: number, text: string])[]): 
   );
 }
 
-test('a node refuses the JSON of a backup that its heap cannot hold, and continues', async (context) => {
+test('a node refuses a backup or definitions that its heap cannot hold, and continues', async (context) => {
   const environment = { NODE_OPTIONS: '--max-old-space-size=128' };
   const process = await WarrenProcess.start({ dataDir: temporaryFolder('backup'), environment });
   context.after(() => process.kill());
@@ -37,4 +39,11 @@ test('a node refuses the JSON of a backup that its heap cannot hold, and continu
   }
   // The same bytes in a string take little memory.
   await restored(node, fileOf(header(`"\\"${objects}"`)));
+
+  const path = join(temporaryFolder('backup'), 'definitions.json');
+  const table = `{"a":[${'{},'.repeat(10_000)}{}]}`;
+  const queues = Array.from({ length: 400 }, (_, i) => `{"vhost":"/","name":"q${i}","arguments":${table}}`);
+  writeFileSync(path, `{"queues":[${queues}]}`);
+  assert.match((await run(node, ['import_definitions', path])).errors, /the definitions do not fit into the heap/);
+  await restored(node, fileOf(header('0')));
 });
