@@ -18,8 +18,8 @@ import { clusterIdOf, type Header, type Row } from './header.ts';
 /** Number of differences that are listed, and the length of a value in them. All notes travel in one reply. */
 const DIFFERENCES_MAX = 1000;
 const VALUE_CHARS_MAX = 300;
-/** The global parameters that admit MQTT clients to a vhost. */
-const LOGIN_PARAMETERS: readonly unknown[] = ['mqtt_default_vhosts', 'mqtt_port_to_vhost_mapping'];
+/** The names of the global parameters with which plugins admit clients to a vhost. */
+const LOGIN_PARAMETER = /vhost/;
 
 export class RestoredAccess {
   private readonly view: MetadataView;
@@ -149,7 +149,7 @@ export class RestoredAccess {
   }
 
   private takesGlobal({ name, value }: Row): boolean {
-    if (!LOGIN_PARAMETERS.includes(name)) return true;
+    if (!LOGIN_PARAMETER.test(`${name}`)) return true;
     const present = this.view.get('parameters', rowKey('', '', `${name}`));
     return this.takes(`global parameter '${name}'`, value, present?.value ?? null);
   }
