@@ -29,12 +29,15 @@ export class RabbitNode {
   readonly address: BrokerAddress;
   readonly control: RabbitControl;
   readonly folder: string;
+  /** Its Erlang name. */
+  readonly name: string;
   private environment: Readonly<Record<string, string>> = {};
   private server: ChildProcess | null = null;
 
   private constructor(folder: string, address: BrokerAddress) {
     this.folder = folder;
     this.address = address;
+    this.name = nameOf(address.port);
     this.control = new RabbitControl(folder);
   }
 
@@ -63,15 +66,13 @@ export class RabbitNode {
     }
   }
 
-  private static async make(
-    settings: Readonly<Record<string, string>>,
-    plugins: readonly string[],
-  ): Promise<RabbitNode> {
+  /** Prepares the folder of a node that `launch` starts. */
+  static async make(settings: Readonly<Record<string, string>>, plugins: readonly string[]): Promise<RabbitNode> {
     const folder = temporaryFolder('oracle');
     const port = await freePort();
     const lines = { 'listeners.tcp.1': `127.0.0.1:${port}`, 'log.console.level': 'error', ...settings };
     const files = {
-      node: `oracle${port}@localhost`,
+      node: nameOf(port),
       dist: String(await freePort()),
       enabled_plugins: `[${plugins.join(',')}].`,
       'rabbitmq.conf': Object.entries(lines)
@@ -96,6 +97,11 @@ export class RabbitNode {
     await Promise.race([waitUntilServing(this.address, START_WITHIN_MS), ended]);
     ended.catch(() => {}); // after the start, an exit is not an error
     await this.control.call('await_startup');
+  }
+
+  /** Freezes the node, or lets it continue. */
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    process.kill(-this.server!.pid!, signal);
   }
 
   /** Sends `kill -9`. */
@@ -135,6 +141,10 @@ export class RabbitControl extends CommandAdmin {
     await this.call('stop_app');
     await this.call('start_app');
   }
+}
+
+function nameOf(port: number): string {
+  return `oracle${port}@localhost`;
 }
 
 function environmentOf(folder: string): NodeJS.ProcessEnv {
