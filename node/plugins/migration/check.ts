@@ -21,7 +21,7 @@ import {
   findingsOfBehaviour,
   findingsOfCopies,
 } from './review.ts';
-import { ClosedVhost, inVhost, MigrationFault, type Source, type SourceQueue } from './source.ts';
+import { ClosedVhost, inVhost, MigrationFault, Source, type SourceQueue } from './source.ts';
 import { trackingOf } from './streams.ts';
 import { messagesOnWarren } from './usage.ts';
 
@@ -60,7 +60,8 @@ export async function accessTo(node: ServedNode, source: Source, given: GivenUrl
   const amqp = amqpUrlOf(source, overview, given.amqp);
   const { user, host, isTls } = parseUri(amqp);
   checkPermissions(user, all);
-  await checkIdentity(node, amqp, overview, all.queues?.[0]?.vhost).catch((error: unknown) => {
+  const named = new Source(node, source.failover, { url: source.url.href, targets: { amqp, mqtt: null, stomp: null } });
+  await checkIdentity(named, overview, all.queues?.[0]?.vhost).catch((error: unknown) => {
     // The permissions of an internal user are checked, so the applications have taken all connections.
     if (!(error instanceof ClosedVhost && all.users?.some(({ name }) => name === user))) throw error;
   });
@@ -194,12 +195,12 @@ function listenerUrl({ listeners = [] }: Overview, protocol: string, prefersTls:
 }
 
 /** Behind a proxy or in a container, the reported port can belong to another broker, even to this one. */
-async function checkIdentity(node: ServedNode, amqpUrl: string, overview: Overview, vhost: string | undefined) {
+async function checkIdentity(source: Source, overview: Overview, vhost: string | undefined) {
   if (vhost === undefined) return;
-  const { shown } = parseUri(amqpUrl);
-  return inVhost(amqpUrl, vhost, ({ connection }) => {
+  const { shown } = parseUri(source.targets!.amqp);
+  return inVhost(source, vhost, ({ connection }) => {
     const { cluster_name: name, platform } = connection.serverProperties;
-    if (name === node.operations.node.status().clusterName && !String(platform).includes('Erlang')) {
+    if (name === source.node.operations.node.status().clusterName && !String(platform).includes('Erlang')) {
       throw new MigrationFault(`${shown} is this cluster: name the old broker, and its AMQP port with --amqp-url.`);
     }
     if (name !== overview.cluster_name) {

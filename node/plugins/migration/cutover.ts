@@ -10,6 +10,7 @@ import type * as api from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { Backlog, Backlogs, type Destination } from './backlogs.ts';
 import { Copy, topologyOnWarren } from './copy.ts';
+import type { Failover } from './failover.ts';
 import { type Definitions, itemsOf, typeOf } from './items.ts';
 import {
   type Access,
@@ -65,12 +66,12 @@ export class Cutover {
   private readonly streams = new Map<string, { moved: number; left: number }>();
   private sample = { atMs: 0, moved: new Map<string, number>(), rates: new Map<string, number>() };
 
-  constructor(node: ServedNode, task: api.Task, access: Access, wish: Wish) {
+  constructor(node: ServedNode, task: api.Task, access: Access, wish: Wish, failover: Failover) {
     this.node = node;
     this.task = task;
     this.access = access;
     this.wish = wish;
-    this.source = new Source(access.url, node.config.values.definitionsTls);
+    this.source = new Source(node, failover, access);
   }
 
   async run(): Promise<void> {
@@ -103,7 +104,7 @@ export class Cutover {
       await new Copy(node, vhost, itemsOf(definitions)).toWarren();
       return this.skip();
     }
-    const old = await this.open(this.access.targets.amqp);
+    const old = await this.openOld();
     if (isClosing) {
       await task.whenOwner();
       await new Copy(node, vhost, itemsOf(await withoutDying(definitions, old))).toWarren();
@@ -119,7 +120,7 @@ export class Cutover {
   private async copyStreamsAhead(): Promise<void> {
     const names = this.streamsIn(await this.source.definitions(this.task.vhost));
     // The clients may have all connections that the old broker allows.
-    const old = names.length === 0 ? null : await this.open(this.access.targets.amqp).catch(() => null);
+    const old = names.length === 0 ? null : await this.openOld().catch(() => null);
     if (old === null) return;
     await this.copyStreams(names, old, null);
     old.close();
@@ -173,7 +174,7 @@ export class Cutover {
     const existing = new Set(definitions.queues?.map(({ name }) => name));
     const queues = (topologyOnWarren(node, vhost).queues ?? []).filter(({ name }) => existing.has(name));
     if (queues.length === 0) return this.store(RELAYING);
-    const old = await this.open(access.targets.amqp);
+    const old = await this.openOld();
     const destinationOf: DestinationOf = async (queue) => {
       // AMQP cannot put a message into one queue under the name of another exchange. This one leads only to the queue, and
       // it stays, because Celery sends a retry to the exchange that the message names.
@@ -199,7 +200,7 @@ export class Cutover {
 
   /** A quorum queue does not know the flag `ifEmpty`. No client is connected. */
   private async deleteIfEmpty(queues: readonly string[]): Promise<void> {
-    const old = await this.open(this.access.targets.amqp);
+    const old = await this.openOld();
     for (const queue of queues) {
       const { messageCount } = await old.call('queue.declare', { queue, passive: true });
       if (messageCount === 0) await old.call('queue.delete', { queue });
@@ -278,6 +279,13 @@ export class Cutover {
       isIdle: this.streams.size === 0 && backlogs.every(({ isDone }) => isDone) && !isHolding(this.progress),
       queues: queues.slice(0, DESCRIBED_MAX).map((it) => ({ ...it, rate: this.sample.rates.get(it.name) ?? 0 })),
     } satisfies CutoverDetail);
+  }
+
+  private openOld(): Promise<api.Broker> {
+    return this.source.anyAmqp(
+      (uri) => this.open(uri),
+      (late) => late.close(),
+    );
   }
 
   private open(uri: string): Promise<api.Broker> {

@@ -137,7 +137,7 @@ export class Ender {
     const queues = (await source.queues()).filter(
       (it) => this.isOwn(it) && !it.exclusive && !isWill(it.name) && typeOf(it) !== 'stream',
     );
-    const ready = await countReady(this.access.targets.amqp, queues);
+    const ready = await countReady(source, queues);
     const counted = ({ vhost, name }: QueueName, ...counts: (number | undefined)[]) => {
       return { vhost, name, messages: counts.reduce<number>((sum, count) => sum + (count ?? 0), 0) };
     };

@@ -26,7 +26,7 @@ export const migration: BuiltIn = {
     });
     follow(node, relays);
     node.questions?.serveAbout(RELAYED, () => JSON.stringify({ clients: relays.list() }));
-    host.planTasks(() => [...cutovers(node), ...bridges(node)]);
+    host.planTasks(() => [...cutovers(node, relays), ...bridges(node)]);
     host.operation({
       name: 'migration_step',
       summary: 'Runs a step of `warrenctl migrate`',
@@ -83,7 +83,7 @@ function follow({ metadata: { view }, broker }: ServedNode, relays: Relays): voi
   relays.set(doors);
 }
 
-function cutovers(node: ServedNode): readonly TaskPlan[] {
+function cutovers(node: ServedNode, { failover }: Relays): readonly TaskPlan[] {
   const { view } = node.metadata;
   const access = stored(view, 'access');
   if (access === null) return [];
@@ -94,7 +94,7 @@ function cutovers(node: ServedNode): readonly TaskPlan[] {
       vhost,
       name: 'cutover',
       config: [access, wish],
-      run: async (task) => new (await import('./cutover.ts')).Cutover(node, task, access, wish).run(),
+      run: async (task) => new (await import('./cutover.ts')).Cutover(node, task, access, wish, failover).run(),
     }));
 }
 

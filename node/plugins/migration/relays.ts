@@ -15,6 +15,7 @@ import { Refusal } from '../../broker/refusal.ts';
 import type { Identity } from '../../broker/session.ts';
 import type { Relay } from '../../network/relay.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
+import { Failover, type SourceNode } from './failover.ts';
 import { MIGRATION } from './plan.ts';
 import type { Admission } from './relay/admission.ts';
 
@@ -23,6 +24,10 @@ export interface Targets {
   readonly amqp: string;
   readonly mqtt: string | null;
   readonly stomp: string | null;
+  /** All its nodes. Version 0.12 stores neither this field nor the next. */
+  readonly nodes?: readonly SourceNode[];
+  /** True if a client that uses TLS is not relayed to a port without TLS. */
+  readonly refusesPlainText?: boolean;
 }
 
 export type Door = { readonly state: 'relayed'; readonly targets: Targets } | { readonly state: 'closed' };
@@ -42,6 +47,7 @@ export type RelayedClient = {
 };
 
 export class Relays {
+  readonly failover = new Failover();
   private readonly node: ServedNode;
   private readonly admission: OnDemand<Admission>;
   private readonly relay: Relay;
@@ -50,7 +56,7 @@ export class Relays {
   constructor(node: ServedNode) {
     this.node = node;
     this.admission = new OnDemand(
-      async () => new (await import('./relay/admission.ts')).Admission(node, () => this.doors),
+      async () => new (await import('./relay/admission.ts')).Admission(node, () => this.doors, this.failover),
     );
     const loaded = () =>
       this.admission.get().catch((fault: unknown) => {

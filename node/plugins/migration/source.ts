@@ -1,18 +1,22 @@
 /** Reads and changes the old broker through its management API, and counts its queues with amqplib. Each fault is one sentence. */
 import { type ChannelModel, connect } from 'amqplib';
 import { errorText } from '../../../proto/base/error-text.ts';
-import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import { HttpClient, type HttpRequest } from '../../network/http-client.ts';
+import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
+import { type Address, addressesOf, type Failover } from './failover.ts';
 import { type Definitions, type Item, itemsOf } from './items.ts';
-import { keyOf, OWN_PREFIX, type QueueName, quotedName } from './plan.ts';
+import { type Access, keyOf, OWN_PREFIX, type QueueName, quotedName } from './plan.ts';
 
 const CONNECT_MS = 5000;
 const LIMITS = { connectionTimeoutMs: CONNECT_MS, requestTimeoutMs: 20_000, bytesMax: 64 * 1024 * 1024 };
 
 /** Its text is for the operator. */
 export class MigrationFault extends Error {}
+
+/** One node is not available. Another one may be. */
+export class Unanswered extends MigrationFault {}
 
 /** The port is not that of a management API, or the API lacks a plugin. */
 export class UnknownRoute extends MigrationFault {}
@@ -66,35 +70,71 @@ export class Source {
   readonly user: string;
   /** The URL without credentials. */
   readonly shown: string;
+  readonly node: ServedNode;
+  readonly failover: Failover;
+  /** Null until the ports and nodes are known. */
+  readonly targets: Access['targets'] | null;
   private readonly authorization: string;
   private readonly http: HttpClient;
 
-  constructor(text: string, tls: TlsClientOptions) {
-    const url = URL.parse(text);
+  constructor(node: ServedNode, failover: Failover, access: Pick<Access, 'url'> & Partial<Access>) {
+    const url = URL.parse(access.url);
     const credentials = url === null ? null : credentialsOf(url);
     if (url === null || credentials === null || !/^https?:$/.test(url.protocol) || url.search + url.hash !== '') {
       throw new MigrationFault(
         'Expected a URL such as http://USER:PASSWORD@HOST:15672, with %XX for special characters.',
       );
     }
+    this.node = node;
+    this.failover = failover;
+    this.targets = access.targets ?? null;
     this.url = url;
     this.user = decodeURIComponent(url.username);
     this.shown = url.origin + url.pathname.replace(/(\/api)?\/?$/, '');
     this.authorization = `Basic ${Buffer.from(credentials).toString('base64')}`;
-    this.http = new HttpClient(tls, LIMITS);
+    this.http = new HttpClient(node.config.values.definitionsTls, LIMITS);
   }
 
   async get<Answer>(path: string): Promise<Answer> {
     return (await this.send('GET', path)) as Answer;
   }
 
-  async send(method: HttpRequest['method'], path: string, content?: object): Promise<unknown> {
-    const { shown, user, authorization } = this;
+  /** The management APIs of the nodes. */
+  apis(): readonly Address[] {
+    return addressesOf(this.shown, 'api', this.targets?.nodes);
+  }
+
+  /** Asks any node. */
+  send(method: HttpRequest['method'], path: string, content?: object): Promise<unknown> {
+    return this.failover.first(this.apis(), {
+      run: (api) => this.sendTo(api, method, path, content),
+      isNodeFault: (error) => error instanceof Unanswered,
+      isOneAtATime: method !== 'GET',
+    });
+  }
+
+  /** Connects to the AMQP port of any node. `close` ends a connection that has come too late. */
+  anyAmqp<Connection>(open: (url: string) => Promise<Connection>, close: (late: Connection) => void) {
+    const { amqp, nodes } = this.targets!;
+    return this.failover.first(addressesOf(amqp, 'amqp', nodes), {
+      run: async (url, signal) => {
+        const connection = await open(url);
+        if (signal.aborted) close(connection);
+        else signal.addEventListener('abort', () => close(connection));
+        return connection;
+      },
+      isNodeFault: (error) => error instanceof Unanswered || !(error instanceof MigrationFault),
+    });
+  }
+
+  /** @param shown the URL of one management API */
+  async sendTo(shown: string, method: HttpRequest['method'], path: string, content?: object): Promise<unknown> {
+    const { user, authorization } = this;
     const headers = { authorization, connection: 'close', 'content-type': 'application/json' };
     const request = { method, url: new URL(`${shown}/api/${path}`), headers, body: JSON.stringify(content) ?? null };
     const { status, text } = await this.http.send(request).catch((error: Error) => {
       const remedy = 'check the host and the port, and that the plugin rabbitmq_management is enabled there';
-      throw new MigrationFault(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
+      throw new Unanswered(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
     });
     if ((status === 401 || status === 403) && /Not (management|administrator|monitor) user/.test(text)) {
       throw new MigrationFault(
@@ -105,7 +145,7 @@ export class Source {
       const limit = text.includes('localhost') ? 'may log in only from its own host' : 'or the password is wrong';
       throw new MigrationFault(`${shown} refuses the login: the user '${user}' ${limit}.`);
     }
-    if (status >= 500) throw new MigrationFault(`${shown} has answered /api/${path} with status ${status}: try again.`);
+    if (status >= 500) throw new Unanswered(`${shown} has answered /api/${path} with status ${status}: try again.`);
     if (method !== 'GET') {
       if (status < 300 || (status === 404 && method === 'DELETE')) return null;
       throw new MigrationFault(`${shown} refuses to change /api/${path}: ${text.slice(0, 500)}`);
@@ -185,16 +225,15 @@ function credentialsOf({ username, password }: URL): string | null {
   }
 }
 
-/** Calls `use` with a connection to a virtual host. */
-export async function inVhost(amqpUrl: string, vhost: string, use: (connection: ChannelModel) => Promise<void> | void) {
+async function connectTo({ node }: Source, amqpUrl: string, vhost: string): Promise<ChannelModel> {
   const { shown, host, port, isTls, user, password, query } = parseUri(amqpUrl);
   const hostname = host ?? '';
   const address = { protocol: isTls ? 'amqps' : 'amqp', hostname, port, username: user, password, heartbeat: 10 };
   const options = { timeout: CONNECT_MS, noDelay: true, clientProperties: { connection_name: OWN_PREFIX } };
-  let connection: ChannelModel;
   try {
-    const tls = isTls ? await tlsOptionsOf(hostname, query) : {};
-    connection = await connect({ ...address, vhost: encodeURIComponent(vhost) }, { ...tls, ...options });
+    const tls = isTls ? await tlsOptionsOf(hostname, query, node.config.values.linkTls) : {};
+    const connection = await connect({ ...address, vhost: encodeURIComponent(vhost) }, { ...tls, ...options });
+    return connection.on('error', () => {}); // the calls are rejected too
   } catch (error) {
     const text = errorText(error);
     if (text.includes('ACCESS')) throw new MigrationFault(`${shown} refuses the user '${user}' or its password.`);
@@ -203,17 +242,20 @@ export async function inVhost(amqpUrl: string, vhost: string, use: (connection: 
         `${shown} refuses the user '${user}' in '${vhost}': check its permissions and max-connections.`,
       );
     }
-    throw new MigrationFault(
-      `Cannot reach the AMQP port ${shown} (${text}): open it, or name another with --amqp-url.`,
-    );
+    throw new Unanswered(`Cannot reach the AMQP port ${shown} (${text}): open it, or name another with --amqp-url.`);
   }
-  connection.on('error', () => {}); // the calls are rejected too
+}
+
+/** Calls `use` with a connection to a virtual host. */
+export async function inVhost(source: Source, vhost: string, use: (connection: ChannelModel) => Promise<void> | void) {
+  const close = (connection: ChannelModel) => connection.close().catch(() => {}); // it may be lost already
+  const connection = await source.anyAmqp((url) => connectTo(source, url, vhost), close);
   try {
     await use(connection);
   } catch (error) {
-    throw error instanceof MigrationFault ? error : new MigrationFault(`${shown}: ${errorText(error)}`);
+    throw error instanceof MigrationFault ? error : new MigrationFault(`${source.shown}: ${errorText(error)}`);
   } finally {
-    await connection.close().catch(() => {}); // it may be lost already
+    await close(connection);
   }
 }
 
@@ -225,10 +267,10 @@ async function channelOf(connection: ChannelModel) {
  * Returns the ready messages by `keyOf`. The management API would lag by some seconds. Omits a virtual host whose
  * `max-connections` leaves no room.
  */
-export async function countReady(amqpUrl: string, queues: readonly QueueName[]): Promise<ReadonlyMap<string, number>> {
+export async function countReady(source: Source, queues: readonly QueueName[]): Promise<ReadonlyMap<string, number>> {
   const counts = new Map<string, number>();
   for (const vhost of new Set(queues.map((queue) => queue.vhost))) {
-    await inVhost(amqpUrl, vhost, async (connection) => {
+    await inVhost(source, vhost, async (connection) => {
       let channel = await channelOf(connection);
       for (const queue of queues.filter((each) => each.vhost === vhost)) {
         try {

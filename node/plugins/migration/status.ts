@@ -62,7 +62,7 @@ export async function statusOf(node: ServedNode, relays: Relays): Promise<Status
   const access = accessOf(node);
   const nothing = { source_error: null, applications: [], relayed: [] };
   if (access === null) return { phase: 'none', source: null, ...nothing, vhosts: [], queues: [] };
-  const source = new Source(access.url, node.config.values.definitionsTls);
+  const source = new Source(node, relays.failover, access);
   const tasks = await node.operations.tasks.list({ kind: MIGRATION });
   const [live, clients] = await Promise.all([source.queues(), clientsOf(node, relays, source, access, tasks)]).catch(
     (error: Error) => [[], { source_error: error.message }] as const,

@@ -79,20 +79,20 @@ export class Steps {
 
   /** Without a URL, checks the broker of the running migration. */
   private async check(url: string, given: GivenUrls): Promise<Report> {
-    const access = (url === '' && accessOf(this.node)) || (await accessTo(this.node, this.sourceAt(url), given));
-    return (await check(this.node, this.sourceAt(access.url), access)).report;
+    const access = (url === '' && accessOf(this.node)) || (await accessTo(this.node, this.sourceAt({ url }), given));
+    return (await check(this.node, this.sourceAt(access), access)).report;
   }
 
   private async start(url: string, given: GivenUrls): Promise<Report> {
     const { node } = this;
     const { view } = node.metadata;
-    const source = this.sourceAt(url);
+    const source = this.sourceAt({ url });
     for (const feature of ['broker_links', 'relayed_clients', 'stream_imports'] as const) {
       if (hasFeature(view, feature)) continue;
       throw new MigrationFault(`A migration ${needsFeature(feature)}.`);
     }
     const running = accessOf(node);
-    const other = running === null ? source.shown : this.sourceAt(running.url).shown;
+    const other = running === null ? source.shown : this.sourceAt(running).shown;
     if (other !== source.shown)
       throw new MigrationFault(`A migration from ${other} is running: finish or abort it first.`);
     const access = await accessTo(node, source, given);
@@ -184,7 +184,7 @@ export class Steps {
     const { node } = this;
     const access = accessOf(node);
     if (access === null) return { state: 'none', applications: [], waiting: [] };
-    const source = this.sourceAt(access.url);
+    const source = this.sourceAt(access);
     const ender = new Ender(node, this.relays, source, access, request);
     const errors: string[] = [];
     const tolerated = (error: unknown): null => {
@@ -286,8 +286,8 @@ export class Steps {
     return null;
   }
 
-  private sourceAt(url: string): Source {
-    return new Source(url, this.node.config.values.definitionsTls);
+  private sourceAt(access: Access | Pick<Access, 'url'>): Source {
+    return new Source(this.node, this.relays.failover, access);
   }
 
   private async store(commands: readonly Command[]): Promise<void> {

@@ -5,6 +5,7 @@
  * the offsets. Back, two stored offsets pair a place in each stream, and the old broker's messages after its place are
  * those that have returned.
  */
+import { addAbortSignal } from 'node:stream';
 import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { OFFSET_HEADER } from '../../../proto/amqp10/to-properties.ts';
 import { contentFramesBytes, methodFrame, writeContent } from '../../../proto/amqp091/frame-writer.ts';
@@ -20,6 +21,7 @@ import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { ForwardedMessage } from '../../plugin-host/links/changes.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { ChunkReader } from './chunk-reader.ts';
+import { addressesOf } from './failover.ts';
 import { readMessages } from './message-reader.ts';
 import { type Access, OWN_PREFIX, type QueueName } from './plan.ts';
 import { pathOf, type Source, UnknownRoute } from './source.ts';
@@ -156,14 +158,26 @@ async function* piecesAfter(move: StreamMove, after: number): AsyncGenerator<Pie
   throw new Error(`the stream '${move.name}' of the old broker no longer has offset ${after}: ${remedy}`);
 }
 
-async function* runsFrom({ node, task, access, old, name }: StreamMove, from: number): AsyncGenerator<Run> {
+async function* runsFrom({ node, task, source, access, old, name }: StreamMove, from: number): AsyncGenerator<Run> {
   if (access.streamPort === null) return yield* readMessages(old, name, from);
   const uri = parseUri(access.targets.amqp);
-  const socket = await task.connect({ host: uri.host!, port: access.streamPort, isFromClient: false });
+  const named = `${uri.shown.replace('amqp', 'stream').replace(/(:\d+)?\/?$/, '')}:${access.streamPort}`;
+  // Only a node with a replica of the stream accepts the subscription, which the first `next` makes.
+  const { socket, runs, first } = await source.failover.first(addressesOf(named, 'stream', access.targets.nodes), {
+    run: async (url, signal) => {
+      const { host, port, isTls } = parseUri(url.replace('stream', 'amqp'));
+      const socket = await task.connect({ host: host!, port, isFromClient: false });
+      addAbortSignal(signal, socket);
+      const { reader } = await ChunkReader.greet(socket, { ...uri, host, isTls }, node.config.values.linkTls);
+      await reader.logIn(uri, task.vhost);
+      const runs = reader.read(name, from);
+      return { socket, runs, first: await runs.next() };
+    },
+    isNodeFault: () => true,
+  });
   try {
-    const { reader } = await ChunkReader.greet(socket, uri, node.config.values.linkTls);
-    await reader.logIn(uri, task.vhost);
-    yield* reader.read(name, from);
+    if (first.done !== true) yield first.value;
+    yield* runs;
   } finally {
     socket.destroy();
   }

@@ -13,6 +13,7 @@ import { printable } from '../../../network/protocol-connection.ts';
 import type { EarlyLogin, Greeting, Limits, Newcomer, Relay } from '../../../network/relay.ts';
 import type { Metric } from '../../../plugin-api/index.ts';
 import type { ServedNode } from '../../../plugin-host/built-in.ts';
+import type { Failover } from '../failover.ts';
 import type { Door, RelayedClient, Targets } from '../relays.ts';
 import { AmqpDialect, lowerLimits, probe } from './amqp.ts';
 import type { Dialect, PasswordCredentials } from './dialect.ts';
@@ -48,10 +49,10 @@ export class Admission implements Relay {
   private offersPausedUntilMs = 0;
   private readonly ended = { receivedBytes: 0, sentBytes: 0 };
 
-  constructor(node: ServedNode, doors: () => ReadonlyMap<string, Door>) {
+  constructor(node: ServedNode, doors: () => ReadonlyMap<string, Door>, failover: Failover) {
     this.node = node;
     this.doors = doors;
-    this.dialler = new Dialler(node);
+    this.dialler = new Dialler(node, failover);
   }
 
   async logIn(context: FrontEndContext, socket: ClientSocket, credentials: Credentials): Promise<EarlyLogin> {
@@ -215,7 +216,12 @@ export class Admission implements Relay {
   }
 
   /** Logs the client in on the old broker. @throws Refusal, or the refusal of that broker */
-  private enter(socket: ClientSocket, targets: Targets, protocol: keyof Targets, dialect: Dialect): Promise<Entry> {
+  private enter(
+    socket: ClientSocket,
+    targets: Targets,
+    protocol: Greeting['protocol'],
+    dialect: Dialect,
+  ): Promise<Entry> {
     return this.dialler
       .dial(targets, protocol, LOGIN_MS_MAX, async (upstream) => ({ upstream, welcome: await dialect.greet(upstream) }))
       .catch((error: unknown) => Promise.reject(this.explained(socket, error)));

@@ -3,11 +3,12 @@ import { descriptorOf } from '../../../../cluster/drivers/peer/descriptors.ts';
 import { errorText } from '../../../../proto/base/error-text.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
 import { type ClientSocket, endsOf, type SocketListener, TcpClientSocket } from '../../../network/client-socket.ts';
-import type { LeftInput } from '../../../network/relay.ts';
+import type { Greeting, LeftInput } from '../../../network/relay.ts';
 import { secured } from '../../../plugin-host/links/tls.ts';
 import { parseUri } from '../../../plugin-host/links/uri.ts';
 import { OutboundRules } from '../../../plugin-host/outbound-rules.ts';
 import { networkOf, Outbound } from '../../../plugin-host/tasks/outbound.ts';
+import { addressesOf, type Failover } from '../failover.ts';
 import type { Targets } from '../relays.ts';
 import type { FrameEnds } from './frame-ends.ts';
 
@@ -21,18 +22,20 @@ export class Unreachable extends Error {}
 export class Dialler {
   private readonly node: NodeParts;
   private readonly outbound: Outbound;
+  private readonly failover: Failover;
 
-  constructor(node: NodeParts) {
+  constructor(node: NodeParts, failover: Failover) {
     this.node = node;
+    this.failover = failover;
     // Each socket belongs to a client, so the limits for clients apply.
     const rules = new OutboundRules(node.config.values.outboundAllow);
     this.outbound = new Outbound(rules, networkOf(node), node.frontEnds.context.timers, Infinity);
   }
 
-  /** Connects, and runs `logIn`. The socket is closed if that fails or takes longer than `withinMs`. */
+  /** Connects to a node, and runs `logIn`. The socket is closed if that fails or takes longer than `withinMs`. */
   dial<T>(
     targets: Targets,
-    protocol: keyof Targets,
+    protocol: Greeting['protocol'],
     withinMs: number,
     logIn: (upstream: Upstream) => Promise<T>,
   ): Promise<T> {
@@ -40,8 +43,12 @@ export class Dialler {
     const life = new AbortController();
     return new Promise<T>((resolve, reject) => {
       const timer = timers.after(withinMs, () => reject(new Unreachable(`no answer within ${withinMs} ms`)));
-      void this.open(targets, protocol, life.signal)
-        .then(logIn)
+      void this.failover
+        .first(addressesOf(targets[protocol]!, protocol, targets.nodes), {
+          run: (url, signal) => this.open(url.replace(protocol, 'amqp'), targets, signal).then(logIn),
+          isNodeFault: (error) => error instanceof Unreachable,
+          signal: life.signal,
+        })
         .then(resolve, reject)
         .then(() => timer.cancel());
     }).catch((error: unknown) => {
@@ -50,9 +57,9 @@ export class Dialler {
     });
   }
 
-  private async open(targets: Targets, protocol: keyof Targets, signal: AbortSignal): Promise<Upstream> {
+  private async open(url: string, targets: Targets, signal: AbortSignal): Promise<Upstream> {
     try {
-      const { host: name, port, isTls } = parseUri(targets[protocol]!.replace(protocol, 'amqp'));
+      const { host: name, port, isTls } = parseUri(url);
       const host = name ?? 'localhost';
       const plain = await this.outbound.connect({ host, port, isFromClient: false }, signal);
       if (descriptorOf(plain) >= this.node.frontEnds.context.room.limits.descriptors) {
