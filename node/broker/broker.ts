@@ -28,6 +28,7 @@ import { ChannelLimits } from './channel-limits.ts';
 import { Churn } from './churn.ts';
 import { ClientEvents } from './client-events.ts';
 import { BrokerConnectionRegistry } from './connection-registry.ts';
+import type { CopiedVhosts } from './copied-vhost.ts';
 import { DeadLetterPublisher } from './dead-letter/dead-letter.ts';
 import { DeadlineHeap } from './deadlines.ts';
 import { NO_NODE_LIMITS, type NodeLimits } from './declare/node-limits.ts';
@@ -91,6 +92,8 @@ export interface BrokerParts {
   readonly channelsMax?: number;
   /** Applies in vhosts that have no default of their own. Absent: classic. */
   readonly defaultQueueType?: string;
+  /** See `SessionContext`. Absent: false. */
+  readonly isRedeclarationRelaxed?: boolean;
   /** Absent: none. */
   readonly nodeLimits?: NodeLimits;
   readonly limits: QueueMemoryLimits;
@@ -129,6 +132,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly windDown: WindDown;
   /** Returns why a client must not publish or consume in its vhost at present, or null. A migration replaces it. */
   sessionRefusal: (identity: Identity) => Refusal | null = () => null;
+  /** The vhosts of which this cluster has only a copy, by name. A migration replaces it. */
+  copiedVhosts: CopiedVhosts = new Map();
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly session: SessionContext;
@@ -203,6 +208,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       incarnation,
       random,
       defaultQueueType: parts.defaultQueueType ?? 'classic',
+      isRedeclarationRelaxed: parts.isRedeclarationRelaxed ?? false,
       nodeLimits: parts.nodeLimits ?? NO_NODE_LIMITS,
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,

@@ -98,6 +98,7 @@ export async function loadBroker(
     limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
     unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),
     defaultQueueType: values.defaultQueueType,
+    isRedeclarationRelaxed: values.isRedeclarationRelaxed,
     channelsMax: values.nodeChannelsMax,
     nodeLimits: values,
     random: pooledRandom(randomBytes),

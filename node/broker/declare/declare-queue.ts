@@ -12,7 +12,9 @@ import { invariant } from '../../../proto/base/invariant.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
+  checkQueueSimilar,
   checkWorkArguments,
+  isClassicType,
   type QueueTypeName,
   queueTypeOf,
   RABBIT_TYPE_NAMES,
@@ -161,12 +163,12 @@ function redeclareRefusal(
     // A classic queue may have been declared before the default type was set. Its clients must still be able to declare
     // it, so the default is not applied.
     const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
-    checkQueueEquivalent(
-      definition,
-      propertiesOf(request),
-      table,
-      hasComparedWorkArguments(context.metadata.view, definition),
-    );
+    const isRelaxed = context.isRedeclarationRelaxed && definition.type === 'quorum';
+    if (isRelaxed && isClassicType(findField(table, 'x-queue-type'))) checkQueueSimilar(definition, table);
+    else {
+      const comparesWork = hasComparedWorkArguments(context.metadata.view, definition);
+      checkQueueEquivalent(definition, propertiesOf(request), table, comparesWork);
+    }
     return null;
   } catch (error) {
     if (error instanceof Refusal) return error;

@@ -256,8 +256,21 @@ export function checkQueueEquivalent(
   const where = queueText(existing);
   checkFlag('durable', where, existing.isDurable, properties.isDurable);
   checkFlag('auto_delete', where, existing.isAutoDelete, properties.isAutoDelete);
-  const names = comparedArguments[existing.type];
-  for (const name of comparesWork ? [...names, ...comparedWorkArguments(existing.arguments, table)] : names) {
+  const work = comparesWork ? comparedWorkArguments(existing.arguments, table) : [];
+  checkSameArguments(existing, table, [...comparedArguments[existing.type], ...work]);
+}
+
+/** The check of `relaxed_checks_on_redeclaration`, which ignores the flags. @throws Refusal precondition-failed */
+export function checkQueueSimilar(existing: QueueDefinition, table: FieldTable): void {
+  checkSameArguments(existing, table, [
+    ...['x-dead-letter-exchange', 'x-dead-letter-routing-key', 'x-expires', 'x-max-length', 'x-max-length-bytes'],
+    ...['x-single-active-consumer', 'x-message-ttl'],
+  ]);
+}
+
+function checkSameArguments(existing: QueueDefinition, table: FieldTable, names: readonly string[]): void {
+  const where = queueText(existing);
+  for (const name of names) {
     const current = findField(existing.arguments, name);
     const received = findField(table, name);
     if (name === 'x-queue-type' && isClassicType(current) && isClassicType(received)) continue;
@@ -376,7 +389,7 @@ function checkDurable(name: string, vhost: string, properties: QueueProperties):
 // Equivalence
 
 /** Returns whether a value of x-queue-type means classic. A missing value does. */
-function isClassicType(value: FieldValue | null): boolean {
+export function isClassicType(value: FieldValue | null): boolean {
   return value === null || (value.t === 'S' && value.v === 'classic');
 }
 

@@ -16,6 +16,7 @@ export function optionalRabbitRules(): Rules {
     ...values('', 'collect_statistics_interval', 'cluster_exchange_limit', 'cluster_queue_limit'),
     classic_queues_enabled: value('queue_types.classic.enabled'),
     quorum_queues_enabled: value('queue_types.quorum.enabled'),
+    quorum_relaxed_checks_on_redeclaration: value('quorum_queue.property_equivalence.relaxed_checks_on_redeclaration'),
     stream_queues_enabled: value('queue_types.stream.enabled'),
     local_random_exchange_enabled: value('exchange_types.local_random.enabled'),
     definitions: tree('definitions', {
