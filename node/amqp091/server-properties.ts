@@ -10,6 +10,8 @@ import type { ProductInfo } from '../network/front-end-context.ts';
 /** The version of RabbitMQ whose behaviour Warren implements and reports. */
 export const RABBITMQ_VERSION = '3.13.7';
 
+export const OWN_CLUSTER_TEXT = 'the address leads to this cluster itself, expected another broker';
+
 const capabilities: readonly string[] = [
   'publisher_confirms',
   'exchange_exchange_bindings',
@@ -34,7 +36,14 @@ export function serverProperties(product: ProductInfo, hasCapabilities: boolean)
     ['version', text(RABBITMQ_VERSION)],
     ['broker_name', text(product.name)],
     ['broker_version', text(product.version)],
+    ['broker_cluster_id', text(product.clusterId())],
   ];
+}
+
+/** Returns whether a server with these properties is a node of this cluster. Up to 0.12, nodes send only its name. */
+export function isOwnCluster(product: ProductInfo, properties: Readonly<Record<string, unknown>>): boolean {
+  const { broker_cluster_id: id, broker_name: broker, cluster_name: name } = properties;
+  return id === undefined ? broker === product.name && name === product.clusterName() : id === product.clusterId();
 }
 
 function text(value: string): FieldValue {

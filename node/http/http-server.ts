@@ -24,6 +24,7 @@ import {
   ApiError,
   type ApiRequest,
   type ApiUser,
+  CALLER_HEADER,
   headerText,
   NOBODY,
   notAuthorised,
@@ -153,6 +154,10 @@ class Routes {
 
   async handle(route: Route, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const { options } = this;
+    const caller = request.headers[CALLER_HEADER];
+    if (caller !== undefined && caller === options.operations.objects.declared.get('cluster', 'cluster')?.clusterId) {
+      throw new ApiError(508, 'loop_detected', 'the request comes from this cluster');
+    }
     const isRead = route.method === 'GET';
     const isChange = !isRead && route.tag !== null && route.isUnaudited !== true;
     const bodies = route.tag === null ? this.loginBodies : this.bodies;

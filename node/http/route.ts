@@ -13,6 +13,9 @@ import type { UserTag } from '../plugin-api/operation.ts';
 
 export type { UserTag };
 
+/** In the requests of a migration, the id of its cluster. That cluster answers them with status 508. */
+export const CALLER_HEADER = 'x-warren-cluster';
+
 /** The user of a request. */
 export interface ApiUser {
   readonly name: string;

@@ -39,6 +39,7 @@ export interface ProductInfo {
   readonly version: string;
   readonly platform: string;
   clusterName(): string;
+  clusterId(): string;
 }
 
 /** Logs opened, refused and closed connections. Never log single messages or secrets. */

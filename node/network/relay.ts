@@ -76,6 +76,7 @@ export interface StompGreeting extends Entrance {
   readonly version: StompVersion;
   /** The value of the header `heart-beat`. */
   readonly heartbeat: string;
+  readonly headers: ReadonlyMap<string, string>;
   /** The first frame of a client that has sent no CONNECT, or null. */
   readonly firstFrame: Buffer | null;
   /** True if a WebSocket gets frames in UTF-8 as text. */

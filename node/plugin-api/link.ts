@@ -19,6 +19,8 @@ export interface BrokerOptions {
   readonly backend?: string | undefined;
   /** If true, the loss of the connection rejects its calls, and does not fail the run. */
   readonly isExpendable?: boolean;
+  /** True if a node of this cluster must be refused, before it gets the password. */
+  readonly isOtherCluster?: boolean;
 }
 
 export interface BrokerUri {

@@ -55,6 +55,7 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
       name: 'Warren',
       version: warrenVersion,
       platform: `Node.js ${process.versions.node}`,
+      clusterId: () => view.get('cluster', 'cluster')?.clusterId ?? '',
       clusterName: () => view.get('cluster', 'cluster')?.name ?? '',
     },
     log: {

@@ -91,7 +91,8 @@ export const streamOperations: readonly CoreOperation[] = [
     },
     usage: '[--vhost <vhost>] --stream <stream> --reference <reference>',
     banner: () => 'Resetting stored offset ...',
-    run: async ({ vhost, stream: name, reference }, { queues }) => {
+    run: async ({ vhost, stream: name, reference }, { objects, queues }) => {
+      objects.checkServed(vhost);
       if (name === null || reference === null) throw new AdminRefusal('invalid', 'expected a stream and a reference');
       await queues.askStream(vhost, name, async (stream) => {
         if (!(await stream.tracking()).offsets.has(reference)) {

@@ -95,7 +95,10 @@ export const vhostOperations: readonly CoreOperation[] = [
     usage: '[--vhost <vhost>] <queue>',
     banner: ({ vhost, name }) => `Purging ${resourceText('queue', name, vhost)} ...`,
     method: 'PurgeQueue',
-    run: async ({ vhost, name }, { queues }) => ({ count: await queues.purge(vhost, name) }),
+    run: async ({ vhost, name }, { objects, queues }) => {
+      objects.checkServed(vhost);
+      return { count: await queues.purge(vhost, name) };
+    },
   }),
   change({
     name: 'delete_member',

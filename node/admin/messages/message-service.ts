@@ -210,7 +210,7 @@ export class MessageService {
     if (this.peekCount >= PEEKS_MAX) throw unavailable(`this node already runs ${PEEKS_MAX} peeks: try again later`);
     this.peekCount++;
     try {
-      const session = await this.sessionOf(actor);
+      const session = await this.movingSessionOf(actor);
       const source = await whenDecided(() => {
         const found = session.queueForReading(queue);
         return isStream(found) ? found : new SourceQueue(session, queue, this.askLeader);
@@ -221,7 +221,7 @@ export class MessageService {
     }
   }
 
-  /** Opens a session that adds or removes messages of applications. */
+  /** Opens a session that adds, reads or removes messages of applications. */
   private async movingSessionOf(actor: Actor): Promise<Session> {
     const session = await this.sessionOf(actor);
     const refusal = this.parts.broker.sessionRefusal(session.identity);

@@ -5,7 +5,9 @@
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
+import type { CopiedVhosts } from '../../broker/copied-vhost.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import type { ObjectParts } from './object-parts.ts';
@@ -37,6 +39,17 @@ export class ObjectOperations {
     return this.parts.metadata.view;
   }
 
+  get copiedVhosts(): CopiedVhosts {
+    return this.parts.broker.copiedVhosts;
+  }
+
+  /** Call it before a change of a queue, exchange or binding. @throws AdminRefusal unavailable in a copied vhost */
+  readonly checkServed = (vhost: string): void => {
+    const copy = this.copiedVhosts.get(vhost);
+    if (copy === undefined) return;
+    throw new AdminRefusal('unavailable', `make this change on the broker that serves the clients: ${copy.reason}`);
+  };
+
   /** Returns all queues, sorted by virtual host and name. */
   sortedQueues(): Promise<readonly QueueDefinition[]> {
     this.sorted ??= new Slices().sorted([...this.declared.rows('queues')], byVhostAndName);
@@ -55,6 +68,7 @@ export class ObjectOperations {
 
   /** Pauses or resumes a queue. Returns a warning for the operator, or null. @throws AdminRefusal */
   async setPaused(vhost: string, name: string, isPaused: boolean): Promise<string | null> {
+    if (isPaused) this.checkServed(vhost);
     await setPaused(this.parts.metadata, { vhost, name }, isPaused);
     const settings = this.parts.broker.topology.vhosts.get(vhost)?.queues.get(name)?.queue.settings;
     return isPaused && settings !== undefined ? pauseWarning(settings) : null;

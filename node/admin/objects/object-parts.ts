@@ -9,7 +9,10 @@ import type { QueueFinder } from './queue-operations.ts';
 export interface ObjectParts {
   readonly nodeId: string;
   readonly metadata: MetadataClient;
-  readonly broker: Pick<Broker, 'topology' | 'connections' | 'nextConnectionId' | 'openDeclaringSession'>;
+  readonly broker: Pick<
+    Broker,
+    'topology' | 'connections' | 'nextConnectionId' | 'openDeclaringSession' | 'copiedVhosts'
+  >;
   readonly finder: QueueFinder;
   readonly rows: LocalTables;
   readonly policies: PolicyNames;

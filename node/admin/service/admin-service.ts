@@ -16,6 +16,7 @@ import type { AdminMethod, AdminOperations } from '../operations.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import type { RebalanceRequest } from '../replicas/replica-operations.ts';
 import type { QueueScope, TableKind } from '../table.ts';
+import { withServedFigures } from '../tables/served-figures.ts';
 import { type AdminAuth, tokenLifetimeMs } from './admin-auth.ts';
 import { NotAdmitted } from './admin-failures.ts';
 import { administrationMethods } from './administration-methods.ts';
@@ -32,9 +33,12 @@ export type ServedMethod =
 type GrowMessage = Texts<'node' | 'vhostPattern' | 'queuePattern'> & { readonly isEven: boolean };
 
 function table(kind: TableKind, owner: 'vhost' | 'user' = 'vhost'): AdminMethod {
-  return list(({ tables }, request) =>
-    tables.list(kind, textField(request, owner), textsOf(request, 'columns'), scopeOf(request)),
-  );
+  return list(({ objects, tables }, request) => {
+    const name = textField(request, owner);
+    const found = tables.list(kind, name, textsOf(request, 'columns'), scopeOf(request));
+    const copy = kind === 'queues' || kind === 'consumers' ? objects.copiedVhosts.get(name) : undefined;
+    return copy === undefined ? found : withServedFigures(found, copy);
+  });
 }
 
 /** Reads the flags as rabbitmqctl does: local takes precedence, and online together with offline selects all. */
@@ -108,7 +112,8 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   ListOperatorPolicies: table('operator-policies'),
 
   DeleteQueue: change(
-    async ({ queues }, { vhost, name, ...conditions }: InVhost & Record<'ifEmpty' | 'ifUnused', boolean>) => {
+    async ({ objects, queues }, { vhost, name, ...conditions }: InVhost & Record<'ifEmpty' | 'ifUnused', boolean>) => {
+      objects.checkServed(vhost);
       const count = await queues.delete(vhost, name, conditions);
       return { count, isCountUnknown: count === null };
     },

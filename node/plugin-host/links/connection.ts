@@ -8,9 +8,11 @@ import { FrameParser, type FrameSink } from '../../../proto/amqp091/frame-parser
 import { HEARTBEAT_FRAME_BYTES, writeHeartbeatFrame } from '../../../proto/amqp091/frame-writer.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
-import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
+import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
+import { isOwnCluster, OWN_CLUSTER_TEXT } from '../../amqp091/server-properties.ts';
 import type { ClientSocket, SocketListener } from '../../network/client-socket.ts';
+import type { ProductInfo } from '../../network/front-end-context.ts';
 import type { BufferPool } from '../../network/output/buffer-pool.ts';
 import { Outbox, type OutboxOwner } from '../../network/output/outbox.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
@@ -67,14 +69,20 @@ export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {
     this.forget = run.onEnd(() => this.close());
   }
 
-  /** Logs in, after the protocol header has been sent. @throws BrokerError */
-  async open({ user, password, query, host }: ParsedUri, vhost: string, name: string): Promise<void> {
+  /** Logs in, after the protocol header has been sent. @param own refuses a server of this cluster @throws BrokerError */
+  async open(
+    { user, password, query, host }: ParsedUri,
+    vhost: string,
+    name: string,
+    own: ProductInfo | null = null,
+  ): Promise<void> {
     const { control } = this;
     this.isLocal = host === null;
     const withinMs = Number(query.get('connection_timeout') ?? HANDSHAKE_MS);
     const call = (method: Method | null) => control.call(method, withinMs);
     const start = await call(null);
     if (start.name !== 'connection.start') throw this.fail(`unexpected ${start.name}`);
+    if (own !== null && isOwnCluster(own, plainTable(start.serverProperties))) throw this.fail(OWN_CLUSTER_TEXT);
     const cluster = findField(start.serverProperties, 'cluster_name');
     this.clusterName = cluster?.t === 'S' ? cluster.v : 'unknown';
     const wanted = query.has('auth_mechanism') ? query.getAll('auth_mechanism') : ['plain', 'amqplain'];

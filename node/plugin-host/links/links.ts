@@ -87,7 +87,12 @@ export class Links {
     }
     const connection = new LinkConnection(run, uri.shown, socket, this.node.frontEnds.context.buffers);
     try {
-      await connection.open(uri, vhost, options.name);
+      await connection.open(
+        uri,
+        vhost,
+        options.name,
+        options.isOtherCluster ? this.node.frontEnds.context.product : null,
+      );
     } catch (fault) {
       connection.close();
       throw fault;

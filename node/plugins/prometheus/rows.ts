@@ -79,7 +79,7 @@ export function* queueRows(sources: MetricSources, selection: Selection): Genera
   for (const queue of clusterQueues(sources)) {
     const { vhost, name } = queue.definition;
     const isListed = queue.isLed && selects(selection.vhosts, vhost) && selects(selection.queues, name);
-    yield isListed ? new QueueRow(queue, sources.peers) : null;
+    yield isListed && !sources.broker.copiedVhosts.has(vhost) ? new QueueRow(queue, sources.peers) : null;
   }
 }
 

@@ -147,7 +147,8 @@ export class Scraper {
 
 function aggregateOf({ name, aggregate }: ListedMetric, totals: Totals): number | null {
   if (typeof aggregate === 'function') return aggregate(totals);
-  return aggregate === 'none' ? null : (totals.gauges.get(name) ?? 0);
+  const isUnknown = totals.copyCount > 0 && name.startsWith('rabbitmq_queue_');
+  return aggregate === 'none' ? null : (totals.gauges.get(name) ?? (isUnknown ? null : 0));
 }
 
 /** `rabbitmq_queues` becomes `rabbitmq_detailed_queues`, so that one Prometheus can scrape both endpoints. */

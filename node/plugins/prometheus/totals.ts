@@ -38,6 +38,8 @@ export interface Totals {
   /** The sum or maximum of each object metric, by its name. Absent means 0. */
   readonly gauges: Map<string, number>;
   queueCount: number;
+  /** Queues that another broker serves, whose messages and consumers are unknown. */
+  copyCount: number;
   /** Queues of the whole cluster whose leader this node cannot reach. */
   unavailableQueueCount: number;
   sendPendingBytes: number;
@@ -79,6 +81,7 @@ export class TotalsReader {
       },
       gauges: new Map(),
       queueCount: 0,
+      copyCount: 0,
       unavailableQueueCount: 0,
       sendPendingBytes: 0,
       channelCount: 0,
@@ -152,7 +155,10 @@ export class TotalsReader {
     totals.queueCount++;
     addCounters(totals.queues[definition.type], counters);
     if (!isSubscriptionQueue(definition)) addCounters(totals.amqpQueues[definition.type], counters);
-    if (this.hiddenQueues?.test(definition.name) !== 'match') addGauges(totals, allQueueMetrics, row);
+    if (this.hiddenQueues?.test(definition.name) === 'match') return;
+    const isCopy = this.sources.broker.copiedVhosts.has(definition.vhost);
+    if (isCopy) totals.copyCount++;
+    addGauges(totals, isCopy ? replicaMetrics : allQueueMetrics, row);
   }
 
   private isReachable(nodeId: string): boolean {

@@ -74,7 +74,7 @@ export class TestClient {
       timers: this.timers,
       buffers: new BufferPool(this.timers),
       settings: { ...defaultSettings, ...settings },
-      product: { name: 'Warren', version: '0.1.0', platform: 'test', clusterName: () => 'c' },
+      product: { name: 'Warren', version: '0.1.0', platform: 'test', clusterName: () => 'c', clusterId: () => 'id' },
       log: { info: (text) => void this.log.push(text), warning: (text) => void this.log.push(text) },
       handshakes: new Handshakes(HANDSHAKES_MAX, () => {}),
       room: new ConnectionRoom(

@@ -4,6 +4,7 @@ import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { ClusterSurvey } from '../../../admin/objects/cluster-survey.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import type { History, ObjectKind, StatisticsOperations } from '../../../admin/statistics/operations.ts';
+import type { CopiedVhost, CopiedVhosts } from '../../../broker/copied-vhost.ts';
 import { flagOf, isWanted, type Wanted } from '../../../http/list-query.ts';
 import { ApiError, notFound } from '../../../http/route.ts';
 import { counterFields, historyOf } from '../../../http/statistics-json.ts';
@@ -33,6 +34,8 @@ export class ObjectReader {
   readonly hasStatistics: boolean;
   /** `enable_queue_totals=true`: message counts in spite of `disable_stats`. */
   readonly hasQueueTotals: boolean;
+  readonly copiedVhosts: CopiedVhosts;
+  private readonly served = new Map<CopiedVhost, ReturnType<CopiedVhost['queues']>>();
   private readonly statistics: StatisticsOperations;
   private readonly history: History | null;
   /**
@@ -45,6 +48,7 @@ export class ObjectReader {
   constructor(query: URLSearchParams, { node, objects, statistics }: BrokerOperations) {
     const shown = shownStatistics(query, node);
     this.survey = objects.survey();
+    this.copiedVhosts = objects.copiedVhosts;
     this.hasStatistics = shown.hasStatistics;
     this.hasQueueTotals = shown.hasQueueTotals;
     this.statistics = statistics;
@@ -75,6 +79,24 @@ export class ObjectReader {
       const own = hasRates ? { ...counterFields(found.counters), ...reductions } : {};
       return found.messageStats === null ? own : { message_stats: counterFields(found.messageStats), ...own };
     });
+  }
+
+  /** Asks at most once for each request. */
+  servedQueues(copy: CopiedVhost): ReturnType<CopiedVhost['queues']> {
+    if (!this.served.has(copy)) this.served.set(copy, copy.queues());
+    return this.served.get(copy)!;
+  }
+
+  /**
+   * Returns the queues of the broker that serves a vhost; none if that is this cluster.
+   * @throws ApiError 503 if they are unknown, because autoscalers take a missing count for 0
+   */
+  async requireServed(vhost: string): Promise<readonly JsonObject[]> {
+    const copy = this.copiedVhosts.get(vhost);
+    if (copy === undefined || !(this.hasStatistics || this.hasQueueTotals)) return [];
+    const queues = await this.servedQueues(copy);
+    if (queues === null) throw new ApiError(503, 'unavailable', `the counts are unknown: ${copy.reason}`);
+    return [...queues.values()];
   }
 
   /** Returns the error for a connection or channel that none of the responding members knows. */

@@ -7,6 +7,7 @@ import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/defin
 import { plainTable } from '../../../../proto/amqp091/plain-table.ts';
 import type { JsonObject, JsonValue } from '../../../../proto/base/json.ts';
 import type { Fields } from '../../../admin/objects/cluster-survey.ts';
+import { isFigure } from '../../../admin/tables/served-figures.ts';
 import { isWanted, type Wanted } from '../../../http/list-query.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
 
@@ -126,7 +127,18 @@ export async function queueObjects(
     survey.queues(queues, [...new Set(keys.flatMap(({ columns }) => columns))]),
     reader.counters('queues', queues, ({ vhost, name }) => rowKey(vhost, name), wanted),
   ]);
-  return queues.map((queue, i) => Object.assign(objectOf(keys, queue, rows[i]!, form), counters[i]));
+  const objects = queues.map((queue, i) => Object.assign(objectOf(keys, queue, rows[i]!, form), counters[i]));
+  for (const [i, { vhost, name }] of reader.copiedVhosts.size === 0 ? [] : queues.entries()) {
+    const copy = reader.copiedVhosts.get(vhost);
+    const own = Object.entries(objects[i]!);
+    if (copy === undefined || !own.some(([key]) => isFigure(key))) continue;
+    const served = Object.entries((await reader.servedQueues(copy))?.get(name) ?? {});
+    objects[i] = Object.fromEntries([
+      ...own.filter(([key]) => !isFigure(key)),
+      ...served.filter(([key]) => isFigure(key) && (hasStatistics || key in objects[i]!)),
+    ]);
+  }
+  return objects;
 }
 
 function objectOf(keys: readonly QueueKey[], queue: QueueDefinition, row: Fields, form: QueueForm): JsonObject {

@@ -13,6 +13,7 @@ import type { UserDeclarations } from '../../../admin/objects/user-declarations.
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/declare/names.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import { flagOf } from '../../../http/list-query.ts';
 import { ApiError, type ApiRequest, badRequest, notAuthorised } from '../../../http/route.ts';
 
 const NAME_BYTES_MAX = 255;
@@ -29,14 +30,20 @@ export async function listedVhosts({ params, user }: ApiRequest, { objects }: Br
   return names.sort();
 }
 
-/** Makes a change in the virtual host of the path, with the permissions of the user. @throws ApiError */
+/**
+ * Makes a change in the virtual host of the path, with the permissions of the user.
+ * @param mayChangeCopy true if the change is meant for this cluster, even if another broker serves the virtual host
+ * @throws ApiError
+ */
 export async function changeAsUser<T>(
-  { user, params: { vhost = '' } }: ApiRequest,
+  { user, query, params: { vhost = '' } }: ApiRequest,
   { objects }: BrokerOperations,
   change: (declarations: UserDeclarations) => Promise<T>,
+  mayChangeCopy = flagOf(query, 'copy'),
 ): Promise<T> {
   if (objects.declared.get('vhosts', vhost) === null) throw new ApiError(404, 'not_found', 'vhost_not_found');
   try {
+    if (!mayChangeCopy && (await whenDecided(() => user.mayEnter(vhost)))) objects.checkServed(vhost);
     return await change(objects.asUser(user, vhost));
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;

@@ -82,10 +82,11 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
   const each = (objectsOf: typeof listenerObjects): readonly JsonObject[] =>
     status.members.flatMap(({ name, report }) => objectsOf(name, report?.listeners ?? []));
   const ports = user.has('monitoring') ? { listeners: each(listenerObjects), contexts: each(contextObjects) } : {};
+  const hasCopy = [...operations.objects.copiedVhosts.keys()].some((name) => vhosts?.includes(name) ?? true);
   const counters = {
     message_stats: counterFields(totals.messageStats),
     churn_rates: counterFields(totals.churnRates),
-    queue_totals: counterFields(withReady(totals.queueTotals, uncounted)),
+    queue_totals: hasCopy ? {} : counterFields(withReady(totals.queueTotals, uncounted)),
   };
   return objectAnswer({ ...general, ...(hasStatistics ? counters : {}), ...ports }, query, totals.silentNodes);
 }

@@ -106,7 +106,7 @@ export class StompConnection extends ProtocolConnection implements FrameSink, Ne
     const credentials = credentialsOf(this.context, this.socket, headers);
     const relay = node.relay.current;
     if (relay !== null) {
-      const said = { vhost, credentials, firstFrame, version: terms.version, heartbeat: terms.heartbeat };
+      const said = { vhost, credentials, headers, firstFrame, version: terms.version, heartbeat: terms.heartbeat };
       const prefersText = settings.webSocketFrame === 'text';
       if (await relay.take(node, this, { protocol: 'stomp', ...said, prefersText })) return;
     }

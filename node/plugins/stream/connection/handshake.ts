@@ -111,6 +111,7 @@ export class Handshake {
       version: RABBITMQ_VERSION,
       broker_name: product.name,
       broker_version: product.version,
+      broker_cluster_id: product.clusterId(),
     };
   }
 

@@ -151,6 +151,8 @@ export class StreamAdmin {
     const identity = { user, tags, rights, vhost, connectionId: broker.nextConnectionId(), connectionName: 'operator' };
     try {
       const session = await whenDecided(() => broker.openDeclaringSession(identity, null));
+      const copy = broker.copiedVhosts.get(vhost);
+      if (copy !== undefined) throw new Refusal('unavailable', copy.reason);
       return await act(new Declarations(this.node, frontEnds.context.timers, session));
     } catch (error) {
       if (error instanceof StreamError) throw refuse(error.code, error.message);

@@ -129,7 +129,7 @@ function changesOf(body: JsonObject): VhostChanges {
 async function withStatistics(
   vhosts: readonly VhostDefinition[],
   query: URLSearchParams,
-  { cluster, node, records, statistics }: BrokerOperations,
+  { cluster, node, objects, records, statistics }: BrokerOperations,
   silent: Set<string>,
 ): Promise<readonly JsonObject[]> {
   const names = vhosts.map(({ name }) => name);
@@ -141,7 +141,8 @@ async function withStatistics(
     [...records.rows('nodes')].map(({ name }) => [name, running.includes(name) ? 'running' : 'nodedown']),
   );
   return vhosts.map((vhost) => {
-    const { counters = {}, messageStats = null } = result?.byKey.get(vhost.name) ?? {};
+    const { counters = {}, messageStats = null } =
+      (objects.copiedVhosts.has(vhost.name) ? null : result?.byKey.get(vhost.name)) ?? {};
     return {
       ...vhostJson(vhost),
       default_queue_type: vhost.defaultQueueType ?? NO_QUEUE_TYPE,

@@ -32,6 +32,7 @@ const READ_PARAMETERS = {
   enable_queue_totals: 'true keeps the message counts in spite of disable_stats.',
   ...historyParameters('lengths', 'msg_rates'),
 };
+const COPY_PARAMETER = { copy: "true: during a migration, changes Warren's copy, which serves after the cutover." };
 
 export const queueRoutes: readonly Route[] = [
   queueList('/api/queues', 'Lists the queues of all virtual hosts in which the user has a permission.', 'brief'),
@@ -62,6 +63,7 @@ export const queueRoutes: readonly Route[] = [
       arguments: { type: 'object', text: 'Arguments such as x-queue-type and x-message-ttl.' },
       node: { type: 'string', text: 'The member on which the queue is declared. Default: this node.' },
     },
+    query: COPY_PARAMETER,
     handle: declareQueue,
   },
   {
@@ -69,7 +71,11 @@ export const queueRoutes: readonly Route[] = [
     path: QUEUE,
     tag: 'management',
     summary: 'Deletes a queue with its messages. Needs the configure permission.',
-    query: { 'if-empty': 'true: only if it has no messages.', 'if-unused': 'true: only if it has no consumers.' },
+    query: {
+      'if-empty': 'true: only if it has no messages.',
+      'if-unused': 'true: only if it has no consumers.',
+      ...COPY_PARAMETER,
+    },
     handle: async (request, operations) => {
       const { name } = queueOf(request, operations);
       const conditions = { ifEmpty: flagOf(request.query, 'if-empty'), ifUnused: flagOf(request.query, 'if-unused') };
@@ -120,13 +126,25 @@ function queueList(path: string, summary: string, form: QueueForm): Route {
     const reader = new ObjectReader(request.query, operations);
     const queues = await listedQueues(request, operations);
     const { user } = request.params;
-    return listAnswer(
+    // KEDA sums the queues that match a pattern, so those that only the old broker of a migration has must not be missing.
+    const isSummed = user === undefined && request.query.get('use_regex') === 'true' && reader.copiedVhosts.size > 0;
+    const vhosts = isSummed ? await listedVhosts(request, operations) : [];
+    const uncopied = (await Promise.all(vhosts.map((vhost) => reader.requireServed(vhost))))
+      .flat()
+      .map((served) => ({ vhost: String(served['vhost']), name: String(served['name']), served }))
+      .filter(({ vhost, name }) => operations.objects.declared.get('queues', rowKey(vhost, name)) === null);
+    return listAnswer<QueueDefinition | (typeof uncopied)[number]>(
       {
-        rows: user === undefined ? queues : queues.filter((queue) => queue.user === user),
+        rows: user === undefined ? [...queues, ...uncopied] : queues.filter((queue) => queue.user === user),
         silentNodes: reader.silentNodes,
         nameOf: ({ name }) => name,
         valueOf: (queue, column) => (column === 'name' || column === 'vhost' ? queue[column] : undefined),
-        complete: (queues, wanted) => queueObjects(reader, queues, wanted, form),
+        complete: async (rows, wanted) => {
+          const own = rows.filter((row): row is QueueDefinition => !('served' in row));
+          const objects = await queueObjects(reader, own, wanted, form);
+          let next = 0;
+          return rows.map((row) => ('served' in row ? row.served : objects[next++]!));
+        },
       },
       request.query,
     );
@@ -146,7 +164,7 @@ function queueList(path: string, summary: string, form: QueueForm): Route {
 function pausing(action: 'pause' | 'resume', summary: string): Route {
   const handle: Route['handle'] = async (request, operations) => {
     const { name } = queueOf(request, operations);
-    await changeAsUser(request, operations, (user) => user.pauseQueue(name, action === 'pause'));
+    await changeAsUser(request, operations, (user) => user.pauseQueue(name, action === 'pause'), action === 'resume');
     return NO_CONTENT;
   };
   return {
@@ -178,6 +196,7 @@ async function showQueue(request: ApiRequest, operations: BrokerOperations): Pro
   const queue = queueOf(request, operations);
   const reader = new ObjectReader(request.query, operations);
   const wanted = wantedOf(request.query);
+  await reader.requireServed(queue.vhost);
   const [[object], owner, consumers] = await Promise.all([
     queueObjects(reader, [queue], wanted, 'detailed'),
     ownerFields(reader, queue),
