@@ -1,6 +1,6 @@
 /**
- * Converts between AMQP field tables and plain JSON, for lists and definitions files. As in RabbitMQ's export, types
- * that JSON lacks are lost.
+ * Converts between AMQP field tables and plain JSON, for lists and requests. Types that JSON lacks are lost.
+ * `definitions-json.ts` keeps them.
  */
 import type { FieldTable, FieldValue } from './field-table.ts';
 
@@ -51,7 +51,7 @@ export function fieldTable(plain: Readonly<Record<string, unknown>>): FieldTable
   return Object.entries(plain).map(([name, value]) => [name, fieldValue(value)] as const);
 }
 
-function fieldValue(value: unknown): FieldValue {
+export function fieldValue(value: unknown): FieldValue {
   if (typeof value === 'string') return { t: 'S', v: value };
   if (typeof value === 'boolean') return { t: 't', v: value };
   if (typeof value === 'number') return Number.isSafeInteger(value) ? { t: 'l', v: value } : { t: 'd', v: value };

@@ -150,7 +150,7 @@ test('objects that override built-in methods and deeply nested values are report
     `{"parameters":[{"component":"c","vhost":"/","name":"n","value":${value}}]}`,
   ]) {
     const { mistakes } = runAtOnce(readDefinitions(text, NODE));
-    assert.deepEqual(mistakes, ['expected at most 64 lists and objects within each other']);
+    assert.deepEqual(mistakes, ['expected at most 67 lists and objects within each other']);
   }
 });
 

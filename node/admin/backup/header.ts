@@ -30,6 +30,8 @@ export interface Header {
   readonly clusterId?: string;
   /** The lists of definitions.json, without `parameters` below. */
   readonly definitions: Readonly<Record<string, readonly Row[]>>;
+  /** Absent in the files of earlier releases, whose `definitions` lack the types of arguments. */
+  readonly hasTypes?: true;
   /** The parameters of plugins with their authors, which definitions.json lacks. */
   readonly parameters: readonly ParameterDefinition[];
   readonly sessions: readonly SavedSession[];
@@ -71,7 +73,7 @@ export function clusterIdOf(view: MetadataView): string {
 /** @param only a vhost, or null for the whole cluster */
 export function headerOf(view: MetadataView, only: string | null, queues: readonly SavedQueue[]): Header {
   const isWanted = (vhost: unknown): boolean => only === null || vhost === only;
-  const exported: Row = JSON.parse([...writeDefinitions(view)].join(''));
+  const exported: Row = JSON.parse([...writeDefinitions(view, { isForBackup: true })].join(''));
   const definitions: Record<string, readonly Row[]> = {};
   for (const [section, rows] of Object.entries(exported)) {
     if (Array.isArray(rows))
@@ -86,6 +88,7 @@ export function headerOf(view: MetadataView, only: string | null, queues: readon
     createdAt: new Date().toISOString(),
     clusterId: clusterIdOf(view),
     definitions: { ...definitions, parameters: ofCore },
+    hasTypes: true,
     parameters: [...view.rows('parameters')].filter(({ vhost }) => vhost !== '' && isWanted(vhost)),
     sessions: savedSessions(view).filter(({ vhost }) => isWanted(vhost)),
     queues: queues.map(savedQueue),

@@ -27,7 +27,7 @@ import { checkAnnounced, parsePayload } from './json-payload.ts';
 import { type Leaders, unavailable } from './leaders.ts';
 import { Loader, WINDOW_BYTES } from './loader.ts';
 import { RestoredAccess } from './restore-access.ts';
-import { activate, declareQueue, importDefinitions } from './restore-definitions.ts';
+import { RestoredDefinitions } from './restore-definitions.ts';
 
 interface Target {
   readonly saved: SavedQueue;
@@ -39,7 +39,7 @@ interface Target {
 
 export class Restore {
   private readonly leaders: Leaders;
-  private readonly definitions: DefinitionOperations;
+  private readonly definitions: RestoredDefinitions;
   private readonly isCancelled: () => boolean;
   private readonly withAccess: boolean;
   private readonly addresses = new AddressCache();
@@ -55,7 +55,7 @@ export class Restore {
   constructor(leaders: Leaders, definitions: DefinitionOperations, isCancelled: () => boolean, withAccess: boolean) {
     this.withAccess = withAccess;
     this.leaders = leaders;
-    this.definitions = definitions;
+    this.definitions = new RestoredDefinitions(leaders.parts, definitions);
     this.isCancelled = isCancelled;
   }
 
@@ -67,8 +67,10 @@ export class Restore {
       reader.end();
       await this.loader?.drain(0);
       this.noteOverflows();
-      const last = { sessions: this.header.sessions, parameters: this.access.parameters() };
-      return [...this.notes, ...(await activate(this.leaders.parts, last)), ...this.access.notes()];
+      await this.definitions.activate({ sessions: this.header.sessions, parameters: this.access.parameters() });
+      const notes = [...this.definitions.notes, ...this.notes, ...this.access.notes()];
+      this.definitions.checkComplete(notes);
+      return notes;
     } catch (error) {
       if (error instanceof BadBackup) throw new AdminRefusal('invalid', `the backup ${error.message}`);
       throw error instanceof Refusal || error instanceof MetadataUnavailable ? unavailable(error.message) : error;
@@ -83,7 +85,9 @@ export class Restore {
     if (kind === FrameKind.trailer) return;
     const target = this.targets[index];
     if (target === undefined) throw new BadBackup(`has messages for the unknown queue ${index}`);
-    const { queue, loader } = await this.open(target.saved);
+    const opened = await this.open(target.saved);
+    if (opened === null) return;
+    const { queue, loader } = opened;
     if (!isStream(queue)) {
       await loader.drain(WINDOW_BYTES);
       queue.touch(); // for x-expires
@@ -110,14 +114,13 @@ export class Restore {
     }
     await this.addTargets(header.queues);
     this.access = new RestoredAccess(parts.metadata.view, header, this.withAccess);
-    for (const note of await importDefinitions(parts, this.definitions, this.access.definitions()))
-      this.notes.add(note);
+    await this.definitions.import(this.access.definitions(), header);
     for (const saved of header.queues) await this.pauseAsSaved(saved);
   }
 
   /** Call it before the queue gets its messages. @throws AdminRefusal */
   private async pauseAsSaved(saved: SavedQueue): Promise<void> {
-    if (saved.isPaused !== true || this.find(saved) === null) return;
+    if (saved.isPaused !== true || this.find(saved) === null || this.definitions.isLeftOut(saved)) return;
     await setPaused(this.leaders.parts.metadata, saved, true);
     this.notes.add(`${queueNames([saved])} is paused, as it was during the backup`);
   }
@@ -190,14 +193,17 @@ export class Restore {
     return (isInternalQueue(saved) ? vhost?.internalQueues : vhost?.queues)?.get(saved.name)?.queue ?? null;
   }
 
-  private async open(saved: SavedQueue): Promise<{ queue: LiveQueue; loader: Loader }> {
+  /** Returns null for a queue that is left out. */
+  private async open(saved: SavedQueue): Promise<{ queue: LiveQueue; loader: Loader } | null> {
+    if (this.definitions.isLeftOut(saved)) return null;
     if (this.loader?.queue.id !== this.find(saved)?.id) {
       await this.loader?.drain(0);
       this.loader?.close();
       this.loader = null;
     }
     if (this.find(saved) === null) {
-      await declareQueue(this.leaders.parts, this.definitions, saved);
+      await this.definitions.declareQueue(saved);
+      if (this.definitions.isLeftOut(saved)) return null;
       await this.pauseAsSaved(saved);
     }
     const queue = this.find(saved);

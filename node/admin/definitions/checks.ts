@@ -15,6 +15,7 @@ import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
 import { missingPolicyFeature, type PolicyKeys } from '../../../cluster/metadata/policy-rules.ts';
 import { hasComparedWorkArguments } from '../../../cluster/metadata/work-keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { exportedTable, importedTable } from '../../../proto/amqp091/definitions-json.ts';
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -22,7 +23,7 @@ import { alternateOf, checkExchangeEquivalent } from '../../broker/declare/decla
 import { checkNotDefaultExchange, checkNotReserved } from '../../broker/declare/names.ts';
 import { policyProblem, userProblem } from '../../broker/definition-problems.ts';
 import type { DestinationType, ExchangeType } from '../../broker/exchange/exchange.ts';
-import { missingFeature } from '../../broker/exchange/registry.ts';
+import { type ExchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { checkUserName, invalidPatternText } from '../access/user-operations.ts';
@@ -36,29 +37,30 @@ const DIFFERENT = 'exists with other properties';
 /** One entry for each check: its message, or null if it has passed. */
 export type Problems = readonly (string | null)[];
 
-export function exchangeProblems(exchange: ExchangeDefinition, type: ExchangeType, view: MetadataView): Problems {
+export function exchangeProblems(exchange: ExchangeDefinition, type: ExchangeType): Problems {
   const { name, vhost } = exchange;
   return [
-    lengthProblem('name', name),
-    refusalOf(() => checkNotReserved('exchange', name)),
     refusalOf(() => alternateOf(name, vhost, exchange.arguments)),
-    missingFeature(view, type),
     refusalOf(() => type.checkExchange?.(exchange)),
   ];
 }
 
-export function queueProblems(queue: QueueDefinition, view: MetadataView): Problems {
-  const { name } = queue;
+/** Checks the name of a new object. Other protocols than AMQP 0-9-1 can create longer names and routing keys. */
+export function nameProblems(command: Command): Problems {
+  if (command.type === 'declare-binding') return [lengthProblem('routing_key', command.binding.routingKey)];
+  if (command.type !== 'declare-queue' && command.type !== 'declare-exchange') return [];
+  const [kind, { name }] =
+    command.type === 'declare-queue' ? (['queue', command.queue] as const) : (['exchange', command.exchange] as const);
   // Accept names that the server has generated, because exports contain such durable queues.
-  const reserved = name.startsWith('amq.gen-') ? null : refusalOf(() => checkNotReserved('queue', name));
-  return [lengthProblem('name', name), reserved, missingQueueFeature(view, queue.type), ...argumentProblems(queue)];
+  const isGenerated = kind === 'queue' && name.startsWith('amq.gen-');
+  return [lengthProblem('name', name), isGenerated ? null : refusalOf(() => checkNotReserved(kind, name))];
 }
 
 /**
  * Returns the problems of a queue's arguments. Each argument is also checked alone, because a declaration reports only
  * the first invalid one.
  */
-function argumentProblems(queue: QueueDefinition): Problems {
+export function argumentProblems(queue: QueueDefinition): Problems {
   const check = (table: QueueDefinition['arguments']) =>
     refusalOf(() => checkQueueArguments(queue.name, queue.vhost, queue.type, queue, table));
   const first = check(queue.arguments);
@@ -77,11 +79,33 @@ export function bindingProblems(
   sourceType: ExchangeType | null,
   destinationType: DestinationType,
 ): Problems {
-  return [
-    lengthProblem('routing_key', binding.routingKey),
-    binding.destinationKind === 'exchange' ? refusalOf(() => checkNotDefaultExchange(binding.destination)) : null,
-    refusalOf(() => sourceType?.checkBinding?.(binding, source, destinationType)),
-  ];
+  return [refusalOf(() => sourceType?.checkBinding?.(binding, source, destinationType))];
+}
+
+/** Returns why the metadata cannot store an item at all. The other checks find items that would not work. */
+export function obstacleOf(command: Command, view: MetadataView, types: ExchangeTypes): string | null {
+  switch (command.type) {
+    case 'put-vhost':
+      if (command.vhost.name === '') return 'virtual host name cannot be empty';
+      return missingQueueFeature(view, command.vhost.defaultQueueType);
+    case 'put-policy': {
+      const { policy, isOperator } = command;
+      const stored = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
+      return isDeepStrictEqual(stored, policy) ? null : missingPolicyFeature(view, policy.definition);
+    }
+    case 'declare-exchange': {
+      const type = types.get(command.exchange.type);
+      return type === null ? null : missingFeature(view, type);
+    }
+    case 'declare-queue':
+      return missingQueueFeature(view, command.queue.type);
+    case 'declare-binding': {
+      const { destinationKind, destination } = command.binding;
+      return destinationKind === 'exchange' ? refusalOf(() => checkNotDefaultExchange(destination)) : null;
+    }
+    default:
+      return null;
+  }
 }
 
 /**
@@ -90,17 +114,13 @@ export function bindingProblems(
  */
 export function settingProblems(command: Command, view: MetadataView, pluginKeys: PolicyKeys): Problems {
   switch (command.type) {
-    case 'put-vhost':
-      return command.vhost.name === ''
-        ? ['virtual host name cannot be empty']
-        : [missingQueueFeature(view, command.vhost.defaultQueueType)];
     case 'set-cluster-name':
       return [refusalOf(() => clusterNameOf(command.name))];
     case 'put-policy': {
       const { policy, isOperator } = command;
       const stored = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
       if (isDeepStrictEqual(stored, policy)) return [];
-      return [policyProblem(policy, isOperator, pluginKeys) ?? missingPolicyFeature(view, policy.definition)];
+      return [policyProblem(policy, isOperator, pluginKeys)];
     }
     case 'put-user': {
       const { user } = command;
@@ -132,9 +152,10 @@ export function exchangeDifference(found: ExchangeDefinition, wanted: ExchangeDe
 export function queueDifference(found: QueueDefinition, wanted: QueueDefinition, view: MetadataView): string | null {
   if (found.type !== wanted.type) return `${DIFFERENT}: its type is ${found.type}, not ${wanted.type}`;
   // JSON has fewer types than AMQP, so stored arguments are compared as they would be after an export and an import.
-  const exported = fieldTable(plainTable(found.arguments));
-  const table =
-    canonicalArguments(exported) === canonicalArguments(wanted.arguments) ? found.arguments : wanted.arguments;
+  // The second form is that of earlier releases, which wrote long integers as text.
+  const exported = [importedTable(exportedTable(found.arguments)), fieldTable(plainTable(found.arguments))];
+  const isSame = exported.map(canonicalArguments).includes(canonicalArguments(wanted.arguments));
+  const table = isSame ? found.arguments : wanted.arguments;
   const refusal = refusalOf(() => checkQueueEquivalent(found, wanted, table, hasComparedWorkArguments(view, found)));
   return refusal === null ? null : `${DIFFERENT}: ${refusal}`;
 }

@@ -4,8 +4,9 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { PART_TEXT_CHARS_MAX } from '../../../cluster/metadata/batch-parts.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
-import type { ParameterDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -23,16 +24,31 @@ import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
-import { withinHeap } from './heap-guard.ts';
+import type { Json } from './document.ts';
+import { checkHeap, withinHeap } from './heap-guard.ts';
 import { withDefaults } from './imported-vhosts.ts';
-import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
+import { type ImportPlan, planImport, planRestore, type RestorePlan, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';
-import { type DefinitionItem, type DefinitionsInput, filesOf, mistakeAt, readDefinitions } from './reader.ts';
+import { queueLimitsIn, withRoomForQueues } from './queue-room.ts';
+import {
+  type DefinitionItem,
+  type DefinitionsInput,
+  filesOf,
+  type ImportingNode,
+  mistakeAt,
+  readDefinitions,
+  readSaved,
+} from './reader.ts';
 import { runInSlices, type Steps } from './steps.ts';
 import { type ExportOptions, writeDefinitions } from './writer.ts';
 
 /** Size of one part of a batch. Every node parses and checks a part without a pause. */
 const PART_CHARS_MAX = 64 * 1024;
+/** Size of one batch of a restore: a quarter of `BATCH_TEXT_CHARS_MAX`, which all batches under way share. */
+const RESTORE_BATCH_CHARS_MAX = 16 * 1024 * 1024;
+/** Heap that an idle queue and any other item take on a node, with the commands that create them. */
+const HEAP_PER_QUEUE = 8 * 1024;
+const HEAP_PER_ITEM = 1024;
 
 export interface ImportOptions {
   /** Imports only queues, exchanges, bindings, policies and parameters, all into this virtual host. */
@@ -43,6 +59,8 @@ export interface ImportOptions {
   readonly skipsUnchanged?: boolean;
   /** Hash function for `skipsUnchanged`. Default sha256. */
   readonly hashAlgorithm?: string;
+  /** Returns the id of the node that counts as the declaring one of a new queue. Default: this node. */
+  readonly leaderOf?: (queue: QueueDefinition) => string | undefined;
 }
 
 export interface ImportPreview {
@@ -54,7 +72,11 @@ export interface ImportPreview {
   readonly policies?: Preview;
 }
 
-type HashedPlan = ImportPlan & { readonly hash: string | null };
+type HashedPlan = ImportPlan & {
+  readonly hash: string | null;
+  /** The values of `max-queues` in the file. They do not apply to its own queues. */
+  readonly ownLimits: ReadonlyMap<string, number>;
+};
 
 export class DefinitionOperations {
   private readonly metadata: MetadataClient;
@@ -109,8 +131,46 @@ export class DefinitionOperations {
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
     const plan = await runInSlices(withinHeap(this.plan(input, options)));
     if (plan === null) return null;
-    if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan);
+    const items = withRoomForQueues(plan.items, this.metadata.view, (vhost) => (plan.ownLimits.get(vhost) ?? -1) >= 0);
+    if (items.length > 0 || plan.hash !== null) await this.apply(items, plan.hash, options.leaderOf);
     return plan.skipped;
+  }
+
+  /**
+   * Imports the lists of a backup. A bad item does not block the others. Limits on the number and the types of objects do
+   * not apply, because they may have been set after the objects were declared.
+   *
+   * @throws AdminRefusal
+   */
+  async restore(
+    lists: Readonly<Record<string, readonly Json[]>>,
+    leaderOf?: ImportOptions['leaderOf'],
+  ): Promise<Omit<RestorePlan, 'items'>> {
+    const { items, ...result } = await runInSlices(withinHeap(this.planOfBackup(lists)));
+    for (const batch of await runInSlices(batchesOf(items))) {
+      await this.apply(
+        withRoomForQueues(batch, this.metadata.view, () => true),
+        null,
+        leaderOf,
+      );
+    }
+    return result;
+  }
+
+  private *planOfBackup(lists: Readonly<Record<string, readonly Json[]>>): Steps<RestorePlan> {
+    const { view } = this.metadata;
+    const read = yield* withDefaults(yield* readSaved(lists, this.importingNode()), this.defaults, view, true);
+    const plan = yield* planRestore(view, this.exchangeTypes, read);
+    checkHeapFor(plan.items);
+    return plan;
+  }
+
+  private importingNode(): ImportingNode {
+    return {
+      nodeId: this.nodeId,
+      incarnation: this.metadata.view.get('nodes', this.nodeId)?.incarnation ?? 0,
+      hashPassword: (user, password) => this.hashOf(user, password),
+    };
   }
 
   /** Lists the changes of an import without making them. Throws the same errors as `import`. */
@@ -156,17 +216,14 @@ export class DefinitionOperations {
       ? yield* contentHash(texts, hashAlgorithm, skipsUnsupported ? this.exchangeTypes : null)
       : null;
     if (hash !== null && isStoredHash(view, hash)) return null;
-    const node = {
-      nodeId: this.nodeId,
-      incarnation: view.get('nodes', this.nodeId)?.incarnation ?? 0,
-      hashPassword: (user: string, password: string) => this.hashOf(user, password),
-    };
-    const read = yield* withDefaults(yield* readDefinitions(input, node, vhost), this.defaults, view);
+    const given = yield* readDefinitions(input, this.importingNode(), vhost);
+    const read = yield* withDefaults(given, this.defaults, view, false);
     const plan = yield* planImport(view, this.exchangeTypes, read, skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
     checkVhostMax(view, vhosts, this.limits.vhostsMax);
     yield* this.checkLimits(plan);
-    return { ...plan, hash };
+    checkHeapFor(plan.items);
+    return { ...plan, hash, ownLimits: queueLimitsIn(given.items) };
   }
 
   /** A plan has only the queues and exchanges that are new. @throws AdminRefusal invalid */
@@ -196,10 +253,14 @@ export class DefinitionOperations {
     return { passwordHash: present.passwordHash, hashingAlgorithm: present.hashingAlgorithm };
   }
 
-  private async apply({ items, hash }: HashedPlan): Promise<void> {
+  private async apply(
+    items: readonly DefinitionItem[],
+    hash: string | null,
+    leaderOf: ImportOptions['leaderOf'],
+  ): Promise<void> {
     const commands = items.map(({ command }) => command);
     if (hash !== null) commands.push(putHash(hash));
-    const parts = await runInSlices(this.partsOf(commands));
+    const parts = await runInSlices(this.partsOf(commands, leaderOf));
     if (parts.length === 1) {
       this.check(await this.propose({ type: 'batch', commands: parts[0]! }), items);
       return;
@@ -216,11 +277,14 @@ export class DefinitionOperations {
     this.check(await this.propose({ type: 'batch-commit', batchId, parts: parts.length }), items);
   }
 
-  private *partsOf(commands: readonly Command[]): Steps<readonly (readonly Command[])[]> {
+  private *partsOf(
+    commands: readonly Command[],
+    leaderOf: ImportOptions['leaderOf'],
+  ): Steps<readonly (readonly Command[])[]> {
     const parts: Command[][] = [];
     let chars = 0;
     for (const unplaced of commands) {
-      const command = this.placed(unplaced);
+      const command = this.placed(unplaced, leaderOf);
       const { length } = JSON.stringify(command);
       if (parts.length === 0 || chars + length > PART_CHARS_MAX) {
         parts.push([]);
@@ -234,9 +298,9 @@ export class DefinitionOperations {
   }
 
   /** Places a queue by the current policies. The cluster adjusts its replicas to imported policies afterwards. */
-  private placed(command: Command): Command {
+  private placed(command: Command, leaderOf: ImportOptions['leaderOf']): Command {
     if (command.type !== 'declare-queue' || this.placement === null) return command;
-    return { ...command, placement: this.placement.ofNew(command.queue, this.nodeId) };
+    return { ...command, placement: this.placement.ofNew(command.queue, leaderOf?.(command.queue) ?? this.nodeId) };
   }
 
   private async propose(command: Command): Promise<CommandReply> {
@@ -254,4 +318,29 @@ export class DefinitionOperations {
     const item = items[reply.at];
     refuseIfAny([item === undefined ? reasonOf(reply) : mistakeAt(item, reasonOf(reply))]);
   }
+}
+
+/** Every node holds all definitions, so the heap of this node stands for the others. @throws AdminRefusal */
+function checkHeapFor(items: readonly DefinitionItem[]): void {
+  checkHeap(
+    items.reduce((sum, { command }) => sum + (command.type === 'declare-queue' ? HEAP_PER_QUEUE : HEAP_PER_ITEM), 0),
+  );
+}
+
+/** An item that exceeds a part of a batch is a batch of its own, which needs no parts. */
+function* batchesOf(items: readonly DefinitionItem[]): Steps<readonly (readonly DefinitionItem[])[]> {
+  const batches: DefinitionItem[][] = [];
+  let chars = Infinity;
+  for (const item of items) {
+    const { length } = JSON.stringify(item.command);
+    const weight = length > PART_TEXT_CHARS_MAX - PART_CHARS_MAX ? RESTORE_BATCH_CHARS_MAX : length;
+    if (chars + weight > RESTORE_BATCH_CHARS_MAX) {
+      batches.push([]);
+      chars = 0;
+    }
+    batches.at(-1)!.push(item);
+    chars += weight;
+    yield;
+  }
+  return batches;
 }

@@ -7,15 +7,17 @@
  *
  *     {"vhost":"v","queues":[{...},{...},{...}]}   ->   {"vhost":"v","queues":[0]}  and  {...},{...}  and  {...}
  */
+import { parseDefinitions } from '../../../proto/amqp091/definitions-json.ts';
+import { TABLE_DEPTH_MAX } from '../../../proto/amqp091/field-table-codec.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import type { Steps } from './steps.ts';
 import { Lines, type Mark } from './text-position.ts';
 
 /**
- * Maximum nesting depth, needed because the code that reads values is recursive. This is also the limit for the tables
- * of AMQP clients.
+ * Maximum nesting depth, needed because the code that reads values is recursive. The deepest table of an AMQP client
+ * fits into the root, a list and an item.
  */
-const NESTING_MAX = 64;
+const NESTING_MAX = 3 + TABLE_DEPTH_MAX;
 /** A chunk ends with the first item that reaches this size. Also the number of characters scanned in one step. */
 const CHUNK_CHARS = 16 * 1024;
 /** The maximum number of values in one chunk or in the outline. It limits the time and memory of one JSON.parse. */
@@ -66,6 +68,15 @@ export function* parseDocument(source: string): Steps<DefinitionsDocument> {
       const member = root[name];
       if (Array.isArray(member)) yield* itemPositions(text, listStarts[member[0]]!);
     },
+  };
+}
+
+/** Returns a document for lists that are already parsed. Its items have no positions. */
+export function documentOfLists(lists: Readonly<Record<string, readonly Json[]>>): DefinitionsDocument {
+  return {
+    root: lists,
+    items: (name) => lists[name] ?? [],
+    positions: () => ({ next: () => ({ value: '' }) }),
   };
 }
 
@@ -219,7 +230,7 @@ function* chunksOf(text: string, cuts: Cuts): Generator<readonly unknown[]> {
 /** @param json the outline or a chunk of `text` */
 function parse(text: string, json: string, positionInText: (position: number) => number): unknown {
   try {
-    return JSON.parse(json);
+    return parseDefinitions(json);
   } catch (error) {
     // A refusal. The message of V8 ends with a position or with a quotation from the text.
     const message = error instanceof Error ? error.message : '';

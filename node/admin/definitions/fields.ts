@@ -1,7 +1,14 @@
 /** Reads typed fields from the items of a definitions file. A wrong type is reported, and a placeholder is returned. */
 
+import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
+import {
+  decodedTable,
+  ENCODED_ARGUMENTS,
+  exportedTable,
+  importedTable,
+} from '../../../proto/amqp091/definitions-json.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
-import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
+import { MalformedTable } from '../../../proto/amqp091/field-table-codec.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { storedLimit } from '../vhosts/limits.ts';
 import type { Json } from './document.ts';
@@ -54,10 +61,27 @@ export class FieldReader {
     return [];
   }
 
-  arguments(json: Json): FieldTable {
+  /** @param isEditable if true, the encoded table counts only while `arguments` still says the same */
+  arguments(json: Json, isEditable: boolean): FieldTable {
+    const plain = this.plainArguments(json);
+    const encoded = this.text(json, ENCODED_ARGUMENTS, '');
+    if (encoded === '') return plain;
+    try {
+      const table = decodedTable(encoded);
+      const isEdited =
+        isEditable && canonicalArguments(importedTable(exportedTable(table))) !== canonicalArguments(plain);
+      return isEdited ? plain : table;
+    } catch (error) {
+      if (!(error instanceof MalformedTable)) throw error;
+      this.mistake(`${ENCODED_ARGUMENTS}: ${error.message}`);
+      return [];
+    }
+  }
+
+  private plainArguments(json: Json): FieldTable {
     const value = json['arguments'];
     if (value === undefined || value === null || (Array.isArray(value) && value.length === 0)) return [];
-    if (isObject(value)) return fieldTable(value);
+    if (isObject(value)) return importedTable(value);
     this.mistake('arguments: expected an object');
     return [];
   }

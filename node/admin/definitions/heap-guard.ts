@@ -1,4 +1,7 @@
-/** Ends the reading of definitions before they exhaust the heap. Parsed JSON can take twenty times the size of its text. */
+/**
+ * Refuses definitions and backups that would exhaust the heap, which ends the process. Parsed JSON can take twenty times
+ * the size of its text, and a queue a hundred times. No fixed size fits all clusters, so the free heap is the limit.
+ */
 import { getHeapStatistics } from 'node:v8';
 import { HeapLimit } from '../../alarms/heap-limit.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -9,6 +12,14 @@ const MIB = 2 ** 20;
 const HEAP_SHARE_MAX = 0.9;
 /** Work that adds less to the heap is never refused, so that a node with a full heap accepts a small import. */
 const GROWTH_BYTES_MIN = 16 * MIB;
+/** Heap for each byte of JSON: the text, its parsed strings, and the commands that contain them. */
+export const HEAP_PER_BYTE = 3;
+
+/** Throws unless the heap has room for `neededBytes` more. @throws AdminRefusal bad-definitions */
+export function checkHeap(neededBytes: number): void {
+  if (neededBytes <= GROWTH_BYTES_MIN) return;
+  checkRoom(getHeapStatistics().used_heap_size + neededBytes, new HeapLimit().bytes(0));
+}
 
 /** Runs the steps while the heap has room. @throws AdminRefusal bad-definitions */
 export function* withinHeap<Result>(steps: Steps<Result>): Steps<Result> {
@@ -18,10 +29,14 @@ export function* withinHeap<Result>(steps: Steps<Result>): Steps<Result> {
     if (step.done === true) return step.value;
     const usedBytes = getHeapStatistics().used_heap_size;
     const limitBytes = heapLimit.bytes(usedBytes - startBytes); // a small import does not measure the exact limit
-    if (usedBytes > HEAP_SHARE_MAX * limitBytes && usedBytes - startBytes > GROWTH_BYTES_MIN) {
-      const problem = `the definitions do not fit into the heap of ${Math.round(limitBytes / MIB)} MiB`;
-      throw new AdminRefusal('bad-definitions', `${problem}: set a larger --max-old-space-size in NODE_OPTIONS`);
-    }
+    if (usedBytes - startBytes > GROWTH_BYTES_MIN) checkRoom(usedBytes, limitBytes);
     yield;
   }
+}
+
+function checkRoom(bytes: number, limitBytes: number): void {
+  if (bytes <= HEAP_SHARE_MAX * limitBytes) return;
+  const problem = `the definitions do not fit into the heap of ${Math.round(limitBytes / MIB)} MiB`;
+  const needed = `they need ${Math.ceil(bytes / HEAP_SHARE_MAX / MIB)} MiB or more`;
+  throw new AdminRefusal('bad-definitions', `${problem}: ${needed}. Set a larger --max-old-space-size in NODE_OPTIONS`);
 }

@@ -3,6 +3,8 @@
  *
  * An existing queue or exchange is kept if it is equivalent, and is an error if it is not. Users, virtual hosts,
  * permissions, policies and parameters are replaced, as in RabbitMQ.
+ *
+ * A restore leaves out only what cannot be stored. It keeps an invalid item, because the saved cluster had it too.
  */
 
 import { predeclaredExchanges } from '../../../cluster/metadata/apply-vhost.ts';
@@ -23,12 +25,14 @@ import type { DestinationType } from '../../broker/exchange/exchange.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import { hasHiddenCredentials, isStored } from '../parameters/stored-parameters.ts';
 import {
+  argumentProblems,
   bindingProblems,
   exchangeDifference,
   exchangeProblems,
+  nameProblems,
+  obstacleOf,
   type Problems,
   queueDifference,
-  queueProblems,
   settingProblems,
 } from './checks.ts';
 import { type DefinitionItem, mistakeAt, type ReadDefinitions } from './reader.ts';
@@ -49,6 +53,22 @@ export interface ImportPlan {
   readonly skipped: readonly string[];
 }
 
+export interface RestorePlan {
+  readonly items: readonly DefinitionItem[];
+  /** One line for each item that is left out or will not work. */
+  readonly problems: readonly string[];
+  /** The queues and exchanges that are left out, by `rowKey(kind, vhost, name)`. Others of their names may exist. */
+  readonly leftOut: ReadonlySet<string>;
+}
+
+export function* planRestore(view: MetadataView, types: ExchangeTypes, read: ReadDefinitions): Steps<RestorePlan> {
+  const planner = new Planner(view, types, read, true);
+  yield* planner.addAll(read.items);
+  const { items, mistakes, unsupported, skipped, invalid, leftOut } = planner;
+  const lines = [...mistakes, ...unsupported, ...skipped].map((line) => `left out: ${line}`);
+  return { items, leftOut, problems: [...lines, ...invalid.map((line) => `restored, but invalid here: ${line}`)] };
+}
+
 /** @throws AdminRefusal bad-definitions */
 export function* planImport(
   view: MetadataView,
@@ -56,11 +76,8 @@ export function* planImport(
   read: ReadDefinitions,
   skipsUnsupported: boolean,
 ): Steps<ImportPlan> {
-  const planner = new Planner(view, types, read);
-  for (const item of read.items) {
-    planner.add(item);
-    yield;
-  }
+  const planner = new Planner(view, types, read, false);
+  yield* planner.addAll(read.items);
   const { items, mistakes, unsupported, skipped } = planner;
   if (!skipsUnsupported && unsupported.length > 0) refuseIfAny([...mistakes, ...unsupported], SKIP_ADVICE);
   refuseIfAny(mistakes);
@@ -72,23 +89,43 @@ class Planner {
   readonly skipped: string[] = [];
   readonly mistakes: string[];
   readonly unsupported: string[];
+  /** Only a restore fills these two. */
+  readonly invalid: string[] = [];
+  readonly leftOut = new Set<string>();
+  private readonly isRestore: boolean;
   private readonly view: MetadataView;
   private readonly types: ExchangeTypes;
-  private readonly names: ReadDefinitions['names'];
+  private readonly names: Readonly<Record<'vhosts' | 'users', Set<unknown>>>;
   /** The objects of earlier items. The reader returns each object before those that refer to it. */
   private readonly vhosts = new Map<string, VhostDefinition>();
   private readonly exchanges = new Map<string, ExchangeDefinition>();
   private readonly queues = new Map<string, QueueDefinition>();
 
-  constructor(view: MetadataView, types: ExchangeTypes, { mistakes, unsupported, names }: ReadDefinitions) {
+  constructor(
+    view: MetadataView,
+    types: ExchangeTypes,
+    { mistakes, unsupported, names }: ReadDefinitions,
+    isRestore: boolean,
+  ) {
+    this.isRestore = isRestore;
     this.view = view;
     this.types = types;
     this.mistakes = [...mistakes];
     this.unsupported = [...unsupported];
-    this.names = names;
+    // An import reports an invalid vhost or user only once. A restore must leave out the items that need it.
+    this.names = { vhosts: new Set(isRestore ? [] : names.vhosts), users: new Set(isRestore ? [] : names.users) };
   }
 
-  add(item: DefinitionItem): void {
+  *addAll(items: readonly DefinitionItem[]): Steps<void> {
+    // Default users come with their vhosts, and may be replaced by later items.
+    for (const { command } of items) if (command.type === 'put-user') this.names.users.add(command.user.name);
+    for (const item of items) {
+      this.add(item);
+      yield;
+    }
+  }
+
+  private add(item: DefinitionItem): void {
     const { command } = item;
     if (command.type === 'put-vhost') this.addVhost(item, command);
     else if (command.type === 'declare-exchange') this.addExchange(item, command.exchange);
@@ -108,10 +145,7 @@ class Planner {
     }
     const vhost = isProtected === undefined ? rest : { ...rest, isProtected };
     this.vhosts.set(vhost.name, vhost);
-    this.accept(
-      { ...item, command: { ...command, vhost } },
-      settingProblems(command, this.view, this.types.policyKeys),
-    );
+    if (this.accept({ ...item, command: { ...command, vhost } }, [])) this.names.vhosts.add(vhost.name);
   }
 
   private addExchange(item: DefinitionItem, exchange: ExchangeDefinition): void {
@@ -120,13 +154,13 @@ class Planner {
     const difference = found === null ? null : exchangeDifference(found, exchange);
     if (found !== null && difference === null) return;
     const type = this.types.get(exchange.type);
-    if (type !== null) {
-      if (found === null) this.exchanges.set(key, exchange);
-      this.accept(item, [difference, ...exchangeProblems(exchange, type, this.view)]);
-    } else {
-      const expected = this.types.names().join(', ');
-      this.unsupported.push(mistakeAt(item, `unknown exchange type '${exchange.type}': expected ${expected}`));
-    }
+    const unknown = () => `unknown exchange type '${exchange.type}': expected ${this.types.names().join(', ')}`;
+    if (type === null && !this.isRestore) this.unsupported.push(mistakeAt(item, unknown()));
+    else if (
+      !this.accept(item, type ? exchangeProblems(exchange, type) : [`${unknown()}. Enable its plugin`], difference)
+    )
+      this.leftOut.add(rowKey('exchange', exchange.vhost, exchange.name));
+    else if (found === null) this.exchanges.set(key, exchange);
   }
 
   private addQueue(item: DefinitionItem, command: Extract<Command, { type: 'declare-queue' }>): void {
@@ -137,8 +171,9 @@ class Planner {
     const queue = item.hasType || found?.type === 'classic' ? command.queue : this.withDefaultType(command.queue);
     const difference = found === null ? null : queueDifference(found, queue, this.view);
     if (found !== null && difference === null) return;
-    if (found === null) this.queues.set(key, queue);
-    this.accept({ ...item, command: { ...command, queue } }, [difference, ...queueProblems(queue, this.view)]);
+    if (!this.accept({ ...item, command: { ...command, queue } }, argumentProblems(queue), difference))
+      this.leftOut.add(rowKey('queue', queue.vhost, queue.name));
+    else if (found === null) this.queues.set(key, queue);
   }
 
   private withDefaultType(queue: QueueDefinition): QueueDefinition {
@@ -155,7 +190,14 @@ class Planner {
     if (this.view.get('bindings', bindingKey(binding)) !== null) return;
     const source = this.exchange(binding.vhost, binding.source);
     const destinationType = this.destinationType(binding);
-    if (source === null) this.skip(item, `exchange '${binding.source}' does not exist`);
+    const ends = [
+      ['exchange', binding.source],
+      [binding.destinationKind, binding.destination],
+    ] as const;
+    const lost =
+      this.leftOut.size > 0 && ends.find(([kind, name]) => this.leftOut.has(rowKey(kind, binding.vhost, name)));
+    if (lost) this.skip(item, `${lost[0]} '${lost[1]}' was left out`);
+    else if (source === null) this.skip(item, `exchange '${binding.source}' does not exist`);
     else if (destinationType === null)
       this.skip(item, `${binding.destinationKind} '${binding.destination}' does not exist`);
     else this.accept(item, bindingProblems(binding, source, this.types.get(source.type), destinationType));
@@ -177,20 +219,29 @@ class Planner {
 
   private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {
     if (isStored(this.view, parameter)) return;
-    if (hasHiddenCredentials(parameter)) this.skip(item, 'a URI has *** instead of its credentials');
+    if (hasHiddenCredentials(parameter) && !this.isRestore) this.skip(item, 'a URI has *** instead of its credentials');
     else if (parameter.vhost === '') this.accept(item, [behaviourProblem(parameter, this.view)]);
     else if (!hasFeature(this.view, 'broker_links')) this.accept(item, []);
     else this.accept({ ...item, command: { type: 'put-parameter', parameter: { ...parameter, user: '' } } }, []);
   }
 
-  /** Adds the item to the plan, and its problems to the mistakes. A plan with mistakes is never applied. */
-  private accept(item: DefinitionItem, problems: Problems): void {
+  /**
+   * Adds the item to the plan, and its problems to the mistakes. An import with mistakes is never applied.
+   * @param difference from an existing object of the same name
+   * @returns false if a restore leaves the item out
+   */
+  private accept(item: DefinitionItem, problems: Problems, difference: string | null = null): boolean {
     const { command } = item;
     const user = 'permission' in command ? command.permission.user : null;
-    for (const problem of [this.missing('vhost', vhostOf(command)), this.missing('user', user), ...problems]) {
-      if (problem !== null) this.mistakes.push(mistakeAt(item, problem));
-    }
+    const missing = [this.missing('vhost', vhostOf(command)), this.missing('user', user)];
+    const obstacles = [...missing, difference, obstacleOf(command, this.view, this.types)];
+    const linesOf = (all: Problems) => all.filter((text) => text !== null).map((text) => mistakeAt(item, text));
+    const mistakes = linesOf(this.isRestore ? obstacles : [...obstacles, ...nameProblems(command), ...problems]);
+    this.mistakes.push(...mistakes);
+    if (this.isRestore && mistakes.length > 0) return false;
+    if (this.isRestore) this.invalid.push(...linesOf(problems));
     this.items.push(item);
+    return true;
   }
 
   private missing(kind: 'vhost' | 'user', name: string | null): string | null {
@@ -247,6 +298,13 @@ export function reasonOf(reply: CommandReply): string {
 /** @throws AdminRefusal bad-definitions, with one line for each mistake */
 export function refuseIfAny(mistakes: readonly string[], advice: string | null = null): void {
   if (mistakes.length === 0) return;
+  const lines = refusalLines(mistakes);
+  if (advice !== null) lines.push(advice);
+  throw new AdminRefusal('bad-definitions', `nothing was imported:\n${lines.join('\n')}`);
+}
+
+/** Returns as many indented lines as fit into a refusal. */
+export function refusalLines(mistakes: readonly string[]): string[] {
   const lines: string[] = [];
   let bytes = 0;
   for (const mistake of mistakes) {
@@ -256,6 +314,5 @@ export function refuseIfAny(mistakes: readonly string[], advice: string | null =
     lines.push(line);
   }
   if (lines.length < mistakes.length) lines.push(`  and ${mistakes.length - lines.length} more`);
-  if (advice !== null) lines.push(advice);
-  throw new AdminRefusal('bad-definitions', `nothing was imported:\n${lines.join('\n')}`);
+  return lines;
 }

@@ -13,7 +13,7 @@ import { isObject } from '../../../proto/base/json.ts';
 import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/password-hash.ts';
 import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { HASH_PARAMETER } from './content-hash.ts';
-import { type DefinitionsDocument, type Json, parseDocument, UnreadableDocument } from './document.ts';
+import { type DefinitionsDocument, documentOfLists, type Json, parseDocument, UnreadableDocument } from './document.ts';
 import { FieldReader, found, namedValues, parameterValue, placeText, shortened } from './fields.ts';
 import { runAtOnce, type Steps } from './steps.ts';
 
@@ -74,6 +74,16 @@ export function* readDefinitions(
   return reader;
 }
 
+/** Reads the lists of a backup. It continues after any number of mistakes. */
+export function* readSaved(
+  lists: Readonly<Record<string, readonly Json[]>>,
+  node: ImportingNode,
+): Steps<ReadDefinitions> {
+  const reader = new DefinitionsReader([{ ...documentOfLists(lists), prefix: '' }], node, null, true);
+  yield* reader.readAll();
+  return reader;
+}
+
 /** Returns the names of the users. @throws UnreadableDocument */
 export function usersIn(input: DefinitionsInput): readonly string[] {
   const { documents, mistakes } = runAtOnce(parseAll(input));
@@ -87,7 +97,7 @@ export function filesOf(input: DefinitionsInput): readonly DefinitionsFile[] {
 }
 
 export function mistakeAt({ position, place }: Pick<DefinitionItem, 'position' | 'place'>, text: string): string {
-  return `${position}: ${place}: ${text}`;
+  return `${position === '' ? '' : `${position}: `}${place}: ${text}`;
 }
 
 function* parseAll(input: DefinitionsInput): Steps<{ documents: NamedDocument[]; mistakes: string[] }> {
@@ -113,6 +123,7 @@ class DefinitionsReader implements ReadDefinitions {
   private readonly documents: readonly NamedDocument[];
   private readonly node: ImportingNode;
   private readonly target: string | null;
+  private readonly isBackup: boolean;
   private readonly fields = new FieldReader((text) => this.mistake(text));
   /** Values of the `vhost-limits` parameters. Some exports have the limits of a virtual host only there. */
   private readonly limitsByVhost = new Map<unknown, unknown>();
@@ -120,7 +131,8 @@ class DefinitionsReader implements ReadDefinitions {
   private root: Json = {};
   private current = { place: '', position: '', hasType: true };
 
-  constructor(documents: readonly NamedDocument[], node: ImportingNode, target: string | null) {
+  constructor(documents: readonly NamedDocument[], node: ImportingNode, target: string | null, isBackup = false) {
+    this.isBackup = isBackup;
     this.documents = documents;
     this.node = node;
     this.target = target;
@@ -162,7 +174,7 @@ class DefinitionsReader implements ReadDefinitions {
       const positions = document.positions(section);
       let index = 0;
       for (const json of document.items(section)) {
-        if (this.mistakes.length >= MISTAKES_MAX) return;
+        if (this.mistakes.length >= MISTAKES_MAX && !this.isBackup) return;
         yield;
         this.current = { place: `${section}[${index++}]`, position: prefix + positions.next().value, hasType: true };
         if (isObject(json)) this.readItem(json, label, read);
@@ -318,14 +330,14 @@ class DefinitionsReader implements ReadDefinitions {
         isDurable: this.fields.flag(json, 'durable', true),
         isAutoDelete: this.fields.flag(json, 'auto_delete', false),
         isInternal: this.fields.flag(json, 'internal', false),
-        arguments: this.fields.arguments(json),
+        arguments: this.fields.arguments(json, !this.isBackup),
         user: 'rmq-internal',
       },
     };
   }
 
   private queue(json: Json): Command | null {
-    const args = this.fields.arguments(json);
+    const args = this.fields.arguments(json, !this.isBackup);
     const argument = findField(args, 'x-queue-type');
     const givenType = argument?.t === 'S' ? argument.v : (json['type'] ?? null);
     this.current.hasType = argument !== null || givenType !== null;
@@ -375,7 +387,7 @@ class DefinitionsReader implements ReadDefinitions {
         destinationKind: kind === 'exchange' ? 'exchange' : 'queue',
         destination: this.fields.text(json, 'destination'),
         routingKey: this.fields.text(json, 'routing_key', ''),
-        arguments: this.fields.arguments(json),
+        arguments: this.fields.arguments(json, !this.isBackup),
         user: 'rmq-internal',
       },
     };

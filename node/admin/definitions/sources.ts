@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { fileText } from '../../../proto/base/file-text.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { hideUrlSecrets } from '../../config/secret.ts';
+import { checkHeap, HEAP_PER_BYTE } from './heap-guard.ts';
 import type { DefinitionsFile } from './reader.ts';
 
 const DOWNLOAD_LIMITS = { connectionTimeoutMs: 10_000, requestTimeoutMs: 60_000, bytesMax: 64 * 1024 * 1024 };
@@ -29,14 +30,19 @@ export function sourceOf(config: NodeConfig): DefinitionsSource | null {
  * a ConfigMap with both.
  */
 async function readPath(path: string): Promise<readonly DefinitionsFile[]> {
-  if (!(await stat(path)).isDirectory()) return [{ name: null, text: fileText(await readFile(path)) }];
+  if (!(await stat(path)).isDirectory()) return [{ name: null, text: await textOf(path) }];
   const files: DefinitionsFile[] = [];
   for (const name of (await readdir(path)).sort()) {
     const file = join(path, name);
-    if (!name.startsWith('.') && (await stat(file)).isFile())
-      files.push({ name, text: fileText(await readFile(file)) });
+    if (!name.startsWith('.') && (await stat(file)).isFile()) files.push({ name, text: await textOf(file) });
   }
   return files;
+}
+
+/** @throws AdminRefusal if the file does not fit into the heap */
+async function textOf(path: string): Promise<string> {
+  checkHeap((await stat(path)).size * HEAP_PER_BYTE);
+  return fileText(await readFile(path));
 }
 
 async function download(url: string, { definitionsTls }: NodeConfig): Promise<readonly DefinitionsFile[]> {

@@ -14,7 +14,7 @@ import {
 } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { argumentMembers, definitionsText } from '../../../proto/amqp091/definitions-json.ts';
 import { rabbitmqVersion } from '../../base/version.ts';
 import {
   type GlobalParameter,
@@ -24,6 +24,7 @@ import {
 } from '../parameters/stored-parameters.ts';
 import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
 import { namedVhostLimits } from '../vhosts/limits.ts';
+import type { Json } from './document.ts';
 
 const ROWS_PER_PIECE = 250;
 
@@ -32,24 +33,29 @@ export interface ExportOptions {
   readonly vhost?: string | undefined;
   /** Replaces the credentials in the URIs of parameters with `***`. */
   readonly hidesCredentials?: boolean;
+  /** Adds what RabbitMQ does not export: the type of every argument, and whether a vhost is traced. */
+  readonly isForBackup?: boolean;
 }
 
 /** Returns the JSON text in pieces. A piece may be empty. */
 export function* writeDefinitions(
   view: MetadataView,
-  { vhost, hidesCredentials = false }: ExportOptions = {},
+  { vhost, hidesCredentials = false, isForBackup = false }: ExportOptions = {},
 ): Generator<string> {
   const parameterJson = (row: GlobalParameter): PlainObject => (hidesCredentials ? withoutUriCredentials(row) : row);
-  const section = <Row>(name: string, rows: Iterable<Row>, format: (row: Row) => PlainObject | null) =>
+  const section = <Row>(name: string, rows: Iterable<Row>, format: (row: Row) => Json | null) =>
     sectionPieces(name, [...rows], vhost === undefined ? format : (row) => onlyIn(vhost, format(row)));
   const clusterSections = () => [
     section('users', view.rows('users'), userJson),
-    section('vhosts', view.rows('vhosts'), vhostWithLimits),
+    section('vhosts', view.rows('vhosts'), (row) => ({
+      ...vhostWithLimits(row),
+      ...(isForBackup && { tracing: row.isTracing }),
+    })),
     section('permissions', view.rows('permissions'), permissionJson),
     section('topic_permissions', view.rows('topicPermissions'), topicPermissionJson),
     section('global_parameters', globalParameters(view), parameterJson),
   ];
-  const topology = new DurableTopology();
+  const topology = new DurableTopology(isForBackup);
   const sections = [
     ...(vhost === undefined ? clusterSections() : []),
     section('parameters', vhostParameters(view), parameterJson),
@@ -72,17 +78,13 @@ function* bindingsInOrder(view: MetadataView): Generator<BindingDefinition> {
   }
 }
 
-function* sectionPieces<Row>(
-  name: string,
-  rows: readonly Row[],
-  format: (row: Row) => PlainObject | null,
-): Generator<string> {
+function* sectionPieces<Row>(name: string, rows: readonly Row[], format: (row: Row) => Json | null): Generator<string> {
   let piece = `,"${name}":[`;
   let separator = '';
   for (const [index, row] of rows.entries()) {
     const json = format(row);
     if (json !== null) {
-      piece += separator + JSON.stringify(json);
+      piece += separator + definitionsText(json);
       separator = ',';
     }
     if ((index + 1) % ROWS_PER_PIECE === 0) {
@@ -94,7 +96,7 @@ function* sectionPieces<Row>(
 }
 
 /** Returns the object without its field `vhost`, or null if it belongs to another virtual host. */
-function onlyIn(wanted: string, json: PlainObject | null): PlainObject | null {
+function onlyIn(wanted: string, json: Json | null): Json | null {
   const { vhost, ...rest } = json ?? {};
   return vhost === wanted ? rest : null;
 }
@@ -106,15 +108,27 @@ function vhostWithLimits(row: VhostDefinition): PlainObject {
 /** Formats durable objects and returns null for the others. Queues and exchanges must come before the bindings. */
 class DurableTopology {
   private readonly names = { queue: new Set<string>(), exchange: new Set<string>() };
+  private readonly keepsAllTypes: boolean;
 
-  queueJson(row: QueueDefinition): PlainObject | null {
+  constructor(keepsAllTypes: boolean) {
+    this.keepsAllTypes = keepsAllTypes;
+  }
+
+  queueJson(row: QueueDefinition): Json | null {
     if (!row.isDurable || row.isExclusive || isInternalQueue(row)) return null;
     const { name, vhost, type } = row;
     this.names.queue.add(groupKey(vhost, name));
-    return { name, vhost, durable: true, auto_delete: row.isAutoDelete, type, arguments: plainTable(row.arguments) };
+    return {
+      name,
+      vhost,
+      durable: true,
+      auto_delete: row.isAutoDelete,
+      type,
+      ...argumentMembers(row.arguments, this.keepsAllTypes),
+    };
   }
 
-  exchangeJson(row: ExchangeDefinition): PlainObject | null {
+  exchangeJson(row: ExchangeDefinition): Json | null {
     const { name, vhost, type } = row;
     if (!row.isDurable || name === '') return null;
     this.names.exchange.add(groupKey(vhost, name));
@@ -126,11 +140,11 @@ class DurableTopology {
       durable: true,
       auto_delete: row.isAutoDelete,
       internal: row.isInternal,
-      arguments: plainTable(row.arguments),
+      ...argumentMembers(row.arguments, this.keepsAllTypes),
     };
   }
 
-  bindingJson(row: BindingDefinition): PlainObject | null {
+  bindingJson(row: BindingDefinition): Json | null {
     const { source, vhost, destination, destinationKind } = row;
     if (!this.names.exchange.has(groupKey(vhost, source))) return null;
     if (!this.names[destinationKind].has(groupKey(vhost, destination))) return null;
@@ -140,7 +154,7 @@ class DurableTopology {
       destination,
       destination_type: destinationKind,
       routing_key: row.routingKey,
-      arguments: plainTable(row.arguments),
+      ...argumentMembers(row.arguments, this.keepsAllTypes),
     };
   }
 }

@@ -26,7 +26,7 @@ test('a node refuses a backup or definitions that its heap cannot hold, and cont
   context.after(() => process.kill());
   const node = process.ready as LocalNode;
   const objects = `[${'{},'.repeat(3 * MIB)}{}]`;
-  const tooLarge = /the backup needs about \d+ MiB of heap .* --max-old-space-size/;
+  const tooLarge = /do not fit into the heap of 128 MiB: they need \d+ MiB .* --max-old-space-size/;
   for (const [frames, expected] of [
     [[header(objects)], tooLarge],
     [[header(`"${'x'.repeat(130 * MIB)}"`)], tooLarge],
