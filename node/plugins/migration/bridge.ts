@@ -36,7 +36,13 @@ export function directionOf(
 export async function runBridge(task: api.Task, config: Config, phase: () => Bridging['phase']): Promise<void> {
   const { name: queue, vhost } = task;
   const open = (uri: string) =>
-    task.openBroker({ uris: [uri], defaultVhost: vhost, name: `${OWN_PREFIX} ${queue}`, user: null });
+    task.openBroker({
+      uris: [uri],
+      defaultVhost: vhost,
+      name: `${OWN_PREFIX} ${queue}`,
+      user: null,
+      isOtherCluster: true,
+    });
   const source = await open(config.amqpUrl);
   const warren = await open('amqp://');
   let flow: api.Flow | null = null;

@@ -83,7 +83,7 @@ async function streamPortOf(node: ServedNode, overview: Overview, amqpUrl: strin
   if (port === undefined) return null;
   const socket = connect({ host: uri.host!, port, signal: AbortSignal.timeout(PROBE_MS) });
   const peer = await once(socket, 'connect')
-    .then(() => ChunkReader.greet(socket, uri, node.config.values.linkTls))
+    .then(() => ChunkReader.greet(socket, uri, node))
     .catch(() => null); // a finding names the consequence
   socket.destroy();
   return peer !== null && peer.clusterName === overview.cluster_name ? port : null;
@@ -199,10 +199,7 @@ async function checkIdentity(source: Source, overview: Overview, vhost: string |
   if (vhost === undefined) return;
   const { shown } = parseUri(source.targets!.amqp);
   return inVhost(source, vhost, ({ connection }) => {
-    const { cluster_name: name, platform } = connection.serverProperties;
-    if (name === source.node.operations.node.status().clusterName && !String(platform).includes('Erlang')) {
-      throw new MigrationFault(`${shown} is this cluster: name the old broker, and its AMQP port with --amqp-url.`);
-    }
+    const { cluster_name: name } = connection.serverProperties;
     if (name !== overview.cluster_name) {
       const names = `'${name}', expected '${overview.cluster_name}'`;
       throw new MigrationFault(`${shown} belongs to the cluster ${names}: name the right port with --amqp-url.`);

@@ -10,7 +10,8 @@ import type { Run } from '../../../proto/stream/batch.ts';
 import { CHUNK_HEADER_BYTES, ChunkField, chunkEntryEnd } from '../../../proto/stream/chunk.ts';
 import { FrameParser } from '../../../proto/stream/frame-parser.ts';
 import { Code, FrameReader, FrameWriter, Key, RESPONSE } from '../../../proto/stream/frames.ts';
-import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
+import type { NodeParts } from '../../admin/node-parts.ts';
+import { isOwnCluster, OWN_CLUSTER_TEXT } from '../../amqp091/server-properties.ts';
 import { secured } from '../../plugin-host/links/tls.ts';
 import type { ParsedUri } from '../../plugin-host/links/uri.ts';
 import { OWN_PREFIX } from './plan.ts';
@@ -38,10 +39,12 @@ export class ChunkReader {
   }
 
   /** Resolves with the reader and the name of the cluster, before a password is sent. The caller closes `socket`. */
-  static async greet(socket: Socket, { isTls, host, query }: ParsedUri, tls: TlsClientOptions) {
-    const reader = new ChunkReader(isTls ? await secured(socket, host!, query, tls) : socket);
+  static async greet(socket: Socket, { isTls, host, query }: ParsedUri, node: NodeParts) {
+    const reader = new ChunkReader(isTls ? await secured(socket, host!, query, node.config.values.linkTls) : socket);
     const peer = await reader.call(Key.peerProperties, (out) => out.properties({ connection_name: OWN_PREFIX }));
-    return { reader, clusterName: peer.properties().get('cluster_name') };
+    const properties = Object.fromEntries(peer.properties());
+    if (isOwnCluster(node.frontEnds.context.product, properties)) throw new Error(OWN_CLUSTER_TEXT);
+    return { reader, clusterName: properties['cluster_name'] };
   }
 
   async logIn({ user, password }: ParsedUri, vhost: string): Promise<void> {

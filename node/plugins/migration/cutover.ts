@@ -289,7 +289,13 @@ export class Cutover {
   }
 
   private open(uri: string): Promise<api.Broker> {
-    return this.task.openBroker({ uris: [uri], defaultVhost: this.task.vhost, name: OWN_PREFIX, user: null });
+    return this.task.openBroker({
+      uris: [uri],
+      defaultVhost: this.task.vhost,
+      name: OWN_PREFIX,
+      user: null,
+      isOtherCluster: true,
+    });
   }
 
   private get progress(): Progress {

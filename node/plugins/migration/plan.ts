@@ -59,7 +59,7 @@ export interface Bridging {
   readonly queues: readonly QueueName[];
 }
 
-/** The values by the kind of the row. Each of the last three exists once for each virtual host, or part of a record. */
+/** The values by the kind of the row. From `wish` on, each exists once for each virtual host, or part of a record. */
 interface Rows {
   readonly state: Bridging;
   readonly access: Access;
@@ -67,6 +67,10 @@ interface Rows {
   readonly source: string;
   readonly wish: Wish;
   readonly progress: Progress;
+  /** `abort` has ended the migration of the virtual host, and the operator has not released it. See `abortedVhosts`. */
+  readonly aborted: true;
+  /** `finish --close` has closed the virtual host of the old broker. The value was its `max-connections`, or -1. */
+  readonly closed: number;
   /** See `Agreed` in items.ts. */
   readonly copied: Readonly<Record<string, string>>;
 }
@@ -94,6 +98,11 @@ export function allStored<Kind extends keyof Rows>(view: MetadataView, kind: Kin
 export function storing<Kind extends keyof Rows>(kind: Kind, id: string, value: Rows[Kind] | null): Command {
   if (value === null) return { type: 'delete-parameter', ...nameOf(kind, id) };
   return { type: 'put-parameter', parameter: { ...nameOf(kind, id), value, user: '' } };
+}
+
+/** Returns the virtual hosts that refuse clients. A `progress` comes from a later `start`, which may be that of 0.12. */
+export function abortedVhosts(view: MetadataView): readonly string[] {
+  return [...allStored(view, 'aborted').keys()].filter((vhost) => stored(view, 'progress', vhost) === null).sort();
 }
 
 export function isHolding({ held }: Progress): boolean {

@@ -6,7 +6,8 @@ import { OnDemand } from '../../base/on-demand.ts';
 import { json } from '../../http/route.ts';
 import type { TaskPlan } from '../../plugin-api/index.ts';
 import type { BuiltIn, ServedNode } from '../../plugin-host/built-in.ts';
-import { allStored, doorOf, isHolding, MIGRATION, RELAYED, stored } from './plan.ts';
+import { copiedVhost } from './copied-vhost.ts';
+import { abortedVhosts, allStored, doorOf, isHolding, MIGRATION, RELAYED, stored } from './plan.ts';
 import { type Door, Relays } from './relays.ts';
 
 /** An operation may return 1 MiB. */
@@ -33,13 +34,14 @@ export const migration: BuiltIn = {
       tag: 'administrator',
       isChange: true,
       fields: {
-        step: { type: 'string', isRequired: true, summary: 'check, start, finish or abort' },
+        step: { type: 'string', isRequired: true, summary: 'check, start, finish, abort or release' },
         url: { type: 'string', default: '', summary: 'The management API of the old broker, with user and password' },
         amqp_url: { type: 'string', summary: 'Its AMQP port, if that differs from what it reports' },
         mqtt_url: { type: 'string', summary: 'Its MQTT port, likewise' },
         stomp_url: { type: 'string', summary: 'Its STOMP port, likewise' },
-        only_vhost: { type: 'string', summary: 'Limits finish or abort to one virtual host' },
+        only_vhost: { type: 'string', summary: 'Limits finish, abort or release to one virtual host' },
         unordered: { type: 'boolean', summary: 'Clients do not wait for the backlog' },
+        close: { type: 'boolean', summary: 'finish closes the virtual hosts of the old broker' },
         force: { type: 'boolean', summary: 'Ends the migration although something is left' },
       },
       run: async (input, call) => (await steps()).run(input, call),
@@ -70,9 +72,11 @@ export const migration: BuiltIn = {
   },
 };
 
-function follow({ metadata: { view }, broker }: ServedNode, relays: Relays): void {
+function follow(node: ServedNode, relays: Relays): void {
+  const { broker } = node;
+  const { view } = node.metadata;
   const access = stored(view, 'access');
-  const doors = new Map<string, Door>();
+  const doors = new Map<string, Door>(abortedVhosts(view).map((vhost) => [vhost, { state: 'aborted' }]));
   const backlogs = new Map<string, ReadonlySet<string> | 'all'>();
   for (const [vhost, progress] of access === null ? [] : allStored(view, 'progress')) {
     const door = doorOf(progress, access!.targets);
@@ -80,6 +84,9 @@ function follow({ metadata: { view }, broker }: ServedNode, relays: Relays): voi
     else if (isHolding(progress)) backlogs.set(vhost, progress.held === 'all' ? 'all' : new Set(progress.held));
   }
   broker.peerAlarms.awaitBacklogs(backlogs);
+  broker.copiedVhosts = new Map(
+    [...doors].map(([vhost, door]) => [vhost, copiedVhost(node, relays.failover, vhost, door)]),
+  );
   relays.set(doors);
 }
 

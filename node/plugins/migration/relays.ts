@@ -1,7 +1,7 @@
 /**
  * The doors of the vhosts that migrate, on one node. A vhost without a door is served by Warren. Clients of a `relayed`
  * vhost are passed to the old broker, and those of a `closed` one wait for the next change. Other sessions are refused,
- * except those of the migration's own tasks.
+ * except those of the migration's own tasks. An `aborted` vhost refuses every client.
  *
  *   admission.ts              decides about each new client
  *   amqp, mqtt, stomp.ts      log it in on the old broker, over `upstream.ts`
@@ -30,7 +30,7 @@ export interface Targets {
   readonly refusesPlainText?: boolean;
 }
 
-export type Door = { readonly state: 'relayed'; readonly targets: Targets } | { readonly state: 'closed' };
+export type Door = { readonly state: 'relayed'; readonly targets: Targets } | { readonly state: 'closed' | 'aborted' };
 
 export type RelayedClient = {
   readonly vhost: string;
@@ -77,7 +77,7 @@ export class Relays {
     const changed = new Set(vhosts.filter((vhost) => this.doors.get(vhost)?.state !== doors.get(vhost)?.state));
     this.doors = new Map(doors);
     if (changed.size === 0) return;
-    frontEnds.context.relay.current = doors.size === 0 ? null : this.relay;
+    frontEnds.context.relay.current = [...doors.values()].every(({ state }) => state === 'aborted') ? null : this.relay;
     for (const vhost of changed) {
       log.info(`migration: the clients of vhost '${vhost}' ${FATES[doors.get(vhost)?.state ?? 'served']}`);
     }
@@ -96,16 +96,25 @@ export class Relays {
   private refusalOf({ vhost, rights }: Identity): Refusal | null {
     const state = this.doors.get(vhost)?.state;
     if (state === undefined || rights.taskKind === MIGRATION) return null;
-    const why =
-      state === 'closed'
-        ? 'is closed during the cutover of a migration'
-        : 'is in a migration: until the cutover, only AMQP 0-9-1, MQTT and STOMP clients with a password can use it';
-    return new Refusal('unavailable', `vhost '${vhost}' ${why}`);
+    return new Refusal('unavailable', reasonOf(vhost, state));
   }
 }
+
+/** Returns why Warren does not serve the vhost. */
+export function reasonOf(vhost: string, state: Door['state']): string {
+  return `vhost '${vhost}' ${REASONS[state]}`;
+}
+
+const REASONS = {
+  relayed:
+    'is in a migration: the old broker serves it until the cutover, and Warren only relays AMQP 0-9-1, MQTT and STOMP clients with a password',
+  closed: 'is closed during the cutover of a migration',
+  aborted: 'is closed because its migration was aborted: use the old broker, or run warrenctl migrate release',
+} as const;
 
 const FATES = {
   relayed: 'are relayed to the old broker',
   closed: 'wait for the cutover',
+  aborted: 'are refused until warrenctl migrate release',
   served: 'are served by Warren',
 } as const;

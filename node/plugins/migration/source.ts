@@ -1,6 +1,8 @@
 /** Reads and changes the old broker through its management API, and counts its queues with amqplib. Each fault is one sentence. */
 import { type ChannelModel, connect } from 'amqplib';
 import { errorText } from '../../../proto/base/error-text.ts';
+import { isOwnCluster } from '../../amqp091/server-properties.ts';
+import { CALLER_HEADER } from '../../http/route.ts';
 import { HttpClient, type HttpRequest } from '../../network/http-client.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
@@ -130,12 +132,18 @@ export class Source {
   /** @param shown the URL of one management API */
   async sendTo(shown: string, method: HttpRequest['method'], path: string, content?: object): Promise<unknown> {
     const { user, authorization } = this;
-    const headers = { authorization, connection: 'close', 'content-type': 'application/json' };
+    const headers = {
+      authorization,
+      connection: 'close',
+      'content-type': 'application/json',
+      [CALLER_HEADER]: this.node.frontEnds.context.product.clusterId(),
+    };
     const request = { method, url: new URL(`${shown}/api/${path}`), headers, body: JSON.stringify(content) ?? null };
     const { status, text } = await this.http.send(request).catch((error: Error) => {
       const remedy = 'check the host and the port, and that the plugin rabbitmq_management is enabled there';
       throw new Unanswered(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
     });
+    if (status === 508) throw new Unanswered(`${shown} is this cluster: the address must lead to the old broker.`);
     if ((status === 401 || status === 403) && /Not (management|administrator|monitor) user/.test(text)) {
       throw new MigrationFault(
         `The user '${user}' needs the tag administrator on ${shown}: see rabbitmqctl set_user_tags.`,
@@ -233,7 +241,9 @@ async function connectTo({ node }: Source, amqpUrl: string, vhost: string): Prom
   try {
     const tls = isTls ? await tlsOptionsOf(hostname, query, node.config.values.linkTls) : {};
     const connection = await connect({ ...address, vhost: encodeURIComponent(vhost) }, { ...tls, ...options });
-    return connection.on('error', () => {}); // the calls are rejected too
+    connection.on('error', () => {}); // the calls are rejected too
+    if (!isOwnCluster(node.frontEnds.context.product, connection.connection.serverProperties)) return connection;
+    await connection.close();
   } catch (error) {
     const text = errorText(error);
     if (text.includes('ACCESS')) throw new MigrationFault(`${shown} refuses the user '${user}' or its password.`);
@@ -244,6 +254,7 @@ async function connectTo({ node }: Source, amqpUrl: string, vhost: string): Prom
     }
     throw new Unanswered(`Cannot reach the AMQP port ${shown} (${text}): open it, or name another with --amqp-url.`);
   }
+  throw new Unanswered(`${shown} is this cluster: name the old broker, and its AMQP port with --amqp-url.`);
 }
 
 /** Calls `use` with a connection to a virtual host. */

@@ -168,7 +168,7 @@ async function* runsFrom({ node, task, source, access, old, name }: StreamMove, 
       const { host, port, isTls } = parseUri(url.replace('stream', 'amqp'));
       const socket = await task.connect({ host: host!, port, isFromClient: false });
       addAbortSignal(signal, socket);
-      const { reader } = await ChunkReader.greet(socket, { ...uri, host, isTls }, node.config.values.linkTls);
+      const { reader } = await ChunkReader.greet(socket, { ...uri, host, isTls }, node);
       await reader.logIn(uri, task.vhost);
       const runs = reader.read(name, from);
       return { socket, runs, first: await runs.next() };

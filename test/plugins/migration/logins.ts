@@ -27,7 +27,7 @@ export async function amqpLogin(t: TestContext, port: number, mechanism: string,
 export function mqttConnect(fields: { readonly username?: string; readonly password?: string | Buffer }): Buffer {
   const password = fields.password === undefined ? {} : { password: Buffer.from(fields.password) };
   const username = fields.username === undefined ? {} : { username: fields.username };
-  return mqttPacket.generate({ cmd: 'connect', clientId: '', clean: true, ...username, ...password });
+  return mqttPacket.generate({ cmd: 'connect', clientId: 'lamp', clean: true, ...username, ...password });
 }
 
 /** Sends the bytes. `code` is the return code of CONNACK. */

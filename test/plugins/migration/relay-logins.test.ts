@@ -150,7 +150,8 @@ test('a STOMP login has only the checked user, password, vhost and version', asy
   for (const [lines, version, login, passcode] of cases) {
     await (await stompLogin(t, warren.port, `${lines}\nheart-beat:0,5000`)).next('CONNECTED');
     const headers = { 'accept-version': version, 'heart-beat': '0,5000', host: '/', login, passcode };
-    assert.deepEqual(take().map(String), [String(frameBytes('CONNECT', headers))]);
+    const own = { 'x-warren-cluster': warren.parts.frontEnds.context.product.clusterId() };
+    assert.deepEqual(take().map(String), [String(frameBytes('CONNECT', { ...headers, ...own }))]);
   }
 });
 

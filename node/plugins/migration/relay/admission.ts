@@ -5,7 +5,9 @@
  * refuses, the old broker is asked as a `SecondOpinion`, so that the limit of attempts and `loopback_users` apply.
  */
 import { type LoginTarget, noRights, type SecondOpinion, whenDecided } from '../../../access/access.ts';
+import { OWN_CLUSTER_TEXT } from '../../../amqp091/server-properties.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import { CALLER_HEADER } from '../../../http/route.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import type { FrontEndContext } from '../../../network/front-end-context.ts';
 import { type AcceptedLogin, type Credentials, identityOf, LoginRefused, logIn } from '../../../network/login.ts';
@@ -37,6 +39,11 @@ interface Entry {
   readonly welcome: readonly Buffer[];
 }
 
+/** Has the password, so that no stranger can keep a client out by using its id. */
+function loginKey({ vhost, credentials }: Greeting, clientId: string): string {
+  return JSON.stringify([vhost, clientId, credentials.user, 'password' in credentials && credentials.password]);
+}
+
 export class Admission implements Relay {
   private readonly node: ServedNode;
   private readonly doors: () => ReadonlyMap<string, Door>;
@@ -46,6 +53,8 @@ export class Admission implements Relay {
   private readonly waiting = new Set<() => void>();
   /** The limits that the old broker has last offered, by its URL. */
   private readonly offers = new Map<string, Limits>();
+  /** The clients whose login on the old broker is under way, by `loginKey`. */
+  private readonly entering = new Map<string, Newcomer>();
   private offersPausedUntilMs = 0;
   private readonly ended = { receivedBytes: 0, sentBytes: 0 };
 
@@ -72,6 +81,11 @@ export class Admission implements Relay {
 
   async take(context: FrontEndContext, client: Newcomer, greeting: Greeting): Promise<boolean> {
     const { vhost, credentials, protocol } = greeting;
+    if (this.isFromOwnCluster(greeting)) {
+      this.explained(client.socket, new Unreachable(OWN_CLUSTER_TEXT));
+      client.socket.destroy(); // the sender would pass a refusal to its client, and try no other address
+      return true;
+    }
     const untilMs = this.node.clock.monotonicMs() + WAIT_MS_MAX;
     let targets = await this.targetsOf(vhost, untilMs);
     for (; targets !== null && 'password' in credentials; targets = await this.targetsOf(vhost, untilMs)) {
@@ -116,10 +130,25 @@ export class Admission implements Relay {
     ];
   }
 
+  /**
+   * Recognises a login that this cluster has sent to the address of the old broker. An AMQP server names its cluster
+   * first. MQTT and STOMP servers do not, so the login names it. Before MQTT 5 it cannot: such a login is recognised by
+   * its client id when it returns to a node that it has passed.
+   */
+  private isFromOwnCluster(greeting: Greeting): boolean {
+    const id = this.node.frontEnds.context.product.clusterId();
+    if (greeting.protocol === 'stomp') return greeting.headers.get(CALLER_HEADER) === id;
+    if (greeting.protocol === 'amqp') return false;
+    const { clientId, properties } = greeting.connect;
+    if (properties.userProperties?.some(([name, value]) => name === CALLER_HEADER && value === id)) return true;
+    return this.entering.get(loginKey(greeting, clientId))?.isEnded === false;
+  }
+
   /** Returns where to relay, or null if the vhost has no door. Waits at a closed one. @throws Refusal */
   private async targetsOf(vhost: string, untilMs: number): Promise<Targets | null> {
     const { metadata, clock } = this.node;
     for (let door = this.doors().get(vhost); door !== undefined; door = this.doors().get(vhost)) {
+      if (door.state === 'aborted') break; // the broker refuses the session
       // A node that is behind may have missed the cutover.
       const behind = door.state === 'relayed' ? metadata.catchUp() : null;
       if (door.state === 'relayed' && behind === null) return door.targets;
@@ -158,7 +187,7 @@ export class Admission implements Relay {
     const { socket } = client;
     const dialect = this.dialectOf(greeting, credentials, targets);
     let entering: Promise<Entry> | null = null;
-    const enter = (): Promise<Entry> => (entering ??= this.enter(socket, targets, greeting.protocol, dialect));
+    const enter = (): Promise<Entry> => (entering ??= this.enter(client, targets, greeting, dialect));
     const isAcceptedThere = async () => dialect.isUserAmbiguous !== true && enter().then(() => true);
     const target = greeting.protocol === 'mqtt' ? { vhost, clientId: greeting.connect.clientId } : { vhost };
     const { login, problem: loginProblem } =
@@ -216,15 +245,16 @@ export class Admission implements Relay {
   }
 
   /** Logs the client in on the old broker. @throws Refusal, or the refusal of that broker */
-  private enter(
-    socket: ClientSocket,
-    targets: Targets,
-    protocol: Greeting['protocol'],
-    dialect: Dialect,
-  ): Promise<Entry> {
+  private enter(client: Newcomer, targets: Targets, greeting: Greeting, dialect: Dialect): Promise<Entry> {
+    const key = typeof dialect.unmarkedId === 'string' ? loginKey(greeting, dialect.unmarkedId) : null;
+    if (key !== null) this.entering.set(key, client);
     return this.dialler
-      .dial(targets, protocol, LOGIN_MS_MAX, async (upstream) => ({ upstream, welcome: await dialect.greet(upstream) }))
-      .catch((error: unknown) => Promise.reject(this.explained(socket, error)));
+      .dial(targets, greeting.protocol, LOGIN_MS_MAX, async (upstream) => ({
+        upstream,
+        welcome: await dialect.greet(upstream),
+      }))
+      .catch((error: unknown) => Promise.reject(this.explained(client.socket, error)))
+      .finally(() => key !== null && this.entering.get(key) === client && this.entering.delete(key));
   }
 
   /**

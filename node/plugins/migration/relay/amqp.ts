@@ -7,6 +7,7 @@ import type { ConnectionClose, ConnectionStartOk, Method } from '../../../../pro
 import { fieldTable, plainTable } from '../../../../proto/amqp091/plain-table.ts';
 import { connectionFrame, type ProtocolVersion, receivedMethodId } from '../../../../proto/amqp091/versions.ts';
 import { errorText } from '../../../../proto/base/error-text.ts';
+import { isOwnCluster, OWN_CLUSTER_TEXT } from '../../../amqp091/server-properties.ts';
 import type { AmqpGreeting, Limits } from '../../../network/relay.ts';
 import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';
 import { AmqpFrameEnds } from './frame-ends.ts';
@@ -95,6 +96,7 @@ async function logIn(
   upstream.send(Buffer.from(HEADERS[version], 'latin1'));
   const start = await expect(upstream, version, 'connection.start');
   if (start.name === 'connection.close') return start;
+  if (isOwnCluster(upstream.own, plainTable(start.serverProperties))) throw new Unreachable(OWN_CLUSTER_TEXT);
   const login = saslLogin(credentials, start.mechanisms.split(' '));
   upstream.send(connectionFrame(version, { name: 'connection.start-ok', clientProperties, locale, ...login })!);
   return expect(upstream, version, 'connection.tune');

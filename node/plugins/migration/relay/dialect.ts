@@ -24,6 +24,8 @@ export interface Dialect {
   readonly closing?: { readonly request: Buffer; readonly answer: Buffer };
   /** True if the old broker may split the user name. It then gets the login only if Warren has accepted it. */
   readonly isUserAmbiguous?: boolean;
+  /** The client id for the old broker, if the login has no room for the id of this cluster. */
+  readonly unmarkedId?: string | null;
   frameEnds(): FrameEnds;
   /**
    * Follows the client's input after the login. Returns the offset of another login in the chunk, or -1. Absent if every

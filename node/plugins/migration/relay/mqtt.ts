@@ -1,4 +1,5 @@
 /** Repeats the CONNECT of an MQTT client on the old broker. Source: MQTT 5.0 §3.1 and §3.2. */
+import { randomUUID } from 'node:crypto';
 import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { FIELD_BYTES_MAX, varintBytes, writeVarint } from '../../../../proto/mqtt/fields.ts';
@@ -6,6 +7,7 @@ import { disconnectPacket } from '../../../../proto/mqtt/packet-writer.ts';
 import { PacketType } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties } from '../../../../proto/mqtt/properties.ts';
 import { SHUTDOWN_TEXT } from '../../../broker/front-end.ts';
+import { CALLER_HEADER } from '../../../http/route.ts';
 import type { MqttGreeting } from '../../../network/relay.ts';
 import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';
 import { MqttFrameEnds } from './frame-ends.ts';
@@ -29,6 +31,7 @@ export class MqttDialect implements Dialect {
   readonly clientName: string | null;
   readonly status: Dialect['status'];
   readonly isUserAmbiguous: boolean;
+  readonly unmarkedId: string | null;
   private readonly input = new MqttFrameEnds();
   private readonly greeting: MqttGreeting;
   private readonly credentials: PasswordCredentials;
@@ -40,6 +43,9 @@ export class MqttDialect implements Dialect {
     this.credentials = credentials;
     this.label = label;
     this.isUserAmbiguous = credentials.user.includes(':');
+    // A client without an id never learns the one that it gets. It must be refused if it asks for a stored session.
+    const id = clientId === '' && version === 4 && greeting.connect.isCleanStart ? randomUUID() : clientId;
+    this.unmarkedId = version === 5 ? null : id;
     this.clientName = clientId || null;
     const clientProperties = { client_id: clientId };
     this.status = { protocol: `MQTT ${name}`, clientProperties, heartbeatSeconds: keepAliveSeconds };
@@ -64,7 +70,17 @@ export class MqttDialect implements Dialect {
     if ([username, password].some((text) => Buffer.byteLength(text) > FIELD_BYTES_MAX)) {
       throw unrelayable(this.credentials, `its user name or password has more than ${FIELD_BYTES_MAX} bytes`);
     }
-    upstream.send(connectPacket(this.greeting.connect, username, password));
+    const { connect } = this.greeting;
+    const userProperties = [
+      [CALLER_HEADER, upstream.own.clusterId()] as const,
+      ...(connect.properties.userProperties ?? []),
+    ];
+    const marked = {
+      ...connect,
+      clientId: this.unmarkedId ?? connect.clientId,
+      properties: { ...connect.properties, userProperties },
+    };
+    upstream.send(connectPacket(marked, username, password));
     const connack = await upstream.read(this.frameEnds());
     const lengthEnd = connack.findIndex((byte, index) => index > 0 && byte < 0x80);
     const code = connack[lengthEnd + 2];

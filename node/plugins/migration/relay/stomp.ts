@@ -3,6 +3,7 @@ import { StompError } from '../../../../proto/stomp/errors.ts';
 import { STOMP_VERSIONS } from '../../../../proto/stomp/frame-head.ts';
 import { FrameParser } from '../../../../proto/stomp/frame-parser.ts';
 import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts';
+import { CALLER_HEADER } from '../../../http/route.ts';
 import type { StompGreeting } from '../../../network/relay.ts';
 import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';
 import { StompFrameEnds } from './frame-ends.ts';
@@ -39,6 +40,7 @@ export class StompDialect implements Dialect {
       host: vhost,
       login: user,
       passcode: password,
+      [CALLER_HEADER]: upstream.own.clusterId(),
     };
     upstream.send(Buffer.from(frameText('CONNECT', Object.entries(headers), '', '1.2')));
     const frame = await upstream.read(this.frameEnds());

@@ -3,6 +3,7 @@ import { descriptorOf } from '../../../../cluster/drivers/peer/descriptors.ts';
 import { errorText } from '../../../../proto/base/error-text.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
 import { type ClientSocket, endsOf, type SocketListener, TcpClientSocket } from '../../../network/client-socket.ts';
+import type { ProductInfo } from '../../../network/front-end-context.ts';
 import type { Greeting, LeftInput } from '../../../network/relay.ts';
 import { secured } from '../../../plugin-host/links/tls.ts';
 import { parseUri } from '../../../plugin-host/links/uri.ts';
@@ -69,7 +70,7 @@ export class Dialler {
       const stream = isTls
         ? await secured(plain, host, parseUri(targets.amqp).query, this.node.config.values.linkTls)
         : plain;
-      return new Upstream(new TcpClientSocket(stream, ends, () => {}));
+      return new Upstream(new TcpClientSocket(stream, ends, () => {}), this.node.frontEnds.context.product);
     } catch (fault) {
       throw new Unreachable(errorText(fault));
     }
@@ -78,12 +79,15 @@ export class Dialler {
 
 export class Upstream implements SocketListener {
   readonly socket: ClientSocket;
+  /** Describes this cluster, which may be at the other end. */
+  readonly own: ProductInfo;
   private readonly unparsed: Buffer[] = [];
   private endCause: string | null = null;
   private onInput = (): void => {};
 
-  constructor(socket: ClientSocket) {
+  constructor(socket: ClientSocket, own: ProductInfo) {
     this.socket = socket;
+    this.own = own;
     socket.listen(this);
   }
 

@@ -1,0 +1,41 @@
+/** Gives the API and warrenctl the counts of a vhost that the old broker serves. The callers check who may see them. */
+import { errorText } from '../../../proto/base/error-text.ts';
+import type { JsonObject } from '../../../proto/base/json.ts';
+import type { CopiedVhost } from '../../broker/copied-vhost.ts';
+import type { ServedNode } from '../../plugin-host/built-in.ts';
+import type { Failover } from './failover.ts';
+import { stored } from './plan.ts';
+import { type Door, reasonOf } from './relays.ts';
+
+/** How long an answer or a fault is reused, so that no user can load the old broker through Warren. */
+const REUSE_MS = 2000;
+const COLUMNS = `vhost,name,type,durable,auto_delete,exclusive,arguments,state,consumers,consumer_capacity,\
+consumer_utilisation,message_stats,message_bytes,message_bytes_ready,message_bytes_unacknowledged,messages,\
+messages_details,messages_ready,messages_ready_details,messages_unacknowledged,messages_unacknowledged_details`;
+
+export function copiedVhost(node: ServedNode, failover: Failover, vhost: string, { state }: Door): CopiedVhost {
+  let answer: ReturnType<CopiedVhost['queues']> = Promise.resolve(null);
+  let untilMs = -Infinity;
+  const queues = () => {
+    // The messages of a closed vhost are on both brokers, and `abort` has removed the password.
+    if (state !== 'relayed' || node.clock.monotonicMs() < untilMs) return answer;
+    untilMs = Infinity;
+    answer = queuesOnSource(node, failover, vhost).finally(() => {
+      untilMs = node.clock.monotonicMs() + REUSE_MS;
+    });
+    return answer;
+  };
+  return { reason: reasonOf(vhost, state), queues };
+}
+
+async function queuesOnSource(node: ServedNode, failover: Failover, vhost: string): ReturnType<CopiedVhost['queues']> {
+  try {
+    const { pathOf, Source } = await import('./source.ts');
+    const source = new Source(node, failover, stored(node.metadata.view, 'access')!);
+    const queues = await source.list<JsonObject>(`${pathOf('queues', vhost)}?columns=${COLUMNS}`);
+    return new Map(queues.map((queue) => [String(queue['name']), queue]));
+  } catch (fault) {
+    node.frontEnds.context.log.warning(`migration: the counts of vhost '${vhost}' are unknown: ${errorText(fault)}`);
+    return null;
+  }
+}
