@@ -153,16 +153,19 @@ export function differencesOf(
   const [puts, removals, kept, restored]: [Item[], Item[], Item[], Item[]] = [[], [], [], []];
   const present = new Map(to.map((item) => [item.key, item]));
   const created = new Set<string>();
+  /** Queues and exchanges that were declared again in another form, and have lost their bindings that way. */
+  const replaced = new Set<string>();
   for (const item of from.filter(isWanted)) {
     const { key, kind } = item;
     const [other, before] = [present.get(key), agreed.get(key)];
     const needs = needsOf(item);
-    const isNeeded = needs.some((need) => created.has(need));
+    const isNeeded = needs.some((need) => created.has(need) || (other === undefined && replaced.has(need)));
     const isDeclared = kind === 'queues' || kind === 'exchanges' || (kind === 'vhosts' && other === undefined);
     if (other?.content === item.content && !isNeeded) continue;
     if (needs.some((need) => !present.has(need) && !created.has(need))) continue;
     const isChanged = other?.content !== before && other?.content !== item.content;
     if (other === undefined ? isChanged && !isDeclared && !isNeeded : isChanged || (isDeclared && !mayRemove(other))) {
+      if (isDeclared) replaced.add(key);
       kept.push(item);
       continue;
     }

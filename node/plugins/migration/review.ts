@@ -56,7 +56,7 @@ export function findingsOfCopies(copies: readonly Differences[]): readonly Findi
       'differs',
       labels('kept'),
       'These stay as they are in Warren, where they were created, changed or deleted.',
-      "Change them in Warren if the old broker's version must apply, as with warrenctl change_password.",
+      "Change them in Warren if the old broker's version must apply, as with warrenctl change_password. For a queue or exchange of a relayed virtual host, use the HTTP API with ?copy=true.",
     ),
     ...findingOf(
       'differs',
