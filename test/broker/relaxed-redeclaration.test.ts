@@ -1,4 +1,4 @@
-/** `relaxed_checks_on_redeclaration`. Source: RabbitMQ 3.13.7 and 4.2.5. */
+/** `relaxed_checks_on_redeclaration`. Source: RabbitMQ 4.2.5; 3.13.7 differs only for a request without a type. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import amqp from 'amqplib';
@@ -11,6 +11,7 @@ const CASES: readonly (readonly [string, amqp.Options.AssertQueue, boolean])[] =
   ['quorum', { arguments: LIMIT }, true],
   ['quorum', { arguments: { ...LIMIT, 'x-queue-type': 'classic', 'x-max-priority': 3 } }, true],
   ['quorum', { durable: false, autoDelete: true, arguments: { ...LIMIT, 'x-queue-type': 'classic' } }, true],
+  ['quorum', { exclusive: true, arguments: LIMIT }, true],
   ['quorum', { arguments: {} }, false],
   ['quorum', { arguments: { ...LIMIT, 'x-message-ttl': 9 } }, false],
   ['quorum', { arguments: { ...LIMIT, 'x-dead-letter-exchange': 'dead' } }, false],
@@ -33,7 +34,11 @@ for (const isRelaxed of [true, false]) {
         () => 200,
         (error) => error.code,
       );
-      assert.equal(code, isRelaxed && isAccepted ? 200 : 406, JSON.stringify([queue, options]));
+      assert.equal(
+        code,
+        isRelaxed && isAccepted ? 200 : options.exclusive ? 405 : 406,
+        JSON.stringify([queue, options]),
+      );
     }
     await connection.close();
   });

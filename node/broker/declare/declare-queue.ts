@@ -156,15 +156,17 @@ function redeclareRefusal(
   request: DeclareQueue,
 ): Refusal | null {
   const isOurs = definition.isExclusive && isOwner(definition, identity);
-  if (definition.isExclusive ? !(isOurs && request.isExclusive) : request.isExclusive) {
+  // A classic queue may have been declared before the default type was set. Its clients must still be able to declare
+  // it, so the default is not applied.
+  const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
+  // As in RabbitMQ 4, a request without a type means classic. 3.13 needs that default in the vhost.
+  const isRelaxed =
+    context.isRedeclarationRelaxed && definition.type === 'quorum' && isClassicType(findField(table, 'x-queue-type'));
+  if (definition.isExclusive ? !(isOurs && request.isExclusive) : request.isExclusive && !isRelaxed) {
     return resourceLocked(definition.name, definition.vhost);
   }
   try {
-    // A classic queue may have been declared before the default type was set. Its clients must still be able to declare
-    // it, so the default is not applied.
-    const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
-    const isRelaxed = context.isRedeclarationRelaxed && definition.type === 'quorum';
-    if (isRelaxed && isClassicType(findField(table, 'x-queue-type'))) checkQueueSimilar(definition, table);
+    if (isRelaxed) checkQueueSimilar(definition, table);
     else {
       const comparesWork = hasComparedWorkArguments(context.metadata.view, definition);
       checkQueueEquivalent(definition, propertiesOf(request), table, comparesWork);
