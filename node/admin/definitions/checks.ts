@@ -45,7 +45,7 @@ export function exchangeProblems(exchange: ExchangeDefinition, type: ExchangeTyp
   ];
 }
 
-/** Checks the name of a new object. Other protocols than AMQP 0-9-1 can create longer names and routing keys. */
+/** Checks the name of a new object. A restore accepts every name. */
 export function nameProblems(command: Command): Problems {
   if (command.type === 'declare-binding') return [lengthProblem('routing_key', command.binding.routingKey)];
   if (command.type !== 'declare-queue' && command.type !== 'declare-exchange') return [];

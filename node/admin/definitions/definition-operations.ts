@@ -46,9 +46,9 @@ import { type ExportOptions, writeDefinitions } from './writer.ts';
 const PART_CHARS_MAX = 64 * 1024;
 /** Size of one batch of a restore: a quarter of `BATCH_TEXT_CHARS_MAX`, which all batches under way share. */
 const RESTORE_BATCH_CHARS_MAX = 16 * 1024 * 1024;
-/** Heap that an idle queue and any other item take on a node, with the commands that create them. */
-const HEAP_PER_QUEUE = 8 * 1024;
-const HEAP_PER_ITEM = 1024;
+/** Heap that an item takes while it is applied. An idle queue keeps 5 KiB, a vhost 11 KiB, and a topic binding 3 KiB. */
+const HEAP_BY_COMMAND: Partial<Record<Command['type'], number>> = { 'declare-queue': 8 * 1024, 'put-vhost': 16 * 1024 };
+const HEAP_PER_ITEM = 3 * 1024;
 
 export interface ImportOptions {
   /** Imports only queues, exchanges, bindings, policies and parameters, all into this virtual host. */
@@ -322,9 +322,7 @@ export class DefinitionOperations {
 
 /** Every node holds all definitions, so the heap of this node stands for the others. @throws AdminRefusal */
 function checkHeapFor(items: readonly DefinitionItem[]): void {
-  checkHeap(
-    items.reduce((sum, { command }) => sum + (command.type === 'declare-queue' ? HEAP_PER_QUEUE : HEAP_PER_ITEM), 0),
-  );
+  checkHeap(items.reduce((sum, { command }) => sum + (HEAP_BY_COMMAND[command.type] ?? HEAP_PER_ITEM), 0));
 }
 
 /** An item that exceeds a part of a batch is a batch of its own, which needs no parts. */

@@ -320,7 +320,8 @@ class DefinitionsReader implements ReadDefinitions {
   private exchange(json: Json): Command | null {
     const name = this.fields.text(json, 'name');
     // The broker declares these exchanges itself.
-    if (name.startsWith('amq.rabbitmq.') || PREDECLARED_EXCHANGES.some((known) => known.name === name)) return null;
+    if (PREDECLARED_EXCHANGES.some((known) => known.name === name)) return null;
+    if (name.startsWith('amq.rabbitmq.') && !this.isBackup) return null;
     return {
       type: 'declare-exchange',
       exchange: {

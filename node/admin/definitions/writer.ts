@@ -4,6 +4,7 @@
  * The rows are immutable. They are collected at once and formatted in small pieces, so the result describes one moment
  * even if the caller waits between two pieces.
  */
+import { PREDECLARED_EXCHANGES } from '../../../cluster/metadata/apply-vhost.ts';
 import { compareBindings, hasOrderedBindings } from '../../../cluster/metadata/binding-order.ts';
 import {
   type BindingDefinition,
@@ -33,7 +34,7 @@ export interface ExportOptions {
   readonly vhost?: string | undefined;
   /** Replaces the credentials in the URIs of parameters with `***`. */
   readonly hidesCredentials?: boolean;
-  /** Adds what RabbitMQ does not export: the type of every argument, and whether a vhost is traced. */
+  /** Adds what RabbitMQ does not export: the type of every argument, tracing, and the exchanges for events and logs. */
   readonly isForBackup?: boolean;
 }
 
@@ -108,10 +109,10 @@ function vhostWithLimits(row: VhostDefinition): PlainObject {
 /** Formats durable objects and returns null for the others. Queues and exchanges must come before the bindings. */
 class DurableTopology {
   private readonly names = { queue: new Set<string>(), exchange: new Set<string>() };
-  private readonly keepsAllTypes: boolean;
+  private readonly isForBackup: boolean;
 
-  constructor(keepsAllTypes: boolean) {
-    this.keepsAllTypes = keepsAllTypes;
+  constructor(isForBackup: boolean) {
+    this.isForBackup = isForBackup;
   }
 
   queueJson(row: QueueDefinition): Json | null {
@@ -124,7 +125,7 @@ class DurableTopology {
       durable: true,
       auto_delete: row.isAutoDelete,
       type,
-      ...argumentMembers(row.arguments, this.keepsAllTypes),
+      ...argumentMembers(row.arguments, this.isForBackup),
     };
   }
 
@@ -132,7 +133,9 @@ class DurableTopology {
     const { name, vhost, type } = row;
     if (!row.isDurable || name === '') return null;
     this.names.exchange.add(groupKey(vhost, name));
-    if (name.startsWith('amq.')) return null;
+    // A plugin or setting that has created its exchange may be off during the restore.
+    const isOptional = name.startsWith('amq.rabbitmq.') && !PREDECLARED_EXCHANGES.some((known) => known.name === name);
+    if (name.startsWith('amq.') && !(isOptional && this.isForBackup)) return null;
     return {
       name,
       vhost,
@@ -140,7 +143,7 @@ class DurableTopology {
       durable: true,
       auto_delete: row.isAutoDelete,
       internal: row.isInternal,
-      ...argumentMembers(row.arguments, this.keepsAllTypes),
+      ...argumentMembers(row.arguments, this.isForBackup),
     };
   }
 
@@ -154,7 +157,7 @@ class DurableTopology {
       destination,
       destination_type: destinationKind,
       routing_key: row.routingKey,
-      ...argumentMembers(row.arguments, this.keepsAllTypes),
+      ...argumentMembers(row.arguments, this.isForBackup),
     };
   }
 }

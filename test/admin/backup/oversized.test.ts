@@ -1,14 +1,15 @@
 /** Backups with correct checksums, and definitions, that would not fit into the heap of the node. */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { checkAnnounced } from '../../../node/admin/backup/json-payload.ts';
 import { FrameKind } from '../../../proto/backup/frames.ts';
 import type { LocalNode } from '../../clustered/support/local-cluster.ts';
 import { written } from '../../proto/backup/samples.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
-import { restore, restored, run } from './support.ts';
+import { numbers, restore, restored, run } from './support.ts';
 
 const MIB = 2 ** 20;
 const START = '{"id":1,"definitions":{},"parameters":[],"sessions":[],"queues":[],"more":';
@@ -45,5 +46,24 @@ test('a node refuses a backup or definitions that its heap cannot hold, and cont
   const queues = Array.from({ length: 400 }, (_, i) => `{"vhost":"/","name":"q${i}","arguments":${table}}`);
   writeFileSync(path, `{"queues":[${queues}]}`);
   assert.match((await run(node, ['import_definitions', path])).errors, /the definitions do not fit into the heap/);
+
+  // Each of these queues is small in the file, and large in the node.
+  const plain = (count: number) => JSON.stringify(numbers(count).map((name) => ({ vhost: '/', name })));
+  writeFileSync(path, `{"queues":${plain(25_000)}}`);
+  assert.match((await run(node, ['import_definitions', path])).errors, tooLarge);
+  const manyQueues = `${START.replace('{}', `{"queues":${plain(25_000)}}`)}0}`;
+  assert.match((await restore(node, fileOf([FrameKind.header, manyQueues]))).errors, tooLarge);
+  writeFileSync(path, `{"queues":${plain(3000)}}`);
+  assert.deepEqual(await run(node, ['import_definitions', '--quiet', path]), { code: 0, errors: '' });
   await restored(node, fileOf(header('0')));
+
+  truncateSync(path, 400 * MIB);
+  const settings = { load_definitions: path };
+  await assert.rejects(WarrenProcess.start({ dataDir: temporaryFolder('backup'), environment, settings }), tooLarge);
+});
+
+test('a frame of messages is refused if it does not fit into the memory of the node', () => {
+  const announce = (totalBytes: number) => () => checkAnnounced(FrameKind.messages, 1024 * MIB, () => totalBytes);
+  assert.throws(announce(2048 * MIB), /has a frame that needs 3072 MiB of memory, and this node has \d+ MiB left/);
+  assert.doesNotThrow(announce(16_384 * MIB));
 });

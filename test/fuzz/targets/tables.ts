@@ -5,14 +5,17 @@
 import assert from 'node:assert/strict';
 import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
+import { FieldReader } from '../../../node/admin/definitions/fields.ts';
 import { amqPlainCredentials, plainCredentials } from '../../../node/amqp091/connection/sasl.ts';
 import { isEquivalent, valueText } from '../../../node/broker/field-values.ts';
+import { argumentMembers, definitionsText, parseDefinitions } from '../../../proto/amqp091/definitions-json.ts';
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { decodeTable, encodeTable, MalformedTable, writeTable } from '../../../proto/amqp091/field-table-codec.ts';
 import { HeaderWalk } from '../../../proto/amqp091/header-walk.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
+import { isObject } from '../../../proto/base/json.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 import { isFrameError } from './methods.ts';
 import { AMQP_WORDS, COPIES, EVERY_FIELD, QUEUE_ARGUMENTS } from './samples.ts';
@@ -45,6 +48,9 @@ function check(bytes: Buffer): number {
   const json = toJson(table);
   assert.equal(toJson(fromJson(json)), json, 'a round trip through JSON changed the table');
   assert.equal(canonicalArguments(again), canonicalArguments(table), 'equal tables must have the same canonical form');
+  const item = parseDefinitions(definitionsText(argumentMembers(table, true)));
+  assert.ok(isObject(item));
+  assert.deepEqual(new FieldReader(assert.fail).arguments(item, true), table, 'a backup must keep the table');
   let produced = encoded.length + json.length + JSON.stringify(plainTable(table)).length;
   for (const [, value] of table) {
     produced += formatField(value).length + valueText(value).length;

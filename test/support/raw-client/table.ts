@@ -102,6 +102,7 @@ const FIXED_WIDTH: Readonly<Record<string, { bytes: number; write: (to: Buffer, 
 
 function encodeValue(field: Typed): Buffer {
   const { tag, value } = field;
+  if (typeof value === 'bigint' && (tag === 'l' || tag === 'T')) return uint64(BigInt.asUintN(64, value));
   const fixed = FIXED_WIDTH[tag];
   if (fixed !== undefined) {
     const buffer = Buffer.alloc(fixed.bytes);
