@@ -6,6 +6,7 @@
 
 /** Files that run in both commands: with a sample of their cases in `npm test`. See test/support/case-count.ts. */
 export const sampledTests = [
+  'admin/backup/round-trip',
   'crash/kill',
   'crash/plug',
   'fuzz/parsers',

@@ -8,8 +8,8 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Steps } from './steps.ts';
 
 const MIB = 2 ** 20;
-/** Soon above this fraction of the limit, V8 runs out of memory. */
-const HEAP_SHARE_MAX = 0.9;
+/** Above this fraction of the limit, V8 ends the process after a few collections that free little. */
+const HEAP_SHARE_MAX = 0.8;
 /** Work that adds less to the heap is never refused, so that a node with a full heap accepts a small import. */
 const GROWTH_BYTES_MIN = 16 * MIB;
 /** Heap for each byte of JSON: the text, its parsed strings, and the commands that contain them. */
@@ -24,10 +24,11 @@ export function checkHeap(neededBytes: number): void {
 /** Runs the steps while the heap has room. @throws AdminRefusal bad-definitions */
 export function* withinHeap<Result>(steps: Steps<Result>): Steps<Result> {
   const heapLimit = new HeapLimit();
-  const startBytes = getHeapStatistics().used_heap_size;
+  let startBytes = getHeapStatistics().used_heap_size;
   for (let step = steps.next(); ; step = steps.next()) {
     if (step.done === true) return step.value;
     const usedBytes = getHeapStatistics().used_heap_size;
+    startBytes = Math.min(startBytes, usedBytes); // the first figure includes garbage
     const limitBytes = heapLimit.bytes(usedBytes - startBytes); // a small import does not measure the exact limit
     if (usedBytes - startBytes > GROWTH_BYTES_MIN) checkRoom(usedBytes, limitBytes);
     yield;

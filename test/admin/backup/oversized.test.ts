@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { checkAnnounced } from '../../../node/admin/backup/json-payload.ts';
 import { FrameKind } from '../../../proto/backup/frames.ts';
-import type { LocalNode } from '../../clustered/support/local-cluster.ts';
+import { control, type LocalNode } from '../../clustered/support/local-cluster.ts';
 import { written } from '../../proto/backup/samples.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
-import { numbers, restore, restored, run } from './support.ts';
+import { numbers, restore, restored, run, startNode } from './support.ts';
 
 const MIB = 2 ** 20;
 const START = '{"id":1,"definitions":{},"parameters":[],"sessions":[],"queues":[],"more":';
@@ -60,6 +60,15 @@ test('a node refuses a backup or definitions that its heap cannot hold, and cont
   truncateSync(path, 400 * MIB);
   const settings = { load_definitions: path };
   await assert.rejects(WarrenProcess.start({ dataDir: temporaryFolder('backup'), environment, settings }), tooLarge);
+});
+
+test('definitions that exceed one batch of the metadata are restored, also beyond max-queues', async (context) => {
+  const node = await startNode(context);
+  const queues = numbers(560).map((name) => ({ vhost: '/', name, arguments: { note: 'x'.repeat(120_000) } }));
+  const definitions = JSON.stringify({ vhosts: [{ name: '/', limits: [{ name: 'max-queues', value: 1 }] }], queues });
+  await restored(node, fileOf([FrameKind.header, `${START.replace('{}', definitions)}0}`]));
+  assert.equal((await control(node, 'list_queues', 'name')).match(/^\d+$/gm)?.length, queues.length);
+  assert.match(await control(node, 'list_vhost_limits'), /"max-queues":1/);
 });
 
 test('a frame of messages is refused if it does not fit into the memory of the node', () => {

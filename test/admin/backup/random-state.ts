@@ -46,6 +46,13 @@ export class RandomState {
   constructor(random: Random, queueCount: number) {
     this.random = random;
     for (let i = 0; i < queueCount; i++) this.addQueue(this.name(i));
+    const limit = random.pick(LIMITS);
+    const stream = { ...this.table(), 'x-queue-type': 'stream', 'x-max-length-bytes': limit };
+    this.declarations.push(
+      (channel) => channel.declareQueue({ queue: 'stream', durable: true, arguments: stream }),
+      (channel) => channel.declareExchange('x-consistent-hash', { exchange: 'ring', durable: true }),
+      (channel) => channel.bind('stream', 'ring', '3'),
+    );
   }
 
   get queueCount(): number {
@@ -75,6 +82,7 @@ export class RandomState {
       ...this.table(),
       'x-queue-type': type,
       'x-max-length': random.pick(LIMITS),
+      [random.pick(['x-expires', 'x-message-ttl', 'x-max-length-bytes', 'x-consumer-timeout'])]: LONG_MAX,
       [unchecked]: this.value(1),
     };
     const autoDelete = type === 'classic' && random.oneIn(3);
