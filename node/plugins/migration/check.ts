@@ -10,8 +10,11 @@ import { parseUri } from '../../plugin-host/links/uri.ts';
 import { ChunkReader } from './chunk-reader.ts';
 import { Copy } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
+import type { Service, SourceNode } from './failover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
+import { findNodes, greetingOf, isOpen, listenersOf, membersOf, type Overview, urlOf } from './nodes.ts';
 import { type Access, allStored, quotedName } from './plan.ts';
+import { findingsOfNodes, findingsOfProtection, type OldBroker } from './protection.ts';
 import {
   behaviourOfSource,
   canRelay,
@@ -27,14 +30,9 @@ import { messagesOnWarren } from './usage.ts';
 
 const PROBE_MS = 3000;
 
-interface Overview {
-  readonly cluster_name?: string;
-  readonly rabbitmq_version?: string;
-  readonly listeners?: readonly { readonly protocol: string; readonly port: number }[];
-}
-
 /** The addresses that the operator has named instead of those that the old broker reports. */
 export type GivenUrls = Readonly<Record<'amqp' | 'mqtt' | 'stomp', string | null>>;
+export type Given = GivenUrls & { readonly allowsPlainText?: boolean };
 
 export type Report = {
   readonly source: string;
@@ -52,12 +50,22 @@ export interface Checked {
   readonly behaviour: BehaviourName;
 }
 
-/** @throws MigrationFault */
-export async function accessTo(node: ServedNode, source: Source, given: GivenUrls): Promise<Access> {
-  const overview = await source.get<Overview>('overview');
+/**
+ * @param earlier the nodes of this cluster that are known already
+ * @throws MigrationFault
+ */
+export async function accessTo(
+  node: ServedNode,
+  source: Source,
+  given: Given,
+  earlier: readonly SourceNode[] = [],
+): Promise<Access> {
+  const cluster = await source.get<Overview>('overview');
+  // Each node can have other ports.
+  const overview = { ...cluster, listeners: (cluster.listeners ?? []).filter((it) => it.node === cluster.node) };
   const all = await source.definitions();
   const { tags } = await source.get<{ tags?: string | string[] }>('whoami');
-  const amqp = amqpUrlOf(source, overview, given.amqp);
+  const amqp = amqpUrlOf(source, overview, given);
   const { user, host, isTls } = parseUri(amqp);
   checkPermissions(user, all);
   const named = new Source(node, source.failover, { url: source.url.href, targets: { amqp, mqtt: null, stomp: null } });
@@ -65,15 +73,26 @@ export async function accessTo(node: ServedNode, source: Source, given: GivenUrl
     // The permissions of an internal user are checked, so the applications have taken all connections.
     if (!(error instanceof ClosedVhost && all.users?.some(({ name }) => name === user))) throw error;
   });
-  const urlOf = (protocol: 'mqtt' | 'stomp'): string | null => {
+  const portOf = async (protocol: 'mqtt' | 'stomp'): Promise<string | null> => {
     const url = given[protocol];
-    if (url === null) return listenerUrl(overview, protocol, isTls, host!.includes(':') ? `[${host}]` : host!);
+    if (url === null) {
+      const [plain, secure] = [false, true].map((it) => listenerUrl(overview, protocol, it, host!));
+      const prefersTls = secure && (isTls || !given.allowsPlainText) && (await isOpen(source, secure, amqp));
+      return (prefersTls ? secure : (plain ?? secure)) ?? null;
+    }
     if (/^(mqtt|stomp)s?:\/\/[^/@?]+:\d+$/.exec(url)?.[1] === protocol) return url;
     throw new MigrationFault(`--${protocol}-url: expected ${protocol}[s]://HOST:PORT.`);
   };
   const mayImpersonate = user === source.user && tags?.includes('impersonator') === true;
-  const targets = { amqp, mqtt: urlOf('mqtt'), stomp: urlOf('stomp') };
-  return { url: source.url.href, targets, streamPort: await streamPortOf(node, overview, amqp), mayImpersonate };
+  const [mqtt, stomp] = [await portOf('mqtt'), await portOf('stomp')];
+  const targets = { amqp, mqtt, stomp, refusesPlainText: !given.allowsPlainText };
+  const access = {
+    url: source.url.href,
+    targets,
+    streamPort: await streamPortOf(node, overview, amqp),
+    mayImpersonate,
+  };
+  return { ...access, targets: { ...targets, nodes: await findNodes(source, cluster, access, earlier) } };
 }
 
 /** Returns null if the port that the old broker reports is closed to us, or leads to another cluster. */
@@ -89,9 +108,13 @@ async function streamPortOf(node: ServedNode, overview: Overview, amqpUrl: strin
   return peer !== null && peer.clusterName === overview.cluster_name ? port : null;
 }
 
-async function findingsOfStreams(source: Source, streamPort: number | null, streams: readonly SourceQueue[]) {
+async function findingsOfStreams(
+  source: Source,
+  { listeners }: OldBroker,
+  streamPort: number | null,
+  streams: readonly SourceQueue[],
+) {
   if (streams.length === 0) return [];
-  const { listeners = [] } = await source.get<Overview>('overview');
   const hasProtocol = listeners.some(({ protocol }) => protocol.startsWith('stream'));
   const names = streams.map(quotedName);
   return [
@@ -111,10 +134,14 @@ async function findingsOfStreams(source: Source, streamPort: number | null, stre
 }
 
 /** @throws MigrationFault, AdminRefusal */
-export async function check(node: ServedNode, source: Source, { targets, streamPort }: Access): Promise<Checked> {
+export async function check(node: ServedNode, source: Source, access: Access): Promise<Checked> {
+  const { targets, streamPort } = access;
   const { view } = node.metadata;
   const [all, live, connections] = await Promise.all([source.definitions(), source.queues(), source.connections()]);
   checkPermissions(parseUri(targets.amqp).user, all);
+  const [members, { listeners = [] }] = await Promise.all([membersOf(source), source.get<Overview>('overview')]);
+  const old = { all, members, listeners };
+  const warren = { view, settings: node.config.values, listeners: node.operations.node.status().listeners };
   const items = itemsOf(all);
   const vhosts = (all.vhosts ?? []).map(({ name }) => name);
   const copies = await Promise.all([null, ...vhosts].map((vhost) => new Copy(node, vhost, items).plan()));
@@ -136,6 +163,8 @@ export async function check(node: ServedNode, source: Source, { targets, streamP
       messages: live.reduce((sum, queue) => sum + (isCounted(queue) ? (queue.messages ?? 0) : 0), 0),
     },
     findings: [
+      ...findingsOfNodes(old, access),
+      ...findingsOfProtection(old, warren, access),
       ...findingsOfBehaviour(behaviour, view),
       ...findingsOfCopies(copies),
       ...findingOf(
@@ -147,6 +176,7 @@ export async function check(node: ServedNode, source: Source, { targets, streamP
       ...findingsOf(all, live),
       ...(await findingsOfStreams(
         source,
+        old,
         streamPort,
         live.filter((queue) => typeOf(queue) === 'stream'),
       )),
@@ -172,7 +202,7 @@ function isCounted(queue: SourceQueue): boolean {
 }
 
 /** Returns a URL with credentials and without a virtual host. */
-function amqpUrlOf({ url, shown }: Source, overview: Overview, given: string | null): string {
+function amqpUrlOf({ url, shown }: Source, overview: Overview, { amqp: given, allowsPlainText }: Given): string {
   const credentials = `${url.username}:${url.password}@`;
   if (given !== null) {
     try {
@@ -183,28 +213,43 @@ function amqpUrlOf({ url, shown }: Source, overview: Overview, given: string | n
     }
     return given.includes('@') ? given : given.replace('://', () => `://${credentials}`);
   }
-  const found = listenerUrl(overview, 'amqp', url.protocol === 'https:', credentials + url.hostname);
-  if (found === null) throw new MigrationFault(`${shown} reports no AMQP port: name it with --amqp-url.`);
-  return found;
+  const [plain, secure] = [false, true].map((isTls) => listenerUrl(overview, 'amqp', isTls, url.hostname));
+  const isHttps = url.protocol === 'https:';
+  const found = allowsPlainText && !isHttps ? (plain ?? secure) : (secure ?? plain);
+  if (!found) throw new MigrationFault(`${shown} reports no AMQP port: name it with --amqp-url.`);
+  if (isHttps && found === plain && !allowsPlainText) {
+    const remedy = 'name one with --amqp-url amqps://HOST:PORT, or add --allow-plain-text';
+    throw new MigrationFault(`${shown} reports no AMQP port with TLS, which would protect the password: ${remedy}.`);
+  }
+  return found.replace('://', () => `://${credentials}`);
 }
 
-function listenerUrl({ listeners = [] }: Overview, protocol: string, prefersTls: boolean, host: string): string | null {
-  const names = prefersTls ? [`${protocol}/ssl`, protocol] : [protocol, `${protocol}/ssl`];
-  const [listener] = names.flatMap((name) => listeners.filter((each) => each.protocol === name));
-  return listener === undefined ? null : `${listener.protocol.replace('/ssl', 's')}://${host}:${listener.port}`;
+function listenerUrl(overview: Overview, service: Service, isTls: boolean, host: string): string | null {
+  const [listener] = listenersOf(overview, service, isTls);
+  return listener === undefined ? null : urlOf(service, isTls, host, listener.port);
 }
 
-/** Behind a proxy or in a container, the reported port can belong to another broker, even to this one. */
+/**
+ * Behind a proxy or in a container, the reported port can belong to another broker, even to this one. The password
+ * follows only after the greeting.
+ */
 async function checkIdentity(source: Source, overview: Overview, vhost: string | undefined) {
-  if (vhost === undefined) return;
-  const { shown } = parseUri(source.targets!.amqp);
-  return inVhost(source, vhost, ({ connection }) => {
-    const { cluster_name: name } = connection.serverProperties;
-    if (name !== overview.cluster_name) {
-      const names = `'${name}', expected '${overview.cluster_name}'`;
-      throw new MigrationFault(`${shown} belongs to the cluster ${names}: name the right port with --amqp-url.`);
-    }
+  const { amqp } = source.targets!;
+  const { shown, isTls } = parseUri(amqp);
+  const { clusterName: name, isOwn } = await greetingOf(source, amqp).catch((error: unknown) => {
+    const remedy = isTls
+      ? "name its certificates with --amqp-url 'amqps://HOST:PORT?cacertfile=PATH', or add --allow-plain-text"
+      : 'open it, or name another with --amqp-url';
+    throw new MigrationFault(`Cannot reach the AMQP port ${shown} (${errorText(error)}): ${remedy}.`);
   });
+  if (isOwn) {
+    throw new MigrationFault(`${shown} is this cluster: name the old broker, and its AMQP port with --amqp-url.`);
+  }
+  if (name !== overview.cluster_name) {
+    const names = `'${name}', expected '${overview.cluster_name}'`;
+    throw new MigrationFault(`${shown} belongs to the cluster ${names}: name the right port with --amqp-url.`);
+  }
+  if (vhost !== undefined) await inVhost(source, vhost, () => {});
 }
 
 function checkPermissions(user: string, { users = [], permissions = [], queues = [] }: Definitions): void {

@@ -17,12 +17,14 @@ import {
   itemsOf,
   keyIn,
 } from './items.ts';
-import { allStored, isOnSource, keyOf, stored, storing } from './plan.ts';
+import { allStored, isOnSource, keyOf, type QueueName, stored, storing } from './plan.ts';
 import type { Source } from './source.ts';
 import { messagesOnWarren } from './usage.ts';
 
 /** A part of a record stays far below the limit of a metadata command. */
 const PART_ITEMS_MAX = 10_000;
+
+type Placed = QueueName & { readonly node?: string };
 
 /** Warren's export omits transient objects, which applications need as well. */
 export function topologyOnWarren({ metadata: { view } }: ServedNode, vhost: string): Definitions {
@@ -36,6 +38,17 @@ export function topologyOnWarren({ metadata: { view } }: ServedNode, vhost: stri
     exchanges: exchanges.map((row) => ({ ...declared(row), internal: row.isInternal })),
     queues: queues.map(declared),
     bindings: exchanges.flatMap(({ name }) => [...view.bindingsFrom(vhost, name)].map(bindingJson)),
+  };
+}
+
+/** Pairs the nodes of both clusters in the order of their names. The placement avoids a node that cannot lead. */
+function leadersFor({ metadata: { view } }: ServedNode, live: readonly Placed[]) {
+  const old = (stored(view, 'access')?.targets.nodes ?? []).map(({ name }) => name).sort();
+  const own = [...view.rows('nodes')].filter(({ kind }) => kind === 'disc').sort((a, b) => (a.name < b.name ? -1 : 1));
+  const places = new Map(live.map(({ name, node = '' }) => [name, old.length > 1 ? old.indexOf(node) : -1]));
+  return ({ name }: QueueName): string | undefined => {
+    const place = places.get(name) ?? -1;
+    return place < 0 ? undefined : own[place % own.length]?.nodeId;
   };
 }
 
@@ -85,13 +98,20 @@ export class Copy {
     return compare(new Set((await messagesOnWarren(this.node, this.vhost!)).map(({ name }) => name)));
   }
 
-  async toWarren(): Promise<void> {
+  /** @param live the queues of the old broker, whose nodes decide about those of the copies */
+  async toWarren(live: readonly Placed[] = []): Promise<void> {
     const { node } = this;
     const { puts, removals } = await this.plan();
     await Promise.all(this.commandsFor(removals).map((command) => propose(node.metadata, command)));
     // Deleting a binding can also delete its auto-delete exchange, so compare again.
     const missing = removals.length === 0 ? puts : (await this.plan()).puts;
-    await node.operations.definitions.import(JSON.stringify(documentOf(missing)), { skipsUnsupported: true });
+    await node.operations.definitions.import(JSON.stringify(documentOf(missing)), {
+      skipsUnsupported: true,
+      leaderOf: leadersFor(
+        node,
+        live.filter(({ vhost }) => vhost === this.vhost),
+      ),
+    });
     await this.store(agreedBetween(this.old, this.onWarren(), this.agreed()));
   }
 

@@ -14,6 +14,14 @@ export type Service = 'api' | 'amqp' | 'mqtt' | 'stomp' | 'stream';
 /** A node with the URLs at which Warren has reached it. They have no credentials. */
 export type SourceNode = { readonly name: string } & Readonly<Partial<Record<Service, string>>>;
 
+/** Identifies the old broker, whichever of its nodes a URL names. */
+export interface SourceCluster {
+  /** The row `source` at that time. Version 0.12 changes only that row. */
+  readonly url: string;
+  readonly id: string;
+  readonly nodes: readonly string[];
+}
+
 export interface Address {
   /** The name of the node, or else the URL without credentials. */
   readonly node: string;

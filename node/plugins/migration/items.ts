@@ -211,11 +211,13 @@ function normalized(kind: Kind, json: Fields, all: Definitions): Fields | null {
   const valueIn = (parameter: object) => parameterValue(parameter as Fields, all as Fields);
   switch (kind) {
     case 'vhosts': {
-      const { description, tags, default_queue_type: type } = { ...json, ...namedValues(json['metadata']) } as Fields;
+      const fields: Fields = { ...json, ...namedValues(json['metadata']) };
+      const { description, tags, default_queue_type: type, protected_from_deletion: isProtected } = fields;
+      const guarded = isProtected === true ? { protected_from_deletion: true } : {};
       const given = all.parameters?.find(({ component, vhost }) => component === 'vhost-limits' && vhost === name);
       const limits = namedValues(given === undefined ? json['limits'] : valueIn(given));
       const typed = type === 'quorum' || type === 'stream' ? { default_queue_type: type } : {};
-      return { name, limits, metadata: { description: description || '', tags: listOf(tags), ...typed } };
+      return { name, limits, metadata: { description: description || '', tags: listOf(tags), ...typed, ...guarded } };
     }
     case 'users': {
       const login = pick('password_hash', 'hashing_algorithm');

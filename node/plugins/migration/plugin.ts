@@ -39,6 +39,7 @@ export const migration: BuiltIn = {
         amqp_url: { type: 'string', summary: 'Its AMQP port, if that differs from what it reports' },
         mqtt_url: { type: 'string', summary: 'Its MQTT port, likewise' },
         stomp_url: { type: 'string', summary: 'Its STOMP port, likewise' },
+        allow_plain_text: { type: 'boolean', summary: 'Lets TLS clients and the cutover use its ports without TLS' },
         only_vhost: { type: 'string', summary: 'Limits finish, abort or release to one virtual host' },
         unordered: { type: 'boolean', summary: 'Clients do not wait for the backlog' },
         close: { type: 'boolean', summary: 'finish closes the virtual hosts of the old broker' },

@@ -15,7 +15,7 @@ import { printable } from '../../../network/protocol-connection.ts';
 import type { EarlyLogin, Greeting, Limits, Newcomer, Relay } from '../../../network/relay.ts';
 import type { Metric } from '../../../plugin-api/index.ts';
 import type { ServedNode } from '../../../plugin-host/built-in.ts';
-import type { Failover } from '../failover.ts';
+import { type Failover, isTlsUrl } from '../failover.ts';
 import type { Door, RelayedClient, Targets } from '../relays.ts';
 import { AmqpDialect, lowerLimits, probe } from './amqp.ts';
 import type { Dialect, PasswordCredentials } from './dialect.ts';
@@ -44,6 +44,11 @@ function loginKey({ vhost, credentials }: Greeting, clientId: string): string {
   return JSON.stringify([vhost, clientId, credentials.user, 'password' in credentials && credentials.password]);
 }
 
+/** True if the relay must not send in plain text what the client sends with TLS. */
+function isExposed(socket: ClientSocket, targets: Targets, protocol: Greeting['protocol']): boolean {
+  return socket.isTls && targets.refusesPlainText === true && !isTlsUrl(targets[protocol]!);
+}
+
 export class Admission implements Relay {
   private readonly node: ServedNode;
   private readonly doors: () => ReadonlyMap<string, Door>;
@@ -67,12 +72,12 @@ export class Admission implements Relay {
   async logIn(context: FrontEndContext, socket: ClientSocket, credentials: Credentials): Promise<EarlyLogin> {
     const { channelMax, frameMax, heartbeatSeconds: heartbeat } = context.settings;
     const { login, problem } = await this.askBoth(context, socket, credentials, undefined, async () => {
-      const all = new Map(this.relayed().map(({ targets }) => [targets.amqp, targets]));
+      const all = new Map(this.relayed(socket).map(({ targets }) => [targets.amqp, targets]));
       for (const targets of all.values()) if (await this.probe(targets, credentials, LOGIN_MS_MAX)) return true;
       return false;
     });
     let limits: Limits = { channelMax, frameMax, heartbeat };
-    for (const { vhost, targets } of this.relayed()) {
+    for (const { vhost, targets } of this.relayed(socket)) {
       if (!this.offers.has(targets.amqp)) await this.learnOffer(targets, credentials, login, vhost);
       limits = lowerLimits(limits, this.offers.get(targets.amqp) ?? limits);
     }
@@ -93,6 +98,10 @@ export class Admission implements Relay {
       if (targets[protocol] === null) {
         const name = protocol.toUpperCase();
         throw new Refusal('unavailable', `vhost '${vhost}' is in a migration, and the old broker has no ${name} port`);
+      }
+      if (isExposed(client.socket, targets, protocol)) {
+        const reason = 'Warren reaches the old broker only without TLS: see warrenctl migrate check';
+        throw new Refusal('unavailable', `vhost '${vhost}' is in a migration, and ${reason}`);
       }
       if (await this.relay(context, client, greeting, credentials, targets)) return true;
     }
@@ -308,8 +317,11 @@ export class Admission implements Relay {
     return mayEnter ? null : `user '${user}' has no permissions in vhost '${vhost}'`;
   }
 
-  private relayed(): readonly { readonly vhost: string; readonly targets: Targets }[] {
-    return [...this.doors()].flatMap(([vhost, door]) => (door.state === 'relayed' ? { vhost, ...door } : []));
+  /** Returns the vhosts whose old broker may get the password of this AMQP client. */
+  private relayed(socket: ClientSocket): readonly { readonly vhost: string; readonly targets: Targets }[] {
+    return [...this.doors()].flatMap(([vhost, door]) =>
+      door.state === 'relayed' && !isExposed(socket, door.targets, 'amqp') ? { vhost, ...door } : [],
+    );
   }
 
   /** Turns a fault into a refusal. Only the log has the details, because the client may not have logged in. */
