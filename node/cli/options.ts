@@ -93,6 +93,7 @@ const DEFAULT_TIMEOUTS = new Map([
   ['close_all_connections', 'infinity'],
   ['close_all_user_connections', 'infinity'],
   ['consume_event_stream', 'infinity'],
+  ['migrate', 'infinity'],
   ['rebalance', 'infinity'],
   ['restore', 'infinity'],
 ]);

@@ -103,9 +103,13 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
     return oldest === undefined ? 0 : Math.round(this.nowMs - oldest.atMs);
   }
 
+  /** True if the destination has said that it takes nothing. */
+  get isRefused(): boolean {
+    return this.wasBlocked || (this.pauseMs > PAUSE_MS_MIN && this.unconfirmed.size > 0);
+  }
+
   get isBlocked(): boolean {
-    const isRefused = this.pauseMs > PAUSE_MS_MIN && this.unconfirmed.size > 0;
-    return this.wasBlocked || isRefused || this.oldestUnconfirmedMs >= STUCK_MS;
+    return this.isRefused || this.oldestUnconfirmedMs >= STUCK_MS;
   }
 
   stop(): Promise<void> {

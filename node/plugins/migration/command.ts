@@ -14,7 +14,9 @@ import type { Application } from './usage.ts';
 const STEPS = ['check', 'start', 'status', 'finish', 'abort'];
 const BAR_WIDTH = 20;
 const POLL_MS = 500;
-/** `finish` and `abort` wait for messages until their number has not changed for this long. */
+/** The length of each list in the text of `status`. */
+const SHOWN_MAX = 10;
+/** `finish` and `abort` wait until no message has moved for this long. */
 const STALLED_MS = 30_000;
 const NONE = 'No migration is running. Begin with: warrenctl migrate check http://USER:PASSWORD@HOST:15672';
 
@@ -76,7 +78,7 @@ async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<v
   const only_vhost = isVhostGiven ? vhost : undefined;
   const input = { step, only_vhost, unordered: own['unordered'] === true, force: own['force'] === true };
   if (step === 'finish') await sayFindings(context);
-  for (let last = -1, changedAtMs = 0; ; await delay(POLL_MS)) {
+  for (let last = '', changedAtMs = 0; ; await delay(POLL_MS)) {
     const ending = await call<Ending>(context, 'migration_step', input);
     const left = [...leftLines(ending, side), ...section('Errors:', ending.errors ?? [])];
     if (ending.state === 'none') return show(context, ending, () => [NONE]);
@@ -84,23 +86,29 @@ async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<v
       const verdict = left.length === 0 ? ` No application and no message is left on ${side}.` : '';
       const turned = `'${vhost}' is ${step === 'abort' ? 'back on the old broker' : 'cut over'}.`;
       const result = ending.state === 'ended' ? 'The migration has ended.' : turned;
-      return show(context, ending, () => [result + verdict, ...left]);
+      const moved = `Moved to ${step === 'abort' ? 'the old broker' : 'Warren'}: ${counted(ending.moved ?? 0, 'message')}.`;
+      return show(context, ending, () => [result + verdict, ...left, ...(left.length > 0 ? [''] : []), moved]);
     }
     const messages = ending.waiting.reduce((sum, each) => sum + each.messages, 0);
-    if (messages !== last) [last, changedAtMs] = [messages, performance.now()];
+    const progress = `${messages} ${ending.moved}`;
+    if (progress !== last) [last, changedAtMs] = [progress, performance.now()];
     if (ending.is_refused || ending.applications.length > 0 || performance.now() - changedAtMs >= STALLED_MS) {
-      const remedy =
-        ending.applications.length > 0
-          ? 'Switch these applications'
-          : ending.is_refused
-            ? 'Correct these'
-            : 'A full queue needs a consumer or a higher limit. With --unordered, no client waits; migrate abort turns back';
       const head = ending.is_refused ? 'The cutover has not begun.' : 'The migration continues.';
-      const lines = [head, ...left, `${remedy}. Then repeat migrate ${step}, or add --force.`];
+      const lines = [head, ...left, '', ...remedyLines(ending, step)];
       throw new CommandFailure(ExitCode.unavailable, linesText(lines));
     }
     context.say(messages === 0 ? 'Waiting for the cutover ...' : `Waiting for ${messages} messages on ${side} ...`);
   }
+}
+
+function remedyLines({ applications, errors = [], advice = [], is_refused }: Ending, step: string): readonly string[] {
+  const isHeld = !is_refused && applications.length === 0;
+  return [
+    ...(applications.length > 0 ? ['Switch these applications.'] : []),
+    ...(is_refused && errors.length > 0 ? ['Correct these errors.'] : []),
+    ...advice,
+    `Then repeat migrate ${step}. With ${isHeld ? '--unordered, no client waits meanwhile. With ' : ''}--force, what is listed stays behind.`,
+  ];
 }
 
 /** Names what cannot move, before anything changes. The cutover itself reports a broker that cannot be checked. */
@@ -113,16 +121,27 @@ function section(title: string, lines: readonly string[]): readonly string[] {
   return lines.length === 0 ? [] : ['', title, ...lines.map((line) => `  ${line}`)];
 }
 
-function leftLines({ applications, waiting }: Left, side: string): readonly string[] {
+/** Shows the first lines, and says how many follow. */
+function shortSection(title: string, lines: readonly string[], count = lines.length): readonly string[] {
+  const shown = lines.slice(0, SHOWN_MAX);
+  return section(title, count > shown.length ? [...shown, `and ${count - shown.length} more`] : shown);
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function leftLines({ applications, waiting, unknown = [] }: Left, side: string): readonly string[] {
   const messages = waiting.map((each) => `${each.messages} in ${quotedName(each)}`);
   return [
     ...section(`Still connected to ${side}:`, applications.map(applicationLine)),
     ...section(`Messages on ${side}:`, messages),
+    ...section(`Unknown, so messages may be left on ${side}:`, unknown),
   ];
 }
 
 function applicationLine({ name, user, vhost, host, connections, problem }: Application): string {
-  const count = `${connections} connection${connections === 1 ? '' : 's'}`;
+  const count = counted(connections, 'connection');
   return `${name}: user '${user}' in '${vhost}' from ${host}, ${count}${problem ? `; after the cutover: ${problem}` : ''}`;
 }
 
@@ -151,21 +170,40 @@ function reportLines(report: Report, step: string): readonly string[] {
   ];
 }
 
-function statusLines(status: Status & { readonly queue_count?: number }): readonly string[] {
-  const { phase, source, source_error: error, queues, applications, queue_count: count = 0 } = status;
+export function statusLines(status: Status & { readonly queue_count?: number }): readonly string[] {
+  const { phase, source, vhosts, applications, relayed, queue_count: count = status.queues.length } = status;
   if (phase === 'none') return [NONE];
   const titles = { moving: 'Moving from', returning: 'Moving back to', ending: 'Ending the migration from' };
+  const queues = status.queues.slice(0, SHOWN_MAX);
   const width = Math.max(0, ...queues.map((queue) => quotedName(queue).length));
   const lines = queues.map((queue) => `${quotedName(queue).padEnd(width)}  ${progressOf(queue)}`);
+  const rankOf = ({ error, held }: VhostStatus) => (error !== null ? 0 : held !== 0 ? 1 : 2);
+  const linesOf = (all: readonly Application[]) =>
+    all.toSorted((a, b) => Number(b.problem !== null) - Number(a.problem !== null)).map(applicationLine);
+  const isCut = Math.max(count, vhosts.length, applications.length, relayed.length) > SHOWN_MAX;
   return [
     `${titles[phase]} ${source}`,
-    ...section('Virtual hosts:', status.vhosts.map(vhostLine)),
-    ...section('Queues:', count > lines.length ? [...lines, `and ${count - lines.length} more`] : lines),
-    ...section('Relayed by Warren:', status.relayed.map(applicationLine)),
-    ...section('Still connected to the old broker:', applications.map(applicationLine)),
-    ...(error !== null || applications.length === 0
-      ? ['', error ?? 'No application uses the old broker directly.']
-      : []),
+    ...summaryLines(status),
+    ...shortSection('Virtual hosts:', vhosts.toSorted((a, b) => rankOf(a) - rankOf(b)).map(vhostLine)),
+    ...shortSection('Queues:', lines, count),
+    ...shortSection('Relayed by Warren:', linesOf(relayed)),
+    ...shortSection('Still connected to the old broker:', linesOf(applications)),
+    ...(isCut ? ['', 'For longer lists, add --formatter json.'] : []),
+  ];
+}
+
+/** Gives no figures of an old broker that cannot be read, because a zero would suggest that it can be switched off. */
+function summaryLines({ source_error, totals, vhosts, applications, relayed }: Status): readonly string[] {
+  const served = vhosts.filter(({ phase }) => phase === 'serving').length;
+  const first = `Warren serves ${served} of ${counted(vhosts.length, 'virtual host')}.`;
+  if (source_error !== null)
+    return [`${first} The messages and applications of the old broker are unknown.`, source_error];
+  const { left, moved, unknown_queues: unknown } = totals;
+  const problems = [...applications, ...relayed].filter(({ problem }) => problem !== null).length;
+  const isUnsure = unknown > 0 || vhosts.some(({ error, held }) => error !== null || held === null);
+  return [
+    `${first} Messages: ${moved} moved, ${isUnsure ? 'at least ' : ''}${left} left${unknown > 0 ? `; ${counted(unknown, 'queue')} cannot be counted` : ''}.`,
+    `Applications: ${applications.length} on the old broker, ${relayed.length} relayed${problems > 0 ? `; ${problems} may fail after the cutover` : ''}.`,
   ];
 }
 
@@ -185,6 +223,7 @@ function durationOf(seconds: number): string {
 
 function progressOf(queue: QueueStatus): string {
   const { progress, rate, seconds_left: seconds, direction, error } = queue;
+  if (queue.is_unknown) return `unknown: ${error}`;
   const bar = '#'.repeat(Math.floor(progress * BAR_WIDTH)).padEnd(BAR_WIDTH, '.');
   const moving = [
     `[${bar}] ${String(Math.floor(progress * 100)).padStart(3)} %`,

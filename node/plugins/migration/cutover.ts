@@ -10,6 +10,7 @@ import type * as api from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { Backlog, Backlogs, type Destination } from './backlogs.ts';
 import { Copy, topologyOnWarren } from './copy.ts';
+import type { Cause } from './evidence.ts';
 import type { Failover } from './failover.ts';
 import { type Definitions, itemsOf, typeOf } from './items.ts';
 import {
@@ -27,11 +28,14 @@ import {
 import { adoptSessions, sessionsForSource } from './sessions.ts';
 import { pathOf, Source, type SourceQueue } from './source.ts';
 import { copyStream } from './streams.ts';
+import { surveySource, surveyWarren } from './survey.ts';
+import { Tally } from './tally.ts';
 import { clientsOfWarren } from './usage.ts';
 
 /** The wait for the closed connections to disappear. */
 const CLOSING_MS = 3000;
 const POLL_MS = 20;
+const LOCAL = 'amqp://';
 /** Above this number, the names of the held queues would not fit into a metadata command. */
 const HELD_MAX = 2000;
 const DESCRIBED_MAX = 500;
@@ -43,12 +47,15 @@ type DestinationOf = (queue: string) => Promise<Destination | null>;
 
 export type CutoverDetail = {
   readonly side: Wish['side'];
-  /** True if the last count has found nothing to move. */
+  /** True if each queue has been found empty. */
   readonly isIdle: boolean;
   readonly queues: readonly (Readonly<Record<'moved' | 'left' | 'rate', number>> & {
     readonly name: string;
     readonly isStuck: boolean;
     readonly fault: string | null;
+    /** Absent in the task of a node with version 0.12 or earlier. */
+    readonly cause?: Cause | null;
+    readonly isUnknown?: boolean;
   })[];
 };
 
@@ -64,6 +71,8 @@ export class Cutover {
   private readonly source: Source;
   /** The progress of the streams, while they are being copied. */
   private readonly streams = new Map<string, { moved: number; left: number }>();
+  private tally!: Tally;
+  private talliedAtMs = Number.NEGATIVE_INFINITY;
   private sample = { atMs: 0, moved: new Map<string, number>(), rates: new Map<string, number>() };
 
   constructor(node: ServedNode, task: api.Task, access: Access, wish: Wish, failover: Failover) {
@@ -76,6 +85,7 @@ export class Cutover {
 
   async run(): Promise<void> {
     await this.node.metadata.catchUp();
+    this.tally = new Tally(stored(this.node.metadata.view, 'moved', this.task.vhost), this.wish.side);
     const { phase } = this.progress;
     if (this.wish.side === 'source')
       return phase === 'serving' || phase === 'returning' ? this.toSource() : this.store(RELAYING);
@@ -99,8 +109,14 @@ export class Cutover {
       await this.untilSourceIsUnused();
     }
     const definitions = await source.definitions(vhost);
+    const { held } = this.progress;
+    const defined = new Set(definitions.queues?.map(({ name }) => name));
+    // An earlier run has seen these. They may have disappeared with their node.
+    const missing = [...new Set([...(held === 'all' ? [] : held), ...this.tally.gone])].filter(
+      (it) => !defined.has(it),
+    );
     // Our user needs no permissions in a virtual host without queues.
-    if (definitions.queues?.length === 0) {
+    if (definitions.queues?.length === 0 && missing.length === 0) {
       await new Copy(node, vhost, itemsOf(definitions)).toWarren();
       return this.skip();
     }
@@ -112,7 +128,9 @@ export class Cutover {
       await this.copyStreams(this.streamsIn(definitions), old, null);
     }
     const exists = (queue: string): boolean => node.metadata.view.get('queues', rowKey(vhost, queue)) !== null;
-    const queues = (definitions.queues ?? []).filter(({ name }) => exists(name));
+    const queues = [...(definitions.queues ?? []), ...missing.map((name) => ({ vhost, name }))].filter(({ name }) =>
+      exists(name),
+    );
     await this.move(queues, old, null, async (queue) => (exists(queue) ? { to: { queue }, change: () => ({}) } : null));
   }
 
@@ -146,8 +164,20 @@ export class Cutover {
         await copyStream({ node, task, source, access, old, name, back, onProgress });
       }
     };
+    await this.checkRunning(names);
     await Promise.all(Array.from({ length: STREAMS_MAX }, copyNext));
+    await this.checkRunning(names);
+    this.tally.addStreams([...streams.values()].reduce((sum, { moved }) => sum + moved, 0));
     streams.clear();
+  }
+
+  /** A stream without a leader would look empty, or shorter than it is. */
+  private async checkRunning(streams: readonly string[]): Promise<void> {
+    if (streams.length === 0) return;
+    const { queues } = await surveySource(this.source, this.task.vhost, streams);
+    const down = queues.find(({ name, state }) => state !== 'running' && streams.includes(name));
+    if (down !== undefined)
+      throw new Error(`the stream '${down.name}' is ${down.state} on the old broker: start its nodes`);
   }
 
   private async skip(): Promise<void> {
@@ -195,7 +225,7 @@ export class Cutover {
       };
     };
     if (this.progress.held === 'all') await this.copyStreams(this.streamsIn(definitions), old, destinationOf);
-    await this.move(queues, old, await this.open('amqp://'), destinationOf);
+    await this.move(queues, old, await this.open(LOCAL), destinationOf);
   }
 
   /** A quorum queue does not know the flag `ifEmpty`. No client is connected. */
@@ -221,13 +251,17 @@ export class Cutover {
     const all = queues
       .filter((queue) => typeOf(queue) !== 'stream')
       .map(({ name, auto_delete }) => new Backlog(name, auto_delete === true, delayQueues.has(name)));
-    const backlogs = new Backlogs(task, warren ?? old, all);
-    await backlogs.count();
+    const awaited = () => all.filter((it) => !it.isDone && !it.isAutoDelete).map(({ name }) => name);
+    const backlogs = new Backlogs(task, warren ?? old, all, () =>
+      isReturning ? surveyWarren(this.node, task.vhost) : surveySource(this.source, task.vhost, awaited()),
+    );
+    await backlogs.begin();
     const onCounts = async (): Promise<void> => {
+      await this.storeTally(all);
       this.describe(all);
       // On the way back, only the consumers that wait could make room in a full queue.
       const isWaitedFor = (it: Backlog) =>
-        !it.isDone && this.wish.isOrdered && !(isReturning && it.isStuck(task.nowMs()));
+        !it.isDone && this.wish.isOrdered && !(isReturning && it.problem(task.nowMs())?.cause === 'refused');
       const { held: before } = this.progress;
       const stillHeld = before === 'all' ? null : new Set(before);
       const names = all.filter(isWaitedFor).map(({ name }) => name);
@@ -236,6 +270,20 @@ export class Cutover {
       this.describe(all);
     };
     await backlogs.move(destinationOf, onCounts);
+  }
+
+  private async storeTally(backlogs: readonly Backlog[]): Promise<void> {
+    const { node, task, tally } = this;
+    for (const it of backlogs) if (it.problem(task.nowMs())?.cause === 'vanished') tally.lose(it.name);
+    const isDone = backlogs.every(({ isDone }) => isDone);
+    if (!isDone && task.nowMs() - this.talliedAtMs < RATE_MS) return;
+    this.talliedAtMs = task.nowMs();
+    const moved = backlogs.reduce((sum, it) => sum + it.moved, 0);
+    const expected = backlogs.reduce((sum, it) => sum + (it.isDone ? it.moved : Math.max(it.moved, it.expected)), 0);
+    const row = tally.rowOf(moved, expected, isDone);
+    await task.whenOwner();
+    if (isDeepStrictEqual(row, stored(node.metadata.view, 'moved', task.vhost))) return;
+    await propose(node.metadata, storing('moved', task.vhost, row));
   }
 
   /** Waits until the old broker has no clients. Unless the cutover is forced, it closes those that stay too long. */
@@ -266,8 +314,12 @@ export class Cutover {
       ...[...this.streams].map(([name, counts]) => ({ name, ...counts, isStuck: false, fault: null })),
       ...backlogs
         .filter((it) => !it.isDone || it.moved > 0)
-        .map((it) => ({ name: it.name, moved: it.moved, left: it.left, isStuck: it.isStuck(nowMs), fault: it.fault })),
-    ].sort((a, b) => b.left - a.left);
+        .map((it) => {
+          const { cause = null, reason: fault = null } = it.problem(nowMs) ?? {};
+          const isUnknown = it.verdict.kind === 'unknown' || cause === 'silent';
+          return { name: it.name, moved: it.moved, left: it.left, isStuck: cause !== null, fault, cause, isUnknown };
+        }),
+    ].sort((a, b) => Number(b.isStuck) - Number(a.isStuck) || b.left - a.left);
     if (nowMs - sample.atMs >= RATE_MS) {
       const rateOf = (name: string, moved: number) =>
         ((moved - (sample.moved.get(name) ?? 0)) * 1000) / (nowMs - sample.atMs);
@@ -294,7 +346,7 @@ export class Cutover {
       defaultVhost: this.task.vhost,
       name: OWN_PREFIX,
       user: null,
-      isOtherCluster: true,
+      isOtherCluster: uri !== LOCAL,
     });
   }
 

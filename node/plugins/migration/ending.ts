@@ -1,8 +1,9 @@
 /** Finds what `finish` leaves on the old broker, or `abort` on Warren, and removes the migration when that is nothing. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { CutoverDetail } from './cutover.ts';
-import { isWill, typeOf } from './items.ts';
+import { adviceFor, type Cause, LAG_MS, type Problem, type Survey, Watch } from './evidence.ts';
 import {
   type Access,
   allStored,
@@ -18,18 +19,13 @@ import {
   type Wish,
 } from './plan.ts';
 import type { Relays } from './relays.ts';
-import { countReady, MigrationFault, pathOf, type Source, type SourceExchange } from './source.ts';
+import { MigrationFault, pathOf, type Source, type SourceExchange } from './source.ts';
 import { type Clients, clientsOf } from './status.ts';
-import {
-  type Application,
-  applicationsOf,
-  clientsOfWarren,
-  messagesOnWarren,
-  relayedClients,
-  type Waiting,
-} from './usage.ts';
+import { surveySource, surveyWarren } from './survey.ts';
+import { type Application, applicationsOf, clientsOfWarren, relayedClients, type Waiting } from './usage.ts';
 
 const LEFT_MAX = 100;
+const DELAYED = 'x-delayed-message';
 
 export interface EndRequest extends Omit<Wish, 'delayQueues'> {
   /** Null for all. */
@@ -39,12 +35,23 @@ export interface EndRequest extends Omit<Wish, 'delayQueues'> {
 export interface Left {
   readonly applications: readonly Application[];
   readonly waiting: readonly Waiting[];
+  /** One line for each queue, exchange or broker that cannot be counted. */
+  readonly unknown: readonly string[];
+  readonly advice: readonly string[];
+}
+
+/** One reason why the migration cannot end. Without a number of messages, that number is unknown. */
+interface Obstacle extends Problem {
+  readonly queue: QueueName | null;
+  readonly messages?: number;
 }
 
 export interface Ending extends Left {
   /** `switched` is the end for one virtual host. */
   readonly state: 'none' | 'running' | 'switched' | 'ended';
   readonly errors?: readonly string[];
+  /** The messages that have moved in this direction. */
+  readonly moved?: number;
   /** True if the cutover has not begun, because of the applications and errors. */
   readonly is_refused?: true;
 }
@@ -86,7 +93,16 @@ export class Ender {
     const tasks = (await this.node.operations.tasks.list({ kind: MIGRATION, skipsGauges: true })).filter(this.isOwn);
     const details = new Map(tasks.map(({ vhost, detail }) => [vhost, (detail ?? {}) as Partial<CutoverDetail>]));
     const queues = [...details].flatMap(([vhost, { queues = [] }]) => queues.map((queue) => ({ ...queue, vhost })));
-    const reasonOf = (vhost: string) => tasks.find((task) => task.vhost === vhost)?.lastError ?? 'it does not move';
+    const lastErrorOf = (vhost: string) => tasks.find((task) => task.vhost === vhost)?.lastError;
+    const failed = tasks.filter(({ state }) => state === 'failed');
+    const stuck = await this.withOutages(queues.filter(({ isStuck }) => isStuck));
+    const reasonOf = (it: (typeof stuck)[number]) => it.fault ?? lastErrorOf(it.vhost) ?? 'it does not move';
+    const linesOf = (isUnknown: boolean) =>
+      stuck.filter((it) => (it.isUnknown === true) === isUnknown).map((it) => `${quotedName(it)}: ${reasonOf(it)}`);
+    const rows = this.vhosts().flatMap((vhost) => {
+      const row = stored(view, 'moved', vhost);
+      return row?.side === side ? { ...row, vhost } : [];
+    });
     const isIdle = (vhost: string): boolean => {
       if (side === 'source' && stored(view, 'progress', vhost)?.phase === 'relaying') return true;
       return details.get(vhost)?.side === side && details.get(vhost)?.isIdle === true;
@@ -96,16 +112,46 @@ export class Ender {
       messages: queues.reduce((sum, { left }) => sum + left, 0),
       moved: queues.reduce((sum, { moved }) => sum + moved, 0),
       waiting: most(queues.map(({ vhost, name, left }) => ({ vhost, name, messages: left }))),
-      errors: [
-        ...tasks.filter(({ state }) => state === 'failed').map(({ vhost }) => `'${vhost}': ${reasonOf(vhost)}`),
-        ...queues.filter(({ isStuck }) => isStuck).map((it) => `${quotedName(it)}: ${it.fault ?? reasonOf(it.vhost)}`),
-      ].slice(0, LEFT_MAX),
+      unknown: linesOf(true).slice(0, LEFT_MAX),
+      errors: [...failed.map(({ vhost }) => `'${vhost}': ${lastErrorOf(vhost)}`), ...linesOf(false)].slice(0, LEFT_MAX),
+      advice: this.adviceFor([...failed.map(() => 'failed' as const), ...stuck.flatMap(({ cause }) => cause ?? [])]),
+      /** Unlike `moved`, this includes earlier runs of the tasks. */
+      total: rows.reduce((sum, { count, inStreams }) => sum + count + inStreams, 0),
+      gone: rows.flatMap(({ vhost, gone }) => gone.map((name) => quotedName({ vhost, name }))).slice(0, LEFT_MAX),
     };
   }
 
-  async left(): Promise<Left> {
-    const { applications, waiting } = await (this.request.side === 'warren' ? this.onSource() : this.onWarren());
-    return { applications: applications.filter(this.isOwn).slice(0, LEFT_MAX), waiting: most(waiting) };
+  /**
+   * Counts twice, because a message can pass from one queue to another, and some figures lag.
+   * @param endMs the time of `performance.now` at which a broker that has not answered is given up
+   */
+  async left(endMs: number): Promise<Left> {
+    const watch = new Watch();
+    const look = async () => {
+      const startMs = performance.now();
+      const asked = this.request.side === 'warren' ? this.onSource() : this.onWarren();
+      const { applications, delayed, survey } = await within(asked, endMs - startMs);
+      watch.add(survey, startMs, performance.now());
+      // A stream was copied while it had no clients, and keeps its messages.
+      const queues = survey.queues.filter((it) => this.isOwn(it) && !it.isStream);
+      const verdicts = queues.map((queue) => ({ queue, ...watch.verdictOf(queue) }));
+      const obstacles = [...delayed, ...verdicts.flatMap((it) => ('cause' in it ? it : []))];
+      const early = verdicts.filter(({ kind }) => kind === 'early').map(({ queue }) => queue);
+      return { applications: applications.filter(this.isOwn).slice(0, LEFT_MAX), obstacles, early };
+    };
+    try {
+      let found = await look();
+      if (this.request.isForced || found.applications.length + found.obstacles.length === 0) {
+        if (found.early.length > 0) await delay(LAG_MS + 10);
+        found = await look();
+        const reason = 'it has just changed its leader or its state';
+        found.obstacles.push(...found.early.map((queue) => ({ queue, cause: 'unsteady' as const, reason })));
+      }
+      return this.leftOf(found.applications, found.obstacles);
+    } catch (error) {
+      if (!(error instanceof MigrationFault)) throw error;
+      return this.leftOf([], [{ queue: null, cause: 'silent', reason: error.message }]);
+    }
   }
 
   /** Deletes the exchanges of earlier ways back. After `abort`, messages still name them. */
@@ -123,35 +169,52 @@ export class Ender {
     return [
       storing(stored(view, 'state') === null ? 'access' : 'state', '', null),
       ...[...allStored(view, 'wish').keys()].map((vhost) => storing('wish', vhost, null)),
+      ...[...allStored(view, 'moved').keys()].map((vhost) => storing('moved', vhost, null)),
       ...[...allStored(view, 'progress').keys()].map((vhost) => storing('progress', vhost, progress)),
     ];
   }
 
   private readonly isOwn = ({ vhost }: Pick<QueueName, 'vhost'>): boolean => (this.request.vhost ?? vhost) === vhost;
 
+  /** A queue of Warren refuses messages both when it is full and when it is down. */
+  private async withOutages(stuck: readonly (CutoverDetail['queues'][number] & QueueName)[]) {
+    const refused = this.request.side === 'warren' ? stuck.filter(({ cause }) => cause === 'refused') : [];
+    const vhosts = [...new Set(refused.map(({ vhost }) => vhost))];
+    const surveys = await Promise.all(vhosts.map((vhost) => surveyWarren(this.node, vhost)));
+    const down = new Set(surveys.flatMap(({ queues }) => queues.filter((it) => it.state !== 'running').map(keyOf)));
+    return stuck.map((it) =>
+      refused.includes(it) && down.has(keyOf(it))
+        ? { ...it, cause: 'down' as const, fault: 'it is down on Warren' }
+        : it,
+    );
+  }
+
+  private leftOf(applications: readonly Application[], obstacles: readonly Obstacle[]): Left {
+    const waiting = obstacles.flatMap(({ queue, messages }) =>
+      queue === null || messages === undefined ? [] : { vhost: queue.vhost, name: queue.name, messages },
+    );
+    const unknown = obstacles
+      .filter(({ messages }) => messages === undefined)
+      .map(({ queue, reason }) => (queue === null ? reason : `${quotedName(queue)}: ${reason}`));
+    const advice = this.adviceFor(obstacles.map(({ cause }) => cause));
+    return { applications, waiting: most(waiting), unknown: unknown.slice(0, LEFT_MAX), advice };
+  }
+
+  private adviceFor(causes: readonly Cause[]): readonly string[] {
+    return [...new Set(causes)].map((cause) => adviceFor(cause, this.request.side));
+  }
+
   /** Messages go from clients to exchanges to queues, and are counted in this order. */
-  private async onSource(): Promise<Left> {
+  private async onSource() {
     const { source } = this;
     const { applications } = await this.clients();
     const exchanges = (await source.list<SourceExchange>('exchanges')).filter(this.isOwn);
-    const queues = (await source.queues()).filter(
-      (it) => this.isOwn(it) && !it.exclusive && !isWill(it.name) && typeOf(it) !== 'stream',
-    );
-    const ready = await countReady(source, queues);
-    const counted = ({ vhost, name }: QueueName, ...counts: (number | undefined)[]) => {
-      return { vhost, name, messages: counts.reduce<number>((sum, count) => sum + (count ?? 0), 0) };
-    };
-    const waiting = [
-      ...exchanges.map((it) => counted(it, it.messages_delayed)),
-      ...queues.map((it) =>
-        counted(it, ready.get(keyOf(it)) ?? it.messages_ready, it.messages_unacknowledged, it.messages_delayed),
-      ),
-    ];
-    return { applications, waiting };
+    const delayed = exchanges.flatMap((it) => (it.type === DELAYED ? inExchange(it, it.messages_delayed) : []));
+    return { applications, delayed, survey: await surveySource(source, null, null) };
   }
 
   /** Relayed clients may stay while the migration continues for other virtual hosts. */
-  private async onWarren(): Promise<Left> {
+  private async onWarren() {
     const { node } = this;
     const { view } = node.metadata;
     const clients = [...(this.request.vhost === null ? await relayedClients(node, this.relays) : [])];
@@ -161,9 +224,26 @@ export class Ender {
     // Warren also lists the connections that it relays.
     const own = used.filter((vhost) => !isOnSource(stored(view, 'progress', vhost) ?? SWITCHED));
     const served = await Promise.all(own.map((vhost) => clientsOfWarren(node, vhost)));
-    const waiting = await Promise.all(used.map((vhost) => messagesOnWarren(node, vhost)));
-    return { applications: applicationsOf([...clients, ...served.flat()]), waiting: waiting.flat() };
+    const exchanges = (await node.operations.tasks.list({ kind: DELAYED })).filter((it) => used.includes(it.vhost));
+    const delayed = exchanges.flatMap((it) => inExchange(it, it.gauges['messages_delayed']));
+    const surveys = await Promise.all(used.map((vhost) => surveyWarren(node, vhost)));
+    const survey: Survey = { queues: surveys.flatMap(({ queues }) => queues), downNodes: [] };
+    return { applications: applicationsOf([...clients, ...served.flat()]), delayed, survey };
   }
+}
+
+function inExchange(exchange: QueueName, messages: number | undefined): readonly Obstacle[] {
+  if (messages === undefined) return [{ queue: exchange, cause: 'silent', reason: 'the exchange gives no count' }];
+  return messages === 0 ? [] : [{ queue: exchange, cause: 'delayed', reason: 'they are not due', messages }];
+}
+
+/** @throws MigrationFault if the answer is late */
+async function within<Answer>(answer: Promise<Answer>, timeMs: number): Promise<Answer> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(new MigrationFault('The broker has not listed its queues in time.')), timeMs);
+  });
+  return Promise.race([answer, late]).finally(() => clearTimeout(timer));
 }
 
 function most(waiting: readonly Waiting[]): readonly Waiting[] {

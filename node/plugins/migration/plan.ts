@@ -50,6 +50,13 @@ export interface Progress {
   readonly held: readonly string[] | 'all';
 }
 
+/** What the task has moved since the virtual host last changed its side. See tally.ts. */
+export interface Moved extends Readonly<Record<'count' | 'total' | 'inStreams', number>> {
+  readonly side: Wish['side'];
+  /** The queues that have disappeared with their node. */
+  readonly gone: readonly string[];
+}
+
 /** A migration of version 0.8 or 0.9, which bridges each queue. */
 export interface Bridging {
   readonly url: string;
@@ -67,6 +74,7 @@ interface Rows {
   readonly source: string;
   readonly wish: Wish;
   readonly progress: Progress;
+  readonly moved: Moved;
   /** `abort` has ended the migration of the virtual host, and the operator has not released it. See `abortedVhosts`. */
   readonly aborted: true;
   /** `finish --close` has closed the virtual host of the old broker. The value was its `max-connections`, or -1. */

@@ -1,4 +1,4 @@
-/** Reads and changes the old broker through its management API, and counts its queues with amqplib. Each fault is one sentence. */
+/** Reads and changes the old broker through its management API, and connects to it with amqplib. Each fault is one sentence. */
 import { type ChannelModel, connect } from 'amqplib';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { isOwnCluster } from '../../amqp091/server-properties.ts';
@@ -9,7 +9,7 @@ import { tlsOptionsOf } from '../../plugin-host/links/tls.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { type Address, addressesOf, type Failover } from './failover.ts';
 import { type Definitions, type Item, itemsOf } from './items.ts';
-import { type Access, keyOf, OWN_PREFIX, type QueueName, quotedName } from './plan.ts';
+import { type Access, OWN_PREFIX, type QueueName } from './plan.ts';
 
 const CONNECT_MS = 5000;
 const LIMITS = { connectionTimeoutMs: CONNECT_MS, requestTimeoutMs: 20_000, bytesMax: 64 * 1024 * 1024 };
@@ -268,37 +268,4 @@ export async function inVhost(source: Source, vhost: string, use: (connection: C
   } finally {
     await close(connection);
   }
-}
-
-async function channelOf(connection: ChannelModel) {
-  return (await connection.createChannel()).on('error', () => {}); // the calls are rejected too
-}
-
-/**
- * Returns the ready messages by `keyOf`. The management API would lag by some seconds. Omits a virtual host whose
- * `max-connections` leaves no room.
- */
-export async function countReady(source: Source, queues: readonly QueueName[]): Promise<ReadonlyMap<string, number>> {
-  const counts = new Map<string, number>();
-  for (const vhost of new Set(queues.map((queue) => queue.vhost))) {
-    await inVhost(source, vhost, async (connection) => {
-      let channel = await channelOf(connection);
-      for (const queue of queues.filter((each) => each.vhost === vhost)) {
-        try {
-          counts.set(keyOf(queue), (await channel.checkQueue(queue.name)).messageCount);
-        } catch (error) {
-          if (!errorText(error).includes('no queue')) {
-            throw new MigrationFault(
-              `The queue ${quotedName(queue)} of the old broker does not answer: ${errorText(error)}`,
-            );
-          }
-          counts.set(keyOf(queue), 0);
-          channel = await channelOf(connection);
-        }
-      }
-    }).catch((error: unknown) => {
-      if (!(error instanceof ClosedVhost)) throw error;
-    });
-  }
-  return counts;
 }

@@ -4,10 +4,12 @@ import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { Copy } from './copy.ts';
 import type { CutoverDetail } from './cutover.ts';
+import { verdictOf } from './evidence.ts';
 import { type Definitions, type Item, itemsOf, keyIn } from './items.ts';
-import { type Access, allStored, MIGRATION, OWN_PREFIX, type Progress, stored } from './plan.ts';
+import { type Access, allStored, keyOf, MIGRATION, OWN_PREFIX, type Progress, stored } from './plan.ts';
 import type { Relays } from './relays.ts';
 import { Source, type SourceQueue } from './source.ts';
+import { surveySource } from './survey.ts';
 import { type Application, applicationsOf, type Client, others, relayedClients } from './usage.ts';
 
 /** Cautious rates of a backlog, for the expected pause. */
@@ -21,6 +23,8 @@ export type QueueStatus = Readonly<typeof NO_COUNTS> & {
   readonly direction: 'to_warren' | 'to_source' | 'none';
   readonly progress: number;
   readonly seconds_left: number | null;
+  /** True if it may have more messages left than its figures say. */
+  readonly is_unknown: boolean;
   readonly error: string | null;
 };
 
@@ -44,8 +48,10 @@ export type Status = Clients & {
   readonly phase: 'none' | 'moving' | 'returning' | 'ending';
   readonly source: string | null;
   readonly source_error: string | null;
+  /** The sums of all queues. `moved` includes earlier runs of the tasks. */
+  readonly totals: Readonly<Record<'left' | 'moved' | 'unknown_queues', number>>;
   readonly vhosts: readonly VhostStatus[];
-  /** Those with the most messages left come first. */
+  /** Those with an error come first, then those with the most messages left. */
   readonly queues: readonly QueueStatus[];
 };
 
@@ -60,20 +66,26 @@ export function accessOf({ metadata: { view } }: ServedNode): Access | null {
 export async function statusOf(node: ServedNode, relays: Relays): Promise<Status> {
   const { view } = node.metadata;
   const access = accessOf(node);
-  const nothing = { source_error: null, applications: [], relayed: [] };
+  const nothing = {
+    source_error: null,
+    applications: [],
+    relayed: [],
+    totals: { left: 0, moved: 0, unknown_queues: 0 },
+  };
   if (access === null) return { phase: 'none', source: null, ...nothing, vhosts: [], queues: [] };
   const source = new Source(node, relays.failover, access);
   const tasks = await node.operations.tasks.list({ kind: MIGRATION });
-  const [live, clients] = await Promise.all([source.queues(), clientsOf(node, relays, source, access, tasks)]).catch(
+  const [live, clients] = await Promise.all([queuesOn(source), clientsOf(node, relays, source, access, tasks)]).catch(
     (error: Error) => [[], { source_error: error.message }] as const,
   );
   const progress = allStored(view, 'progress');
-  const relayed = live.filter(({ vhost, exclusive }) => !exclusive && progress.get(vhost)?.phase === 'relaying');
+  const relayed = live.filter(({ vhost }) => progress.get(vhost)?.phase === 'relaying');
   const queues = [
     ...tasks.flatMap(queuesOf),
-    ...relayed.map(({ vhost, name, messages = 0, consumers = 0 }) =>
-      rowOf({ vhost, name, direction: 'none', on_source: messages, consumers_on_source: consumers, error: null }),
-    ),
+    ...relayed.map(({ vhost, name, messages = 0, consumers = 0, error }) => {
+      const counts = { on_source: messages, consumers_on_source: consumers, is_unknown: error !== null };
+      return rowOf({ vhost, name, direction: 'none', ...counts, error });
+    }),
   ];
   const vhosts = [...progress]
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -87,8 +99,28 @@ export async function statusOf(node: ServedNode, relays: Relays): Promise<Status
   const wishes = allStored(view, 'wish');
   const isReturning = wishes.size > 0 && [...wishes.values()].every(({ side }) => side === 'source');
   const phase = stored(view, 'state')?.phase ?? (isReturning ? 'returning' : 'moving');
-  queues.sort((a, b) => leftOf(b) - leftOf(a));
-  return { phase, source: source.shown, ...nothing, ...clients, vhosts, queues };
+  queues.sort((a, b) => Number(b.error !== null) - Number(a.error !== null) || leftOf(b) - leftOf(a));
+  const moved = [...allStored(view, 'moved')].filter(([vhost, { side }]) => wishes.get(vhost)?.side === side);
+  const totals = {
+    left: queues.reduce((sum, queue) => sum + leftOf(queue), 0),
+    moved: moved.reduce((sum, [, { count, inStreams }]) => sum + count + inStreams, 0),
+    unknown_queues: queues.filter(({ is_unknown }) => is_unknown).length,
+  };
+  return { phase, source: source.shown, ...nothing, ...clients, totals, vhosts, queues };
+}
+
+/** Takes the statistics, which cost the old broker least. A survey fills their gaps. */
+async function queuesOn(source: Source): Promise<readonly (SourceQueue & { readonly error: string | null })[]> {
+  const live = (await source.queues()).filter(({ exclusive }) => !exclusive);
+  const isComplete = live.every((it) => it.messages !== undefined && it.state !== 'minority');
+  if (isComplete) return live.map((queue) => ({ ...queue, error: null }));
+  const known = new Map(live.map((queue) => [keyOf(queue), queue]));
+  return (await surveySource(source, null, null)).queues.map((sighting) => {
+    const { vhost, name, messages } = sighting;
+    const verdict = verdictOf({ sighting, downNodes: [], quietMs: Infinity, steadyMs: Infinity });
+    const error = verdict.kind === 'unknown' ? verdict.reason : null;
+    return { ...known.get(keyOf(sighting)), vhost, name, messages: messages ?? 0, error };
+  });
 }
 
 /** @param tasks each has a connection to the old broker */
@@ -134,16 +166,17 @@ function queuesOf({ vhost, name, state, lastError, counters, gauges, detail = {}
     const error = state !== 'running' || gauges['blocked'] === 1 ? lastError : null;
     return [rowOf({ vhost, name, direction: 'none', ...detail, moved: counters['forwarded'] ?? 0, error })];
   }
-  return (queues ?? []).map(({ name, left, moved, rate, fault, isStuck }) => {
+  return (queues ?? []).map(({ name, left, moved, rate, fault, isStuck, isUnknown = false }) => {
     const error = fault ?? (isStuck ? (lastError ?? 'the destination does not confirm') : null);
     const counts = side === 'warren' ? { on_source: left } : { on_warren: left };
-    return rowOf({ vhost, name, direction: `to_${side!}`, ...counts, moved, rate, error });
+    return rowOf({ vhost, name, direction: `to_${side!}`, ...counts, moved, rate, error, is_unknown: isUnknown });
   });
 }
 
 function rowOf(given: Partial<QueueStatus> & Pick<QueueStatus, 'vhost' | 'name' | 'direction' | 'error'>): QueueStatus {
-  const row = { ...NO_COUNTS, ...given };
+  const row = { ...NO_COUNTS, is_unknown: false, ...given };
   const left = leftOf(row);
+  if (row.is_unknown) return { ...row, progress: row.moved / (left + row.moved + 1), seconds_left: null };
   const seconds_left = left === 0 ? 0 : row.rate > 0 ? Math.ceil(left / row.rate) : null;
   return { ...row, progress: left === 0 ? 1 : row.moved / (left + row.moved), seconds_left };
 }

@@ -11,7 +11,7 @@ import type { OperationCall } from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { accessTo, type Checked, check, type GivenUrls, type Report } from './check.ts';
 import { Copy } from './copy.ts';
-import { Ender, type Ending, type EndRequest } from './ending.ts';
+import { Ender, type Ending, type EndRequest, type Left } from './ending.ts';
 import { isSession, itemsOf, typeOf } from './items.ts';
 import {
   type Access,
@@ -36,6 +36,9 @@ const POLL_MS = 100;
 /** A call waits this long for the tasks. A forced one gives up when no message has moved meanwhile. */
 const WAIT_MS = 2000;
 const FORCED_MS = 10_000;
+/** An operation must end within 30 s. */
+const CALL_MS = 27_000;
+const NOTHING: Left = { applications: [], waiting: [], unknown: [], advice: [] };
 const PLAIN: Wish = { side: 'warren', isOrdered: true, isForced: false, delayQueues: [] };
 
 export interface StepInput extends Readonly<Record<`${keyof GivenUrls}_url` | 'only_vhost', string | null>> {
@@ -183,7 +186,8 @@ export class Steps {
   private async end(request: EndRequest): Promise<Ending> {
     const { node } = this;
     const access = accessOf(node);
-    if (access === null) return { state: 'none', applications: [], waiting: [] };
+    if (access === null) return { state: 'none', ...NOTHING };
+    const lastMs = performance.now() + CALL_MS;
     const source = this.sourceAt(access);
     const ender = new Ender(node, this.relays, source, access, request);
     const errors: string[] = [];
@@ -194,7 +198,7 @@ export class Steps {
     };
     if (stored(node.metadata.view, 'state') !== null) {
       if (request.vhost !== null) throw new MigrationFault('This migration began before version 0.10: expected no -p.');
-      const left = await this.takeOverBridges(request, source, access, ender).catch(tolerated);
+      const left = await this.takeOverBridges(request, source, access, ender, lastMs).catch(tolerated);
       if (left !== null) return { state: 'running', ...left };
     } else {
       const prepared = await this.prepare(request, source, access, ender).catch(tolerated);
@@ -202,17 +206,32 @@ export class Steps {
       await this.storeWishes(request, ender.vhosts(), prepared?.delayQueues ?? []);
     }
     const before = await ender.inTasks();
-    const endMs = performance.now() + (request.isForced ? FORCED_MS : WAIT_MS);
+    const endMs = Math.min(performance.now() + (request.isForced ? FORCED_MS : WAIT_MS), lastMs);
     let now = before;
     for (; !now.isIdle && performance.now() < endMs; now = await ender.inTasks()) await delay(POLL_MS);
     const isStalled = request.isForced && now.messages >= before.messages && now.moved === before.moved;
+    const { waiting, unknown, advice } = now;
     if (!now.isIdle && !isStalled)
-      return { state: 'running', applications: [], waiting: now.waiting, errors: now.errors };
-    const left = (await ender.left().catch(tolerated)) ?? { applications: [], waiting: now.waiting };
+      return { state: 'running', applications: [], waiting, unknown, advice, errors: now.errors, moved: now.total };
+    const counted = await ender.left(lastMs);
     // A message that a task has taken meanwhile is in neither count.
-    const isClean = left.applications.length + left.waiting.length === 0 && (await ender.inTasks()).isIdle;
-    if (!isClean && !request.isForced) return { state: 'running', ...left };
-    errors.push(...now.errors);
+    await node.metadata.catchUp();
+    const after = await ender.inTasks();
+    const isQuiet = after.isIdle && after.moved === now.moved;
+    if (!(isQuiet && isNothing(counted)) && !request.isForced)
+      return { state: 'running', ...counted, moved: after.total };
+    const left = {
+      ...counted,
+      waiting: counted.waiting.length > 0 ? counted.waiting : after.waiting,
+      unknown: [...new Set([...counted.unknown, ...after.unknown])],
+      moved: after.total,
+    };
+    if (!isQuiet && isNothing(left))
+      left.unknown.push('The cutover had not come to rest, and may have missed messages.');
+    errors.push(
+      ...after.errors,
+      ...after.gone.map((queue) => `${queue} disappeared with its node before it had moved`),
+    );
     if (request.vhost !== null) return { state: 'switched', ...left, errors };
     await ender.cleanUp().catch(tolerated);
     await this.store(ender.lastCommands());
@@ -248,7 +267,7 @@ export class Steps {
         .map((it) => `${quotedName(it)} would drop what its consumers hold: raise its delivery limit of 0`),
       ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${quotedName(it)} is ${it.state}`),
     ];
-    const refusal: Ending = { state: 'running', applications, waiting: [], errors, is_refused: true };
+    const refusal: Ending = { state: 'running', ...NOTHING, applications, errors, is_refused: true };
     return { refusal: applications.length + errors.length > 0 && refusal, delayQueues: live.filter(isDelayQueue) };
   }
 
@@ -270,13 +289,19 @@ export class Steps {
   }
 
   /** Replaces the bridges of an older migration with cutover tasks. Returns the remaining clients and messages if it cannot. */
-  private async takeOverBridges({ side, isForced }: EndRequest, source: Source, access: Access, ender: Ender) {
+  private async takeOverBridges(
+    { side, isForced }: EndRequest,
+    source: Source,
+    access: Access,
+    ender: Ender,
+    lastMs: number,
+  ) {
     const { node } = this;
     const bridging = stored(node.metadata.view, 'state')!;
     const phase = side === 'warren' ? 'moving' : 'returning';
     if (bridging.phase !== phase) await this.store([storing('state', '', { ...bridging, phase })]);
-    const left = await ender.left();
-    if (!isForced && left.applications.length + left.waiting.length > 0) return left;
+    const left = await ender.left(lastMs);
+    if (!isForced && !isNothing(left)) return left;
     await new Copy(node, null, itemsOf(await source.definitions())).adopt();
     const progress = { phase: side === 'warren' ? 'serving' : 'returning', held: [] } as const;
     await this.store([
@@ -293,4 +318,8 @@ export class Steps {
   private async store(commands: readonly Command[]): Promise<void> {
     if (commands.length > 0) await propose(this.node.metadata, { type: 'batch', commands });
   }
+}
+
+function isNothing({ applications, waiting, unknown }: Left): boolean {
+  return applications.length + waiting.length + unknown.length === 0;
 }

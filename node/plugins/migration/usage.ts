@@ -71,7 +71,7 @@ export async function messagesOnWarren(node: ServedNode, vhost: string): Promise
   return queues.filter(({ messages }) => messages > 0);
 }
 
-async function listed(node: ServedNode, kind: TableKind, owner: string, columns: readonly string[]) {
+export async function listed(node: ServedNode, kind: TableKind, owner: string, columns: readonly string[]) {
   const table = node.operations.tables.list(kind, owner, columns, 'all');
   const rows: (readonly Cell[])[] = [];
   for await (const row of table.rows) rows.push(row);
