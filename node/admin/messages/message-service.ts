@@ -210,10 +210,13 @@ export class MessageService {
     if (this.peekCount >= PEEKS_MAX) throw unavailable(`this node already runs ${PEEKS_MAX} peeks: try again later`);
     this.peekCount++;
     try {
-      const session = await this.movingSessionOf(actor);
+      const session = await this.sessionOf(actor);
       const source = await whenDecided(() => {
         const found = session.queueForReading(queue);
-        return isStream(found) ? found : new SourceQueue(session, queue, this.askLeader);
+        if (isStream(found)) return found; // its copy can have messages that the old broker lacks
+        const copy = this.parts.broker.copiedVhosts.get(actor.vhost);
+        if (copy !== undefined) throw unavailable(copy.reason);
+        return new SourceQueue(session, queue, this.askLeader);
       });
       return await read(source);
     } finally {
@@ -221,7 +224,7 @@ export class MessageService {
     }
   }
 
-  /** Opens a session that adds, reads or removes messages of applications. */
+  /** Opens a session that adds or removes messages of applications. */
   private async movingSessionOf(actor: Actor): Promise<Session> {
     const session = await this.sessionOf(actor);
     const refusal = this.parts.broker.sessionRefusal(session.identity);

@@ -26,6 +26,7 @@ import { readMessages } from './message-reader.ts';
 import { type Access, OWN_PREFIX, type QueueName } from './plan.ts';
 import { pathOf, type Source, UnknownRoute } from './source.ts';
 
+const DELETION = 'delete it on Warren, with DELETE /api/queues/VHOST/NAME?copy=true';
 /** The names of the stored offsets of the way back. */
 const HERE = `${OWN_PREFIX}.here`;
 const THERE = `${OWN_PREFIX}.there`;
@@ -91,7 +92,7 @@ async function checkUnchanged(move: StreamMove, stream: Stream, { here, there }:
       const found = isSubEntry ? null : codec.read(bytes, start + 4, places[at + 2]!, 0, name);
       if (found === null || expected === undefined || !bodyOf(found).equals(bodyOf(expected.message))) {
         const reason = `has messages on Warren from offset ${here} that did not return, and others on the old broker`;
-        throw new Error(`the stream '${name}' ${reason}: read those that you need, and delete it on Warren`);
+        throw new Error(`the stream '${name}' ${reason}: browse those that you need, and ${DELETION}`);
       }
       here = expected.offset + 1;
     }
@@ -154,7 +155,7 @@ async function* piecesAfter(move: StreamMove, after: number): AsyncGenerator<Pie
     }
   }
   if (isFound) return;
-  const remedy = 'if it was declared anew there, delete it on Warren';
+  const remedy = `if it was declared anew there, ${DELETION}`;
   throw new Error(`the stream '${move.name}' of the old broker no longer has offset ${after}: ${remedy}`);
 }
 

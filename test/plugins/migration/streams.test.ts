@@ -55,7 +55,7 @@ test('a stream that has grown on both brokers is refused, and is copied after it
   const { state, errors } = await finishUntil((ending) => String(ending.errors).includes('events'));
   assert.equal(state, 'running');
   assert.match(String(errors), REFUSAL);
-  await warren.api.ok('DELETE', '/api/queues/%2F/events');
+  await warren.api.ok('DELETE', '/api/queues/%2F/events?copy=true');
   assert.equal((await finishUntil(() => false)).state, 'ended');
   assert.deepEqual(await bodies(), ['a', 'b', 'new']);
 });
