@@ -35,9 +35,10 @@ abort\tmoves back what has been cut over, and ends the migration when no applica
 --unordered\tclients do not wait for the backlog, so new messages can overtake it
 --force\tcuts over and ends the migration although something is left
 --amqp-url\tthe AMQP port of the old broker, if it differs from the one that it reports; also --mqtt-url and --stomp-url
+--allow-plain-text	lets TLS clients and the cutover reach the old broker without TLS
 `,
   args: [1, 2],
-  flags: ['--mqtt-url <url>', '--stomp-url <url>'],
+  flags: ['--mqtt-url <url>', '--stomp-url <url>', '--allow-plain-text'],
   check: ([step = '', url]) => {
     if (!STEPS.includes(step)) throw new UsageMistake(`migrate: expected one of ${STEPS.join(', ')}`);
     const needsUrl = step === 'check' || step === 'start';
@@ -52,7 +53,14 @@ abort\tmoves back what has been cut over, and ends the migration when no applica
     const { own, isVhostGiven } = context.options;
     if (isVhostGiven)
       throw new CommandFailure(ExitCode.usage, `migrate ${step} covers all virtual hosts: expected no -p`);
-    const input = { step, url, amqp_url: own['amqpUrl'], mqtt_url: own['mqttUrl'], stomp_url: own['stompUrl'] };
+    const input = {
+      step,
+      url,
+      amqp_url: own['amqpUrl'],
+      mqtt_url: own['mqttUrl'],
+      stomp_url: own['stompUrl'],
+      allow_plain_text: own['allowPlainText'] || undefined,
+    };
     show(context, await call<Report>(context, 'migration_step', input), (report) => reportLines(report, step));
   },
 });

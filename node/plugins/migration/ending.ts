@@ -4,6 +4,7 @@ import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { CutoverDetail } from './cutover.ts';
 import { adviceFor, type Cause, LAG_MS, type Problem, type Survey, Watch } from './evidence.ts';
+import { askEachNode } from './nodes.ts';
 import {
   type Access,
   allStored,
@@ -208,8 +209,11 @@ export class Ender {
   private async onSource() {
     const { source } = this;
     const { applications } = await this.clients();
-    const exchanges = (await source.list<SourceExchange>('exchanges')).filter(this.isOwn);
-    const delayed = exchanges.flatMap((it) => (it.type === DELAYED ? inExchange(it, it.messages_delayed) : []));
+    const { exchanges, unknown } = await askEachNode(source, this.isOwn);
+    const delayed: readonly Obstacle[] = [
+      ...exchanges.flatMap((it) => inExchange(it, it.messages)),
+      ...unknown.map((reason) => ({ queue: null, cause: 'unasked' as const, reason })),
+    ];
     return { applications, delayed, survey: await surveySource(source, null, null) };
   }
 

@@ -34,7 +34,7 @@ export interface Survey {
 
 /** Why messages remain, or why their number is unknown. Each has its advice. */
 export type Cause =
-  | ('down' | 'vanished' | 'uncounted' | 'silent' | 'unsteady')
+  | ('down' | 'vanished' | 'uncounted' | 'silent' | 'unasked' | 'unsteady')
   | ('unacknowledged' | 'delayed' | 'undelivered' | 'refused' | 'unconfirmed' | 'uncopied' | 'failed');
 
 export interface Problem {
@@ -119,6 +119,8 @@ export function adviceFor(cause: Cause, side: 'warren' | 'source'): string {
     vanished: 'Start that node. If the queue was transient, its messages are lost.',
     uncounted: 'Set management.enable_queue_totals = true on the old broker, so that it counts its queues.',
     silent: 'Find the node that does not answer. If it is frozen, stop or restart it.',
+    unasked:
+      'Each node must run in one cluster with the others. If Warren does not reach one, run migrate start with its URL.',
     unsteady: 'Wait until these queues keep their leaders.',
     unacknowledged: `A connection to ${from} holds messages. Close it, or wait until that of a failed node times out.`,
     delayed:

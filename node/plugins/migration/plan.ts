@@ -10,6 +10,7 @@
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { SourceCluster } from './failover.ts';
 import type { Door, Targets } from './relays.ts';
 
 /** The kind of the tasks, and the component of the parameters. */
@@ -72,6 +73,7 @@ interface Rows {
   readonly access: Access;
   /** The URL of the old broker, without credentials. It outlives a migration, like `progress` and `copied`. */
   readonly source: string;
+  readonly cluster: SourceCluster;
   readonly wish: Wish;
   readonly progress: Progress;
   readonly moved: Moved;

@@ -64,7 +64,7 @@ export type SourceConnection = Readonly<Record<'name' | 'user' | 'vhost' | 'host
   readonly hasCertificateLogin: boolean;
 };
 
-const QUEUE_COLUMNS = `vhost,name,type,exclusive,auto_delete,arguments,state,policy,effective_policy_definition,consumers,\
+const QUEUE_COLUMNS = `vhost,name,type,node,exclusive,auto_delete,arguments,state,policy,effective_policy_definition,consumers,\
 messages,message_bytes,messages_ready,messages_unacknowledged,messages_delayed`;
 
 export class Source {

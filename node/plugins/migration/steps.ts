@@ -9,10 +9,12 @@ import { propose } from '../../admin/metadata-proposer.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { OperationCall } from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
-import { accessTo, type Checked, check, type GivenUrls, type Report } from './check.ts';
+import { accessTo, type Checked, check, type Given, type GivenUrls, type Report } from './check.ts';
 import { Copy } from './copy.ts';
 import { Ender, type Ending, type EndRequest, type Left } from './ending.ts';
+import type { SourceCluster } from './failover.ts';
 import { isSession, itemsOf, typeOf } from './items.ts';
+import { clusterOf, hostOfNode, isSameCluster } from './nodes.ts';
 import {
   type Access,
   allStored,
@@ -45,6 +47,7 @@ export interface StepInput extends Readonly<Record<`${keyof GivenUrls}_url` | 'o
   readonly step: string;
   readonly url: string;
   readonly force: boolean;
+  readonly allow_plain_text: boolean;
   readonly unordered: boolean;
 }
 
@@ -59,7 +62,12 @@ export class Steps {
 
   async run(input: StepInput, call: OperationCall): Promise<Report | Ending> {
     const { step, url, only_vhost: vhost, force: isForced, unordered } = input;
-    const given = { amqp: input.amqp_url, mqtt: input.mqtt_url, stomp: input.stomp_url };
+    const given = {
+      amqp: input.amqp_url,
+      mqtt: input.mqtt_url,
+      stomp: input.stomp_url,
+      allowsPlainText: input.allow_plain_text,
+    };
     try {
       await this.node.metadata.catchUp();
       if (step === 'check') return await this.check(url, given);
@@ -81,12 +89,12 @@ export class Steps {
   }
 
   /** Without a URL, checks the broker of the running migration. */
-  private async check(url: string, given: GivenUrls): Promise<Report> {
+  private async check(url: string, given: Given): Promise<Report> {
     const access = (url === '' && accessOf(this.node)) || (await accessTo(this.node, this.sourceAt({ url }), given));
     return (await check(this.node, this.sourceAt(access), access)).report;
   }
 
-  private async start(url: string, given: GivenUrls): Promise<Report> {
+  private async start(url: string, given: Given): Promise<Report> {
     const { node } = this;
     const { view } = node.metadata;
     const source = this.sourceAt({ url });
@@ -95,11 +103,15 @@ export class Steps {
       throw new MigrationFault(`A migration ${needsFeature(feature)}.`);
     }
     const running = accessOf(node);
-    const other = running === null ? source.shown : this.sourceAt(running).shown;
-    if (other !== source.shown)
-      throw new MigrationFault(`A migration from ${other} is running: finish or abort it first.`);
-    const access = await accessTo(node, source, given);
-    if (running === null && stored(view, 'source') !== source.shown) {
+    const cluster = await clusterOf(source);
+    const isKnown = await this.isKnown(cluster, running);
+    if (running !== null && !isKnown) {
+      throw new MigrationFault(
+        `A migration from ${this.sourceAt(running).shown} is running: finish or abort it first.`,
+      );
+    }
+    const access = await accessTo(node, source, given, running?.targets.nodes);
+    if (!isKnown) {
       const kinds = ['progress', 'copied'] as const;
       await this.store(kinds.flatMap((kind) => [...allStored(view, kind).keys()].map((id) => storing(kind, id, null))));
     }
@@ -109,8 +121,9 @@ export class Steps {
     await this.store(
       rows.filter(({ kind, id }) => stored(view, kind, id)).map(({ kind, id }) => storing(kind, id, null)),
     );
-    const checked = await check(node, source, access);
-    await this.copy(source, access, checked);
+    const checked = await check(node, this.sourceAt(access), access);
+    await this.copy(this.sourceAt(access), access, checked);
+    await this.store([storing('cluster', '', cluster)]);
     if (setsBehaviour(checked.behaviour, view)) {
       await node.operations.parameters.setGlobal(BEHAVIOUR_PARAMETER, JSON.stringify(checked.behaviour));
     }
@@ -127,6 +140,19 @@ export class Steps {
       'Give the policies different priorities, or merge their keys.',
     );
     return { ...checked.report, findings: [...served, ...shadowed, ...checked.report.findings] };
+  }
+
+  /** Returns whether the running or last migration has this source, perhaps with the URL of another node. */
+  private async isKnown(cluster: SourceCluster, running: Access | null): Promise<boolean> {
+    const { view } = this.node.metadata;
+    const url = running === null ? stored(view, 'source') : this.sourceAt(running).shown;
+    if (url === null || url === cluster.url) return url !== null;
+    // Version 0.12 stores only the URL.
+    const noted = stored(view, 'cluster');
+    const known = noted?.url === url ? noted : running && (await clusterOf(this.sourceAt(running)).catch(() => null));
+    if (known !== null) return isSameCluster(known, cluster);
+    const { hostname } = new URL(url);
+    return hostname !== 'localhost' && cluster.nodes.map(hostOfNode).includes(hostname);
   }
 
   /** Begins to relay the new virtual hosts, and copies the definitions of all that the old broker still serves. */
@@ -148,7 +174,7 @@ export class Steps {
     await new Copy(node, null, items).toWarren();
     const lasting = items.filter(({ kind, json }) => kind !== 'queues' || json['auto_delete'] !== true);
     for (const vhost of vhosts) {
-      if (stored(view, 'progress', vhost)?.phase !== 'closing') await new Copy(node, vhost, lasting).toWarren();
+      if (stored(view, 'progress', vhost)?.phase !== 'closing') await new Copy(node, vhost, lasting).toWarren(live);
     }
     if (bridging === null) return;
     const moved = live.filter(
