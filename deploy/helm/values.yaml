@@ -129,7 +129,7 @@ policies: []
 backup:
   enabled: false
   schedule: 0 3 * * *
-  # An existing PersistentVolumeClaim, with room for one more backup than are kept.
+  # An existing PersistentVolumeClaim, with room for two more backups than are kept.
   claimName: ''
   keep: 7
   timeoutSeconds: 21600

@@ -24,6 +24,8 @@ export type AdminRefusalKind =
   | 'app-stopped'
   /** The other node named in the request is unreachable or refuses it. */
   | 'no-peer'
+  /** A backup has been sent to its end, and may lack messages. */
+  | 'incomplete'
   | 'unavailable';
 
 /** An expected failure of an operation. Its message is the text that rabbitmqctl prints after "Error:". */

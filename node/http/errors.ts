@@ -18,6 +18,7 @@ const STATUS_BY_KIND: Readonly<Record<AdminRefusalKind, number>> = {
   'no-exchange': 404,
   exists: 400,
   'in-use': 400,
+  incomplete: 503,
   'not-empty': 400,
   invalid: 400,
   'bad-columns': 400,

@@ -5,12 +5,15 @@
  *   frame   [kind u8][queue u32][count u32][payloadBytes u32][payloadCrc u32][headCrc u32] payload
  *
  * `queue` numbers the queues of the file from 0, and `count` is the number of messages in the frame. `headCrc` continues
- * that of the previous frame, so a missing or misplaced frame is noticed too. The trailer has the total of the counts.
- * Big endian. Pure.
+ * that of the previous frame, so a missing or misplaced frame is noticed too. The trailer has the total of the counts,
+ * and the `Coverage` in place of a queue. Big endian. Pure.
  */
 import { crc32 } from '../base/crc32.ts';
 
 export const FrameKind = { header: 1, queue: 2, messages: 3, chunks: 4, tracking: 5, trailer: 6 } as const;
+
+/** Whether the file has all messages that a backup promises. Earlier releases write `unknown`, and ignore the value. */
+export const Coverage = { unknown: 0, complete: 1, uncertain: 2 } as const;
 
 const MAGIC = Buffer.from('WARRENBK');
 const VERSION = 1;
@@ -49,8 +52,8 @@ export class FrameWriter {
   }
 
   /** Returns the last frame. */
-  trailer(): Frame {
-    return { kind: FrameKind.trailer, queue: 0, count: 0, payload: Buffer.from(String(this.messageCount)) };
+  trailer(coverage: number = Coverage.unknown): Frame {
+    return { kind: FrameKind.trailer, queue: coverage, count: 0, payload: Buffer.from(String(this.messageCount)) };
   }
 }
 
@@ -59,6 +62,8 @@ export class FrameReader {
   /** The size of the checked part of the file, and the number of its messages. */
   offset = 0;
   messageCount = 0;
+  /** Null until the trailer has been read. */
+  coverage: number | null = null;
   private state: 'start' | 'head' | 'payload' | 'end' = 'start';
   private head: Buffer = Buffer.alloc(0);
   private crc = 0;
@@ -131,6 +136,7 @@ export class FrameReader {
     if (frame.kind !== FrameKind.trailer) this.expect('head', HEAD_BYTES);
     else if (payload.equals(Buffer.from(String(this.messageCount)))) this.expect('end', 1);
     else throw this.damaged(`the total differs from the ${this.messageCount} messages before it`);
+    if (frame.kind === FrameKind.trailer) this.coverage = frame.queue;
     this.offset += HEAD_BYTES + payload.length;
     return frame;
   }

@@ -82,6 +82,25 @@ test('the backup skips a node that is down, uses TLS, and deletes old files only
   assert.notEqual(readFileSync(join(claim, files[2]!)).length, 0);
 });
 
+test('a backup that may lack messages is kept, fails the job, and replaces no other', async () => {
+  const [bin, claim] = [temporaryFolder('bin'), temporaryFolder('claim')];
+  const script = '#!/bin/sh\n[ "$3" = backup ] || exit 0\necho "$CODE" > "$4"\nexit "$CODE"\n';
+  writeFileSync(join(bin, 'warrenctl'), script, { mode: 0o755 });
+  const old = ['mq_20010101T000000Z.backup', 'mq_20020101T000000Z.backup'];
+  for (const name of old) writeFileSync(join(claim, name), '');
+  const runWith = (code: string) =>
+    run(backupOf({}).container, claim, { PATH: `${bin}:${process.env['PATH']}`, CODE: code });
+  for (const _ of ['first', 'again']) await assert.rejects(runWith('75'), { code: 75 });
+  assert.deepEqual(readdirSync(claim).sort(), ['mq.incomplete', ...old]);
+  await runWith('0');
+  assert.deepEqual(
+    readdirSync(claim)
+      .sort()
+      .map((name) => readFileSync(join(claim, name), 'utf8')),
+    ['', '0\n'],
+  );
+});
+
 test('the init container turns the label of the machine into a setting, and needs only get on nodes', async (t) => {
   const resources = render({ zones: { readNode: true } });
   const role = resources.find(({ kind }) => kind === 'ClusterRole') as ClusterRole;

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import type { ConfirmChannel, ConsumeMessage } from 'amqplib';
 import {
   backup,
+  circle,
   countOf,
   drain,
   drainTexts,
@@ -14,6 +15,7 @@ import {
   restore,
   restored,
   run,
+  savedTexts,
   startNode,
 } from '../admin/backup/support.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -96,4 +98,35 @@ test('a backup of three nodes goes to one node and back, while leaders are kille
 
   const { code, errors } = await run(nodes[1]!, ['backup', '/dev/null']);
   assert.deepEqual([code, /queue 'lonely' in vhost '\/' is down/.test(errors)], [69, true], errors);
+});
+
+test('jobs that circle between nodes are in the backup, also if a leader is killed', async (context) => {
+  const nodes = await new LocalCluster(context).start();
+  const [first, second, third] = await Promise.all(nodes.map(async (node) => (await clientOf(context, node)).channel));
+  const to = (queue: string, more = {}) => ({
+    arguments: {
+      ...QUORUM.arguments,
+      ...{ 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': queue, ...more },
+      ...{ 'x-dead-letter-strategy': 'at-least-once', 'x-overflow': 'reject-publish' },
+    },
+  });
+  await second!.assertQueue('work', to('wait'));
+  await first!.assertQueue('long');
+  await third!.assertQueue('wait', to('work', { 'x-message-ttl': 300 }));
+  for (const queue of ['work', 'wait'])
+    await eventually(true, async () => (await placeOf(nodes[0]!, queue)).isComplete);
+  const jobs = numbers(300).map((number) => `job ${number}`);
+  await fill(first!, 'long', numbers(200), 100_000);
+  await fill(first!, 'work', jobs);
+  const cycle = await circle(first!, 'work');
+  const jobsOf = (file: Buffer) => savedTexts(file).filter((text) => text.startsWith('job'));
+  const saved = jobsOf(await backup(nodes[0]!, () => cycle.turn(900)));
+  assert.deepEqual(new Set(saved), new Set(jobs));
+  context.diagnostic(`${saved.length - jobs.length} duplicates`);
+  const file = await backup(nodes[0]!, async () => {
+    await cycle.turn(600);
+    process.kill(nodes[2]!.pid, 'SIGKILL');
+  });
+  assert.deepEqual(new Set(jobsOf(file)), new Set(jobs));
+  await cycle.stop();
 });

@@ -1,37 +1,53 @@
 /**
  * Produces the bytes of a backup while the cluster runs. The node that got the request reads one queue after the other.
  *
- * Messages move meanwhile: a quorum queue requeues at its tail, and dead letters or delayed messages enter queues that were
- * already read. So further rounds read what has arrived since. A message can only be missed if it moves to another queue
- * during every round. One that moves after it was read is saved again.
+ * A round saves the messages of a `Cut`, including those that the broker has moved since. One round is enough unless a watch
+ * is lost: to a change of leader, to its memory limit, or because the leader has an earlier release. The missed messages are
+ * then behind the cut of some queue, among the new ones, so a further round reads from there to a new cut.
  */
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { encodeChunks } from '../../../proto/backup/contents.ts';
-import { type Frame, FrameKind, FrameWriter } from '../../../proto/backup/frames.ts';
-import { noVhost } from '../../base/admin-refusal.ts';
+import { Coverage, type Frame, FrameKind, FrameWriter } from '../../../proto/backup/frames.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { queueNames } from '../../base/words.ts';
 import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import type { Cursors } from '../../broker/queue/departures.ts';
+import type { Queue } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
+import { Cut } from './cut.ts';
 import { headerOf, isSaved, type SavedTracking, savedQueue } from './header.ts';
-import { type Leaders, type Reading, unavailable } from './leaders.ts';
+import type { Answers } from './leader-answers.ts';
+import { type Leaders, unavailable } from './leaders.ts';
 
-const ROUNDS_MAX = 8;
-/** The rounds end early if one exceeds this size and that of the previous one: publishers are faster than the backup. */
-const OUTRUN_BYTES = 64 * 1024 * 1024;
+const ROUNDS_MAX = 3;
+/** Maximum number of times that a cut adds the queues that were declared while it began. */
+const WATCH_STEPS_MAX = 8;
+/** Maximum number of slices that are read from an urgent queue before the next one. */
+const URGENT_SLICES_MAX = 16;
+const NAMED_QUEUES_MAX = 10;
 
 /** A queue of the file. A stream has the next offset as its cursor 0. */
-interface Source extends Reading {
+interface Source {
   readonly index: number;
+  readonly queue: Queue;
+  cursors: Cursors;
+  /** The end of the queue in the last round that has read it completely. */
+  until: number;
   tracking: string;
+  /** The result of this round. */
+  state: 'unread' | 'complete' | 'uncertain';
+  hasGrown: boolean;
 }
 
 export class Backup {
   private readonly leaders: Leaders;
   private readonly vhost: string | null;
-  /** By vhost and name. */
-  private readonly sources = new Map<string, Source>();
+  /** The queues of the file, by vhost and name. A queue that was declared again continues its namesake. */
+  private readonly known = new Map<string, Source>();
+  /** The queues of this round, by id. */
+  private sources = new Map<number, Source>();
   /** The keys of the vhosts and durable exchanges in the header. */
   private owners = new Set<string>();
 
@@ -41,32 +57,50 @@ export class Backup {
     this.vhost = vhost;
   }
 
-  /** @throws AdminRefusal */
+  /** @throws AdminRefusal; incomplete after the last byte of a usable file */
   async *bytes(): AsyncGenerator<Buffer> {
     const writer = new FrameWriter();
-    for await (const frame of this.frames()) yield* [writer.head(frame), frame.payload];
-    const trailer = writer.trailer();
+    let uncertain: QueueDefinition[] = [];
+    for (let round = 0; round === 0 || (uncertain.length > 0 && round < ROUNDS_MAX); round++) {
+      for await (const frame of this.round(round === 0)) yield* [writer.head(frame), frame.payload];
+      const sources = [...this.sources.values()];
+      // A missed message would have made some queue grow since the previous round.
+      const isIdle = round > 0 && !sources.some(({ hasGrown }) => hasGrown);
+      uncertain = sources.flatMap(({ state, queue }) => (isIdle || state === 'complete' ? [] : [queue.definition]));
+    }
+    const trailer = writer.trailer(uncertain.length === 0 ? Coverage.complete : Coverage.uncertain);
     yield* [writer.head(trailer), trailer.payload];
+    if (uncertain.length === 0) return;
+    throw new AdminRefusal(
+      'incomplete',
+      `the backup may lack messages that moved out of ${queueNames(uncertain, NAMED_QUEUES_MAX)}. ` +
+        `In each of ${ROUNDS_MAX} rounds, a leader changed or had an earlier release, or messages moved faster than the file was written`,
+    );
   }
 
-  private async *frames(): AsyncGenerator<Frame> {
-    await this.leaders.checkCluster();
-    yield this.header();
-    for (let round = 0, lastBytes = Infinity; round < ROUNDS_MAX; round++) {
-      let [bytes, hasAdvanced] = [0, false];
-      for (const source of this.sources.values()) {
-        const before = JSON.stringify(source.cursors);
-        for await (const frame of this.framesOf(source)) {
-          bytes += frame.payload.length;
-          yield frame;
-        }
-        hasAdvanced ||= JSON.stringify(source.cursors) !== before;
-      }
+  private async *round(isFirst: boolean): AsyncGenerator<Frame> {
+    const cut = new Cut(this.leaders);
+    try {
       await this.leaders.checkCluster();
-      const added = this.addQueues();
-      for (const definition of added) yield jsonFrame(FrameKind.queue, 0, savedQueue(definition));
-      if ((!hasAdvanced && added.length === 0 && round > 0) || bytes > Math.max(lastBytes, OUTRUN_BYTES)) return;
-      lastBytes = bytes;
+      for (let step = 0; step < WATCH_STEPS_MAX; step++) {
+        const unwatched = this.presentQueues().filter((queue) => needsWatch(queue) && !cut.nodes.has(queue.id));
+        if (unwatched.length === 0) break;
+        await cut.watch(unwatched.map((queue) => ({ queue, until: this.sources.get(queue.id)?.until ?? 0 })));
+        await this.leaders.checkCluster();
+      }
+      const frames = isFirst
+        ? [this.header()]
+        : this.addQueues().map((it) => jsonFrame(FrameKind.queue, 0, savedQueue(it)));
+      await cut.fix();
+      yield* frames;
+      for (const source of this.sources.values()) {
+        for await (const frame of this.framesOf(source, cut)) {
+          yield frame;
+          if (cut.urgent.size > 0) yield* this.urgentFrames(source, cut);
+        }
+      }
+    } finally {
+      cut.end();
     }
   }
 
@@ -79,42 +113,86 @@ export class Backup {
     return jsonFrame(FrameKind.header, 0, headerOf(view, this.vhost, this.addQueues()));
   }
 
-  /** Adds the new queues, and returns those whose names are new. A queue that was declared again continues its namesake. */
-  private addQueues(): QueueDefinition[] {
+  private presentQueues(): Queue[] {
     const { metadata, broker } = this.leaders.parts;
+    return [...metadata.view.rows('queues')]
+      .filter((definition) => isSaved(definition) && (this.vhost ?? definition.vhost) === definition.vhost)
+      .sort(inFileOrder)
+      .flatMap(({ id }) => broker.topology.queuesById.get(id)?.queue ?? []);
+  }
+
+  /** Selects the queues of a round, and returns those whose names are new. */
+  private addQueues(): QueueDefinition[] {
     const added: QueueDefinition[] = [];
-    for (const definition of [...metadata.view.rows('queues')].filter(isSaved).sort(inFileOrder)) {
-      const { id, vhost, name, exchange } = definition;
+    const former = this.sources;
+    this.sources = new Map();
+    for (const queue of this.presentQueues()) {
+      const { id, vhost, name, exchange } = queue.definition;
       if (!this.owners.has(rowKey(vhost)) || (exchange !== undefined && !this.owners.has(rowKey(vhost, exchange))))
         continue;
-      const known = this.sources.get(rowKey(vhost, name));
-      const queue = broker.topology.queuesById.get(id)?.queue;
-      if (queue === undefined) continue;
-      if (known === undefined) added.push(definition);
-      else if (known.queue.id === id || isStream(known.queue) || isStream(queue)) continue;
-      this.sources.set(rowKey(vhost, name), {
-        index: known?.index ?? this.sources.size,
-        queue,
-        cursors: {},
-        tracking: '',
-      });
+      const known = this.known.get(rowKey(vhost, name));
+      if (known === undefined) added.push(queue.definition);
+      else if (known.queue.id !== id && (isStream(known.queue) || isStream(queue))) continue;
+      const { cursors = {}, until = 0, tracking = '' } = former.get(id) ?? {};
+      const index = known?.index ?? this.known.size;
+      const source: Source = { index, queue, cursors, until, tracking, state: 'unread', hasGrown: needsWatch(queue) };
+      this.known.set(rowKey(vhost, name), source);
+      this.sources.set(id, source);
     }
     return added;
   }
 
-  private async *framesOf(source: Source): AsyncGenerator<Frame> {
-    const { queue, index } = source;
+  private async *framesOf(source: Source, cut: Cut): AsyncGenerator<Frame> {
+    const { queue } = source;
+    if (source.state !== 'unread') return;
     try {
-      if (isStream(queue)) return yield* framesOfStream(queue, source);
-      for await (const { count, payload } of this.leaders.slices(source)) {
-        if (count > 0) yield { kind: FrameKind.messages, queue: index, count, payload };
+      if (isStream(queue)) yield* framesOfStream(queue, source);
+      else {
+        const ask = (cursors: Cursors, until: number | null) => this.ask(source, cut, cursors, until);
+        for await (const slice of this.leaders.slices(source, ask)) yield* take(source, slice);
       }
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       if (!this.leaders.isDeleted(queue))
         throw unavailable(`${queueNames([queue.definition])} cannot be read: ${error.message}`);
     }
+    if (!needsWatch(queue)) source.state = 'complete';
   }
+
+  /** Reads other queues ahead of their turn, up to their last moved message, so that their watches have room again. */
+  private async *urgentFrames(current: Source, cut: Cut): AsyncGenerator<Frame> {
+    const ids = [...cut.urgent];
+    cut.urgent.clear();
+    for (const source of ids.flatMap((id) => this.sources.get(id) ?? [])) {
+      for (let left = URGENT_SLICES_MAX; left > 0 && source !== current && source.state === 'unread'; left--) {
+        const slice = await this.ask(source, cut, source.cursors, null);
+        if (slice !== null) yield* take(source, slice);
+        if (slice?.hasMoved !== true) break;
+      }
+    }
+  }
+
+  private ask({ queue }: Source, cut: Cut, cursors: Cursors, until: number | null) {
+    return this.leaders.ask(queue, { type: 'slice', cursors, until, cutId: cut.id }, cut.nodes.get(queue.id));
+  }
+}
+
+/** Nothing moves out of a stream. A retained message is only replaced in its own queue, which is read to its present end. */
+function needsWatch(queue: Queue): boolean {
+  return !isStream(queue) && (!isInternalQueue(queue.definition) || queue.definition.exchange !== undefined);
+}
+
+function* take(
+  source: Source,
+  { cursors, until, hasMore, isWatched, count, payload }: Answers['slice'],
+): Generator<Frame> {
+  source.cursors = cursors;
+  if (!hasMore) {
+    source.state = isWatched === true ? 'complete' : 'uncertain';
+    source.hasGrown &&= until !== source.until;
+    source.until = until;
+  }
+  if (count > 0) yield { kind: FrameKind.messages, queue: source.index, count, payload };
 }
 
 /** @throws Refusal */

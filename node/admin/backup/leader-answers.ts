@@ -5,23 +5,31 @@
  * that the caller should look up the leader and retry.
  */
 import { encodeMessages } from '../../../proto/backup/contents.ts';
-import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
 import { ledQueueOf } from '../../broker/internal-queues.ts';
-import { type LogSlice, SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import { type LogRequest, type LogSlice, SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import { type Cursors, Watch } from '../../broker/queue/departures.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import { byPosition } from '../../broker/queue/ordered-ring.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { REPORT_TIMEOUT_MS } from '../peers/peer-questions.ts';
 import { ATTEMPTS_MAX } from './header.ts';
+import type { Watches } from './watches.ts';
 
-/** The next position to read in each lane. 0 if it is absent. */
-export type Cursors = Readonly<Record<number, number>>;
+/** Limits for a slice, to which a watch can add any number of messages. The last message may exceed the size. */
+const MERGED_COUNT_MAX = 8192;
+const MERGED_BYTES_MAX = 2 * SLICE_BYTES_MAX;
 
 export type Question =
-  /** Reads the highest lane whose cursor is below `until`. Null stands for the present end of the queue. */
-  | { readonly type: 'slice'; readonly cursors: Cursors; readonly until: number | null }
+  /** Reads the highest lane whose cursor is below `until`. Null stands for the cut, or else the end of the queue. */
+  | {
+      readonly type: 'slice';
+      readonly cursors: Cursors;
+      readonly until: number | null;
+      readonly cutId?: string | undefined;
+    }
   | { readonly type: 'state'; readonly backupId: number };
 
 export interface Answers {
@@ -31,6 +39,10 @@ export interface Answers {
     readonly hasMore: boolean;
     readonly count: number;
     readonly payload: Buffer;
+    /** True if no moved message has been missed since the cut. Earlier releases leave out both fields. */
+    readonly isWatched?: boolean;
+    /** True if the watch has moved messages for further slices. */
+    readonly hasMoved?: boolean;
   };
   readonly state: {
     readonly count: number;
@@ -42,12 +54,23 @@ export interface Answers {
 
 export async function answerAsLeader(
   topology: Topology,
+  watches: Watches,
   queueId: number,
   question: Question,
 ): Promise<Answers[keyof Answers] | null> {
   const queue = ledQueueOf(topology.queuesById.get(queueId)?.queue ?? null);
+  const watch = question.type === 'slice' ? watches.find(question.cutId, queueId) : null;
+  if (question.type === 'slice' && watch?.state === 'deleted') return sliceOf(null, watch, question.cursors, null);
   if (queue === null || queue.isOpening) return null;
-  if (question.type === 'slice') return sliceOf(queue, question.cursors, question.until);
+  if (question.type === 'slice') {
+    const { cursors, until } = question;
+    if (watch?.state === 'open' && watch.end !== null) return sliceOf(queue, watch, cursors, until);
+    // A message that is requeued without end would leave its position during every read.
+    const brief = new Watch(queue.contents, { freeBytes: SLICE_BYTES_MAX }, 0);
+    brief.cut();
+    const slice = await sliceOf(queue, brief, cursors, until).finally(() => brief.close());
+    return slice && { ...slice, isWatched: false };
+  }
   if (!(await isCommitted(queue))) return null;
   const { contents } = queue;
   const count = contents.waitingCount + queue.unsettledCount + (contents.uncommitted?.count ?? 0);
@@ -56,42 +79,54 @@ export async function answerAsLeader(
   return { count, transientCount: count - contents.persistentCount, attempts };
 }
 
-/** The slice may go beyond `asked`, so that the last one of a lane has everything that was there at one moment. */
-async function sliceOf(queue: LocalQueue, before: Cursors, asked: number | null): Promise<Answers['slice'] | null> {
-  const { contents } = queue;
-  const end = contents.nextPosition;
+/**
+ * Merges the log and the watch. The slice may go beyond `asked`, so that the last one of a lane has everything that was there
+ * at one moment. The last slice closes the watch.
+ * @param queue null if it was deleted
+ */
+async function sliceOf(
+  queue: LocalQueue | null,
+  watch: Watch,
+  before: Cursors,
+  asked: number | null,
+): Promise<Answers['slice'] | null> {
+  const { end } = watch;
+  if (end === null) return null;
   const until = asked ?? end;
   const cursors = { ...before };
-  const nextLane = () => contents.lanes.all().find(({ lane }) => (cursors[lane] ?? 0) < until);
-  // A message that is requeued without end would leave its position during every read.
-  const requeued: QueuedMessage[] = [];
-  let bytes = 0;
-  const unwatch = contents.watchRequeues(({ epoch, position, lane, bodyBytes }, message) => {
-    if (position >= end || position < (before[lane] ?? 0) || bytes >= SLICE_BYTES_MAX) return;
-    bytes += message.memoryBytes;
-    requeued.push(new QueuedMessage(epoch, position, message, lane, true, bodyBytes, 0, 0));
-  });
-  try {
-    if (!(await isCommitted(queue))) return null;
-    const lane = nextLane();
-    let items: QueuedMessage[] = [];
-    if (lane !== undefined) {
-      const range = { from: cursors[lane.lane] ?? 0, until: end };
-      const read = new Promise<LogSlice | null>((done) => queue.browse({ lane, range, done }));
-      const slice = await within(REPORT_TIMEOUT_MS, read);
-      if (slice === null) return null;
-      const found = new Set(requeued.length === 0 ? [] : slice.items.map(({ position }) => position));
-      const moved = requeued.filter(
-        (it) => it.lane === lane.lane && it.position < slice.next && !found.has(it.position),
-      );
-      items = [...slice.items.filter(({ isPersistent }) => isPersistent), ...moved].sort(byPosition);
-      cursors[lane.lane] = slice.next;
+  const isUnread = ({ lane }: { readonly lane: number }): boolean => (cursors[lane] ?? 0) < until;
+  const nextLane = () => (watch.items.find(isUnread) ?? queue?.contents.lanes.all().find(isUnread))?.lane;
+  watch.advance(before);
+  if (queue !== null && !(await isCommitted(queue))) return null;
+  const lane = nextLane();
+  const items: QueuedMessage[] = [];
+  if (lane !== undefined) {
+    const slice = await readLog(queue, lane, { from: cursors[lane] ?? 0, until: end });
+    if (slice === null) return null;
+    const moved = watch.items.filter((item) => item.lane === lane && item.position < slice.next);
+    cursors[lane] = slice.next;
+    let bytes = 0;
+    for (const item of [...moved, ...slice.items].sort(byPosition)) {
+      if (!item.isPersistent || item.position === items.at(-1)?.position) continue;
+      if (items.length === MERGED_COUNT_MAX || bytes >= MERGED_BYTES_MAX) {
+        cursors[lane] = item.position;
+        break;
+      }
+      bytes += item.bodyBytes + item.message!.headBytes;
+      items.push(item);
     }
-    if (queue.isDeleted) return null; // it has no lanes any more
-    return { cursors, until, hasMore: nextLane() !== undefined, count: items.length, payload: encodeMessages(items) };
-  } finally {
-    unwatch();
   }
+  if (queue?.isDeleted === true) return null; // it has no lanes any more
+  const [hasMore, isWatched] = [nextLane() !== undefined, watch.state !== 'closed'];
+  const hasMoved = watch.items.some((item) => item.position >= (cursors[item.lane] ?? 0));
+  if (!hasMore) watch.close();
+  return { cursors, until, hasMore, isWatched, hasMoved, count: items.length, payload: encodeMessages(items) };
+}
+
+async function readLog(queue: LocalQueue | null, index: number, range: LogRequest['range']): Promise<LogSlice | null> {
+  const lane = queue?.contents.lanes.all().find(({ lane }) => lane === index);
+  if (queue === null || lane === undefined) return { items: [], next: range.until };
+  return within(REPORT_TIMEOUT_MS, new Promise<LogSlice | null>((done) => queue.browse({ lane, range, done })));
 }
 
 async function isCommitted(queue: LocalQueue): Promise<boolean> {

@@ -6,11 +6,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { queueNames } from '../../base/words.ts';
+import type { Cursors } from '../../broker/queue/departures.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { ANSWER_MS, RETRY_MS } from '../messages/waiting.ts';
 import type { NodeParts } from '../node-parts.ts';
 import { REPORT_TIMEOUT_MS, type Report, type ReportAnswer } from '../peers/peer-questions.ts';
-import { type Answers, answerAsLeader, type Cursors, type Question } from './leader-answers.ts';
+import { type Answers, answerAsLeader, type Question } from './leader-answers.ts';
+import { Watches, type WatchStep } from './watches.ts';
 
 const FIRST_VERSION = '0.11.0';
 const PIECE_BYTES = 3 * 1024 * 1024;
@@ -20,18 +22,14 @@ const KEPT_MAX = 4;
 /** The first form asks for a further piece of a payload. */
 type PeerQuestion =
   | { readonly token: number; readonly start: number }
+  | { readonly cutId: string; readonly step: WatchStep }
   | { readonly queueId: number; readonly question: Question };
 type Piece = { readonly token: number; readonly bytes: number; readonly attachment: Buffer };
-
-/** The place of a reader in a queue. */
-export interface Reading {
-  readonly queue: Queue;
-  cursors: Cursors;
-}
 
 export class Leaders {
   readonly parts: NodeParts;
   private readonly kept = new Map<number, { readonly payload: Buffer; readonly timer: NodeJS.Timeout }>();
+  private readonly watches = new Watches();
   private lastToken = 0;
   private isStopped = false;
 
@@ -68,32 +66,52 @@ export class Leaders {
     return !this.parts.broker.topology.queuesById.has(id);
   }
 
-  /** Yields the persistent messages up to the present end of the queue, or until it is deleted. @throws AdminRefusal */
-  async *slices(reading: Reading): AsyncGenerator<Answers['slice']> {
-    let next = this.ask(reading.queue, { type: 'slice', cursors: reading.cursors, until: null });
+  /**
+   * Yields the persistent messages up to the cut or the present end of the queue, or until it is deleted.
+   * @param ask returns a slice. By default, without a cut
+   * @throws AdminRefusal
+   */
+  async *slices(
+    { queue, cursors }: { readonly queue: Queue; readonly cursors: Cursors },
+    ask = (from: Cursors, until: number | null) => this.ask(queue, { type: 'slice', cursors: from, until }),
+  ): AsyncGenerator<Answers['slice']> {
+    let next = ask(cursors, null);
     for (let slice = await next; slice !== null; slice = await next) {
-      const { cursors, until, hasMore } = slice;
-      reading.cursors = cursors;
-      next = hasMore ? this.ask(reading.queue, { type: 'slice', cursors, until }) : Promise.resolve(null);
+      next = slice.hasMore ? ask(slice.cursors, slice.until) : Promise.resolve(null);
       next.catch(() => {}); // the refusal is thrown when the caller asks for that slice
       yield slice;
     }
   }
 
-  /** Resolves with null if the queue was deleted. @throws AdminRefusal */
-  async ask<Asked extends Question>(given: Queue, question: Asked): Promise<Answers[Asked['type']] | null> {
+  /**
+   * Resolves with null if the queue was deleted.
+   * @param watcher the node that is asked for a deleted queue, because its watch may have messages
+   * @throws AdminRefusal
+   */
+  async ask<Asked extends Question>(
+    { id }: Queue,
+    question: Asked,
+    watcher?: string,
+  ): Promise<Answers[Asked['type']] | null> {
     const { broker, nodeId } = this.parts;
     for (const sinceMs = performance.now(); ; await pause(RETRY_MS)) {
-      const queue = broker.topology.queuesById.get(given.id)?.queue;
-      if (queue === undefined) return null;
-      const { leader } = queue.definition;
-      const isHere = leader === nodeId;
-      const answer = await (isHere
-        ? answerAsLeader(broker.topology, queue.id, question)
-        : this.askPeer(leader, queue.id, question));
-      if (answer !== null) return answer as Answers[Asked['type']]; // made by `answerAsLeader`
+      const queue = broker.topology.queuesById.get(id)?.queue;
+      const leader = queue?.definition.leader ?? watcher;
+      if (leader === undefined) return null;
+      const answer = await (leader === nodeId
+        ? answerAsLeader(broker.topology, this.watches, id, question)
+        : this.askPeer(leader, id, question));
+      if (answer !== null || queue === undefined) return answer as Answers[Asked['type']] | null; // of `answerAsLeader`
       if (!this.isDeleted(queue)) this.checkPatience(queue, sinceMs);
     }
+  }
+
+  /** Resolves with the ids of the node's queues that should be read first. */
+  async tellWatches(nodeId: string, cutId: string, step: WatchStep): Promise<readonly number[]> {
+    const { broker, questions } = this.parts;
+    if (nodeId === this.parts.nodeId) return this.watches.answer(broker.topology, cutId, step).urgent;
+    const urgent = (await questions?.ask(nodeId, { about: 'backup', cutId, step }))?.['urgent'];
+    return Array.isArray(urgent) ? urgent : [];
   }
 
   private async askPeer(nodeId: string, queueId: number, question: Question): Promise<object | null> {
@@ -112,12 +130,14 @@ export class Leaders {
   }
 
   async answerPeer(report: Report): Promise<ReportAnswer> {
-    const asked = report as PeerQuestion; // made by `askPeer`
+    const asked = report as PeerQuestion; // made by `askPeer` or `tellWatches`
     if ('token' in asked) {
       const payload = this.kept.get(asked.token)?.payload;
       return payload === undefined ? null : this.pieceOf({}, payload, asked.token, asked.start);
     }
-    const answer = await answerAsLeader(this.parts.broker.topology, asked.queueId, asked.question);
+    const { topology } = this.parts.broker;
+    if ('step' in asked) return JSON.stringify(this.watches.answer(topology, asked.cutId, asked.step));
+    const answer = await answerAsLeader(topology, this.watches, asked.queueId, asked.question);
     if (answer === null || !('payload' in answer)) return JSON.stringify(answer);
     const { payload, ...fields } = answer;
     return this.pieceOf(fields, payload, ++this.lastToken, 0);

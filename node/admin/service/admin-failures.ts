@@ -41,6 +41,7 @@ const codeByKind: Readonly<Record<AdminRefusal['kind'], status>> = {
   'no-peer': status.NOT_FOUND,
   exists: status.ALREADY_EXISTS,
   'in-use': status.FAILED_PRECONDITION,
+  incomplete: status.ABORTED,
   'not-empty': status.FAILED_PRECONDITION,
   protected: status.FAILED_PRECONDITION,
   invalid: status.INVALID_ARGUMENT,

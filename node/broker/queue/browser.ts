@@ -179,8 +179,12 @@ export class Browser {
       bytes += message.memoryBytes;
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }
-    const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message)).map(({ item }) => item);
-    this.remove(lane, removed);
+    const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message));
+    for (const { item, message } of removed) this.contents.departures?.keep(item, message);
+    this.remove(
+      lane,
+      removed.map(({ item }) => item),
+    );
     const next = position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane);
     this.answer(request, { messages, next });
   }

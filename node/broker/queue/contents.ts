@@ -19,6 +19,7 @@ import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
 import type { DeathReason, QueueContext } from './context.ts';
 import { Delayed } from './delayed.ts';
+import type { Departures } from './departures.ts';
 import { contentOf, Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
@@ -35,6 +36,7 @@ import { SetAside } from './set-aside.ts';
 import { Uncommitted } from './uncommitted.ts';
 
 export interface ContentsOwner extends Queue {
+  readonly unsettledCount: number;
   /** Schedules `flush` for the end of this turn. */
   wake(): void;
   /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */
@@ -42,8 +44,6 @@ export interface ContentsOwner extends Queue {
   /** Called when all persistent messages up to this position are on disk. */
   onStored(position: number): void;
 }
-
-type RequeueWatcher = (item: QueuedMessage, message: Message) => void;
 
 export class Contents implements QueueLogListener, DyingOwner {
   readonly lanes: ReadyLanes;
@@ -54,10 +54,11 @@ export class Contents implements QueueLogListener, DyingOwner {
   readonly meters: QueueTypeMeters;
   readonly returns: ReturnRule;
   readonly returner: Returner;
-  /** These three are null until they are needed. */
+  /** These four are null until they are needed. */
   groups: Groups | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
+  departures: Departures | null = null;
   /** Null unless the queue is replicated. The dispatcher sets it. */
   lookAhead: LookAhead | null = null;
   settings: QueueSettings;
@@ -82,7 +83,6 @@ export class Contents implements QueueLogListener, DyingOwner {
   private isDyingOff = false;
   /** Null until the first idempotent publish. */
   private knownRepeats: Repeats | null = null;
-  private requeueWatchers: Set<RequeueWatcher> | null = null;
 
   constructor(
     queue: ContentsOwner,
@@ -236,6 +236,7 @@ export class Contents implements QueueLogListener, DyingOwner {
    * may refuse some (rule 20), so such a queue takes no more during a hand-over.
    */
   get isBusy(): boolean {
+    if (this.departures !== null && this.departures.leaving.size > 0) return true;
     return this.dying.isInFlight || (this.settings.overflow !== 'drop-head' && !this.awaiting.isEmpty);
   }
 
@@ -283,6 +284,19 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (state === StoreState.pending && item.sink !== null) this.awaiting.onSettledEarly(item);
   }
 
+  /** Like `finish`, for a message that the broker has moved elsewhere. A backup may still need its content. */
+  finishMoved(item: QueuedMessage): void {
+    if (this.departures?.wants(item) === true) {
+      if (item.message === null) {
+        this.departures.leaving.add(item);
+        this.dying.revive(item);
+        return;
+      }
+      this.departures.keep(item, item.message);
+    }
+    this.finish(item);
+  }
+
   die(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
     this.isDyingOff = true;
     const isDeadLettered = this.settings.deadLetterExchange !== null;
@@ -323,19 +337,9 @@ export class Contents implements QueueLogListener, DyingOwner {
     else this.requeueAtTail(item, contentOf(item, annotations));
   }
 
-  /** Calls `watcher` for each message that leaves its position for the tail, until the result is called. */
-  watchRequeues(watcher: RequeueWatcher): () => void {
-    this.requeueWatchers ??= new Set();
-    this.requeueWatchers.add(watcher);
-    return () => {
-      this.requeueWatchers?.delete(watcher);
-      if (this.requeueWatchers?.size === 0) this.requeueWatchers = null;
-    };
-  }
-
   /** Appends a copy and settles the original. Both changes are in the same commit. */
   private requeueAtTail(item: QueuedMessage, message: Message): void {
-    if (this.requeueWatchers !== null) for (const watcher of this.requeueWatchers) watcher(item, message);
+    this.departures?.keep(item, message, true);
     const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
     const position = this.takePosition(bodyBytes, isPersistent);
     const epoch = this.epoch;
@@ -355,12 +359,13 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   onBuried(item: QueuedMessage): void {
-    this.finish(item);
+    this.finishMoved(item);
     this.queue.wake();
   }
 
   onRevived(item: QueuedMessage, message: Message): void {
-    this.requeueAtTail(item, message);
+    if (this.departures?.leaving.delete(item) === true) this.finishMoved(item);
+    else this.requeueAtTail(item, message);
     this.queue.wake();
   }
 
@@ -430,6 +435,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Answers the publishers and removes the log of a deleted queue. */
   remove(): void {
+    this.departures?.onDeleted(this.queue.unsettledCount > 0);
     this.awaiting.endAll();
     this.stopLeading();
     this.log.remove();
@@ -438,6 +444,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Forgets all messages without answering their publishers. The next leader answers them. */
   stopLeading(): void {
     this.lookAhead?.stop();
+    this.departures?.stop();
     this.awaiting.clear();
     this.uncommitted?.clear();
     this.flow.letGo(this.queue);

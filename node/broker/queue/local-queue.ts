@@ -324,7 +324,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (held.keptCount > 0) held.keptCount--;
     else if (outcome === SettleOutcome.accept) this.counters.ack++;
     if (outcome === SettleOutcome.accept) {
-      this.contents.finish(item);
+      if (held.isMover) this.contents.finishMoved(item);
+      else this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected', change?.annotations);
     } else {

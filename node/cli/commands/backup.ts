@@ -1,5 +1,5 @@
 /** The commands that save and load a backup. Both verify its checksums, and report their progress on standard error. */
-import { BadBackup, FrameReader } from '../../../proto/backup/frames.ts';
+import { BadBackup, Coverage, FrameReader } from '../../../proto/backup/frames.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { bytesOf, type Fields, textsOf } from '../../admin/admin-codec.ts';
 import { count } from '../../base/words.ts';
@@ -16,15 +16,12 @@ export const backupCommands: readonly CliCommand[] = [
     name: 'backup',
     usage: '<file_path | "-"> [--vhost <vhost>]',
     summary: 'Saves the definitions and messages of a running cluster, or of one vhost',
+    details: 'If the file may lack messages, it is kept, and the command exits with 75.',
     args: 1,
     check: ([path], _options, world) => {
       if (path === '-' && world.isTerminal) throw new UsageMistake('a backup is binary: redirect the output');
     },
-    run: (context) => {
-      const { link, world, args, options } = context;
-      const parts = dataOf(link.stream('Backup', options.isVhostGiven ? { vhost: options.vhost } : {}));
-      return step(context, 'Saved', ExitCode.output, parts, (checked) => world.writeBytes(args[0]!, checked));
-    },
+    run: backup,
   }),
   command({
     name: 'restore',
@@ -39,6 +36,29 @@ export const backupCommands: readonly CliCommand[] = [
   }),
 ];
 
+async function backup(context: CommandContext): Promise<void> {
+  const { link, world, args, options } = context;
+  let doubt = 'the node has an earlier release, whose backups may lack messages that move between queues';
+  async function* parts(): AsyncGenerator<Buffer> {
+    try {
+      for await (const reply of link.stream('Backup', options.isVhostGiven ? { vhost: options.vhost } : {}))
+        yield bytesOf(reply, 'data');
+    } catch (error) {
+      if (!(error instanceof NodeRefusal) || error.kind !== 'incomplete') throw error;
+      doubt = error.message; // a refusal that follows the end of the file
+    }
+  }
+  const coverage = await step(context, 'Saved', ExitCode.output, parts(), (checked) =>
+    world.writeBytes(args[0]!, checked),
+  );
+  if (coverage === Coverage.complete) return;
+  throw new CommandFailure(
+    ExitCode.temporary,
+    `Error:\n${doubt}. The file can be restored. Keep the previous backup, and try again`,
+    true,
+  );
+}
+
 async function restore(context: CommandContext): Promise<void> {
   const { link, world, args, options } = context;
   const path = args[0]!;
@@ -48,14 +68,16 @@ async function restore(context: CommandContext): Promise<void> {
     });
     await link.call('Ping', {}); // renews the token if that has taken long
   }
-  await step(context, 'Restored', ExitCode.data, world.readBytes(path), async (checked) => {
+  const coverage = await step(context, 'Restored', ExitCode.data, world.readBytes(path), async (checked) => {
     const reply = await link.send('Restore', requestsOf(checked, options.own['withAccess'] === true));
     for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
   });
+  if (coverage === Coverage.uncertain)
+    world.writeErr('Warning: the backup may lack messages that moved while it was made\n');
 }
 
 /**
- * Passes the parts of a backup to `use`, while it verifies them and reports the progress.
+ * Passes the parts of a backup to `use`, while it verifies them and reports the progress. Resolves with its `Coverage`.
  * @param code the exit code after a fault of the file
  */
 async function step(
@@ -64,7 +86,7 @@ async function step(
   code: ExitCode,
   parts: AsyncIterable<Buffer>,
   use: (checked: AsyncIterable<Buffer>) => Promise<void>,
-): Promise<void> {
+): Promise<number | null> {
   const reader = new FrameReader();
   const startMs = performance.now();
   const report = (end: string): void => {
@@ -79,6 +101,7 @@ async function step(
   try {
     await use(verified(parts, reader));
     report(`, in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+    return reader.coverage;
   } catch (error) {
     if (error instanceof NodeRefusal || error instanceof LinkFault) throw error;
     const name = path === '-' ? 'the backup' : path;
@@ -96,10 +119,6 @@ async function* verified(parts: AsyncIterable<Buffer>, reader: FrameReader): Asy
     yield part;
   }
   reader.end();
-}
-
-async function* dataOf(replies: AsyncIterable<Fields>): AsyncGenerator<Buffer> {
-  for await (const reply of replies) yield bytesOf(reply, 'data');
 }
 
 async function* requestsOf(parts: AsyncIterable<Buffer>, withAccess: boolean): AsyncGenerator<Fields> {

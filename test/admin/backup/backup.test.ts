@@ -158,9 +158,9 @@ test('backup and restore', async (context) => {
       await withAccess(file);
       const copy = await channelOf(target, 'moving');
       assert.deepEqual(await drainTexts(copy, 'long'), numbers(2400));
-      assert.deepEqual(await drainTexts(copy, 'dead'), ['rejected']);
-      assert.deepEqual(await drainTexts(copy, 'late'), ['rejected later']);
-      assert.deepEqual(new Set(await drainTexts(copy, 'looping')), new Set(['requeued']));
+      assert.deepEqual(await drainTexts(copy, 'dead'), []);
+      assert.deepEqual(await drainTexts(copy, 'rejecting'), ['rejected', 'rejected later']);
+      assert.deepEqual(await drainTexts(copy, 'looping'), ['requeued']);
       assert.match(await control(target, 'list_parameters', '-p', 'moving'), /mover/);
     },
   );

@@ -7,9 +7,13 @@ import type { ConfirmChannel, ConsumeMessage } from 'amqplib';
 import type { CliWorld } from '../../../node/cli/command.ts';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
+import { decodeMessages } from '../../../proto/backup/contents.ts';
+import { FrameKind, FrameReader } from '../../../proto/backup/frames.ts';
+import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { LocalNode } from '../../clustered/support/local-cluster.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { eventually } from '../../support/wait-for.ts';
 
 export const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
 const PART_BYTES = 256 * 1024;
@@ -101,6 +105,24 @@ export async function drain(channel: ConfirmChannel, queue: string): Promise<Con
 
 export async function drainTexts(channel: ConfirmChannel, queue: string): Promise<string[]> {
   return (await drain(channel, queue)).map(({ content }) => content.toString().trimEnd());
+}
+
+/** Returns the bodies of the messages in a file, without their padding. */
+export function savedTexts(file: Buffer): string[] {
+  return [...new FrameReader().push(file)]
+    .flatMap(({ kind, payload }) => (kind === FrameKind.messages ? decodeMessages(payload, new AddressCache()) : []))
+    .map((message) => message.body().toString('utf8', 0, 20).trimEnd());
+}
+
+/** Rejects or requeues every message of a queue. `turn` resolves after so many further deliveries. */
+export async function circle(channel: ConfirmChannel, queue: string, requeues = false) {
+  let count = 0;
+  const { consumerTag } = await channel.consume(queue, (message) => {
+    count++;
+    if (message !== null) channel.reject(message, requeues);
+  });
+  const turn = (more: number, from = count) => eventually(true, () => count >= from + more);
+  return { turn, stop: () => channel.cancel(consumerTag) };
 }
 
 function resolvers(): { resolve(): void; promise: Promise<void> } {

@@ -1,0 +1,60 @@
+/**
+ * Fixes the messages that one round of a backup saves, in two steps on all leaders:
+ *
+ *   watch every queue  ->  (one moment)  ->  cut every queue at its end
+ *
+ * The broker stores a moved message in its target before it removes the original. So at that moment, each message is below
+ * the cut of some queue, whose watch keeps it if it leaves. A message that moves between the steps is saved in both queues.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Queue } from '../../broker/queue/queue.ts';
+import type { Leaders } from './leaders.ts';
+import type { WatchStep } from './watches.ts';
+
+/** Pause between two questions for the urgent queues of a node. They also keep its watches alive. */
+const POLL_MS = 100;
+
+export class Cut {
+  readonly id = randomUUID();
+  /** The ids of the queues whose watches are filling up. */
+  readonly urgent = new Set<number>();
+  /** The node that was asked to watch a queue, by the id of the queue. */
+  readonly nodes = new Map<number, string>();
+  private readonly leaders: Leaders;
+  private isEnded = false;
+
+  constructor(leaders: Leaders) {
+    this.leaders = leaders;
+  }
+
+  /** A node that is down or of an earlier release watches nothing. */
+  async watch(sources: readonly { readonly queue: Queue; readonly until: number }[]): Promise<void> {
+    const byNode = new Map<string, [number, number][]>();
+    for (const { queue, until } of sources) {
+      const { leader } = queue.definition;
+      this.nodes.set(queue.id, leader);
+      if (!byNode.has(leader)) byNode.set(leader, []);
+      byNode.get(leader)!.push([queue.id, until]);
+    }
+    await Promise.all(Array.from(byNode, ([nodeId, queues]) => this.tell(nodeId, { type: 'watch', queues })));
+  }
+
+  async fix(): Promise<void> {
+    await Promise.all(Array.from(new Set(this.nodes.values()), (nodeId) => this.poll(nodeId, 'cut')));
+  }
+
+  end(): void {
+    this.isEnded = true;
+    for (const nodeId of new Set(this.nodes.values())) void this.tell(nodeId, { type: 'end' });
+  }
+
+  private async poll(nodeId: string, type: 'cut' | 'poll'): Promise<void> {
+    if (this.isEnded) return;
+    for (const id of await this.tell(nodeId, { type })) this.urgent.add(id);
+    setTimeout(() => void this.poll(nodeId, 'poll'), POLL_MS).unref();
+  }
+
+  private tell(nodeId: string, step: WatchStep): Promise<readonly number[]> {
+    return this.leaders.tellWatches(nodeId, this.id, step);
+  }
+}

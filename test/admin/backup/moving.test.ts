@@ -1,0 +1,147 @@
+/**
+ * Messages that the broker moves during a backup. The test stalls the backup in a long queue, so that one queue of a route
+ * has been read and the other has not. It expects each message once in the file.
+ */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import type { ConfirmChannel } from 'amqplib';
+import { writeBytes } from '../../../node/host/binary-files.ts';
+import { FrameKind, FrameReader } from '../../../proto/backup/frames.ts';
+import { clientOf, control } from '../../clustered/support/local-cluster.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { eventually } from '../../support/wait-for.ts';
+import { backup, circle, countOf, fill, numbers, QUORUM, run, savedTexts, startNode } from './support.ts';
+
+const to = (queue: string, more = {}) => ({
+  arguments: { 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': queue, ...more },
+});
+
+test('messages that move during a backup', async (context) => {
+  const node = await startNode(context);
+  const newVhost = async (vhost: string) => {
+    await control(node, 'add_vhost', vhost);
+    await control(node, 'set_permissions', '-p', vhost, 'guest', '.*', '.*', '.*');
+    return (await clientOf(context, node, vhost)).channel;
+  };
+  const addLong = async (channel: ConfirmChannel) => {
+    await channel.assertQueue('long');
+    await fill(channel, 'long', numbers(200), 100_000);
+  };
+  const isJob = (text: string) => text.startsWith('job');
+  const jobs = (count: number) => numbers(count).map((number) => `job ${number}`);
+
+  await context.test('jobs in a retry cycle are saved, while another queue outgrows the backup', async () => {
+    const channel = await newVhost('cycle');
+    await channel.assertQueue('work', to('wait'));
+    await addLong(channel);
+    await channel.assertQueue('wait', to('work', { 'x-message-ttl': 20 }));
+    await fill(channel, 'work', jobs(300));
+    const cycle = await circle(channel, 'work');
+    const file = await backup(
+      node,
+      () => Promise.all([fill(channel, 'long', numbers(100), 100_000), cycle.turn(900)]),
+      '-p',
+      'cycle',
+    );
+    await cycle.stop();
+    const texts = savedTexts(file);
+    // A dead letter that waits for its confirm when the backup begins is in both queues.
+    assert.deepEqual(new Set(texts.filter(isJob)), new Set(jobs(300)));
+    assert.equal(texts.filter((text) => !isJob(text)).length, 200, 'later messages are left out');
+  });
+
+  type Move = (channel: ConfirmChannel, vhost: string) => Promise<unknown>;
+  const rejectAll: Move = async (channel) => {
+    for (let left = 50; left > 0; left--) channel.reject((await channel.get('from')) || assert.fail(), false);
+  };
+  const move: Move = (_, vhost) => control(node, 'move_messages', '-p', vhost, 'from', '--to-queue', 'to');
+  const shovel: Move = (_, vhost) => {
+    const uri = `amqp:///${vhost}`;
+    const value = { 'src-uri': uri, 'src-queue': 'from', 'dest-uri': uri, 'dest-queue': 'to' };
+    return control(node, 'set_parameter', '-p', vhost, 'shovel', 'mover', JSON.stringify(value));
+  };
+  const safely = { ...QUORUM.arguments, 'x-dead-letter-strategy': 'at-least-once', 'x-overflow': 'reject-publish' };
+  for (const [vhost, options, act] of [
+    ['rejected', to('to'), rejectAll],
+    ['at-least-once', to('to', safely), rejectAll],
+    ['overflowing', to('to'), (_, name) => control(node, 'set_policy', '-p', name, 'p', '^from$', '{"max-length":0}')],
+    ['moved', { maxPriority: 3 }, move],
+    ['moved-and-deleted', {}, (channel, name) => move(channel, name).then(() => channel.deleteQueue('from'))],
+    ['shovelled', {}, shovel],
+  ] as const satisfies readonly (readonly [string, object, Move])[]) {
+    await context.test(`${vhost} messages are saved once, in their order`, async () => {
+      const channel = await newVhost(vhost);
+      await channel.assertQueue('to');
+      await addLong(channel);
+      await channel.assertQueue('from', options);
+      await fill(channel, 'from', jobs(50));
+      const meanwhile = async () => {
+        await act(channel, vhost);
+        await eventually(50, () => countOf(channel, 'to'));
+      };
+      assert.deepEqual(savedTexts(await backup(node, meanwhile, '-p', vhost)).filter(isJob), jobs(50));
+    });
+  }
+
+  await context.test('messages that return to the tail without end are saved once', async () => {
+    const channel = await newVhost('tail');
+    await addLong(channel);
+    await channel.assertQueue('work', QUORUM);
+    await fill(channel, 'work', jobs(50));
+    const cycle = await circle(channel, 'work', true);
+    const file = await backup(node, () => cycle.turn(200), '-p', 'tail');
+    await cycle.stop();
+    assert.deepEqual(savedTexts(file).filter(isJob).sort(), jobs(50).sort());
+  });
+
+  await context.test('messages that a delayed exchange releases are saved once', async () => {
+    const channel = await newVhost('delayed');
+    await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } });
+    await channel.assertQueue('to');
+    await channel.bindQueue('to', 'later', '');
+    await addLong(channel);
+    for (const job of jobs(50)) channel.publish('later', '', Buffer.from(job), { headers: { 'x-delay': 1500 } });
+    await channel.waitForConfirms();
+    const file = await backup(node, () => eventually(50, () => countOf(channel, 'to')), '-p', 'delayed');
+    assert.deepEqual(savedTexts(file).filter(isJob).sort(), jobs(50).sort());
+  });
+
+  await context.test('moved messages beyond the memory limit cost a further round, or the exit code 0', async () => {
+    const channel = await newVhost('large');
+    await channel.assertQueue('long');
+    await channel.assertQueue('work', QUORUM);
+    await fill(channel, 'work', jobs(70), 1e6);
+    const addFiller = () => fill(channel, 'long', numbers(20), 1e6);
+    await addFiller();
+    const path = join(temporaryFolder('backup'), 'file');
+    /** Stalls the first `rounds` rounds at the beginning of `long`, and requeues all jobs meanwhile. */
+    const save = async (rounds: number) => {
+      async function* stalling(parts: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+        const reader = new FrameReader();
+        let previous = -1;
+        for await (const part of parts) {
+          yield part;
+          for (const { kind, queue } of reader.push(part)) {
+            if (kind !== FrameKind.messages || queue === previous) continue;
+            previous = queue;
+            if (queue !== 0 || rounds-- <= 0) continue;
+            for (let left = 70; left > 0; left--) channel.nack((await channel.get('work')) || assert.fail());
+            await channel.purgeQueue('long');
+            await addFiller();
+          }
+        }
+      }
+      return run(node, ['backup', path, '-p', 'large'], { writeBytes: (to, parts) => writeBytes(to, stalling(parts)) });
+    };
+    assert.equal((await save(1)).code, 0);
+    assert.deepEqual(savedTexts(readFileSync(path)).filter(isJob), jobs(70));
+    const { code, errors } = await save(3);
+    assert.equal(code, 75);
+    assert.match(errors, /may lack messages that moved out of queue 'work' in vhost 'large'\./);
+    for (const queue of ['long', 'work']) await channel.deleteQueue(queue);
+    const restored = await run(node, ['restore', path]);
+    assert.deepEqual([restored.code, /Warning: the backup may lack messages/.test(restored.errors)], [0, true]);
+  });
+});
