@@ -110,14 +110,15 @@ test('messages that move during a backup', async (context) => {
 
   await context.test('moved messages beyond the memory limit cost a further round, or the exit code 0', async () => {
     const channel = await newVhost('large');
-    await channel.assertQueue('long');
+    await channel.assertQueue('before');
     await channel.assertQueue('work', QUORUM);
-    await fill(channel, 'work', jobs(70), 1e6);
-    const addFiller = () => fill(channel, 'long', numbers(20), 1e6);
-    await addFiller();
+    await channel.assertQueue('after');
+    await fill(channel, 'work', ['job 0'], 68e6);
+    await fill(channel, 'work', ['job 1']);
+    const refill = (queue: string) => channel.purgeQueue(queue).then(() => fill(channel, queue, numbers(18), 1e6));
     const path = join(temporaryFolder('backup'), 'file');
-    /** Stalls the first `rounds` rounds at the beginning of `long`, and requeues all jobs meanwhile. */
-    const save = async (rounds: number) => {
+    /** Stalls the backup `stalls` times, at the beginning of `before` and of `after`, and requeues the jobs meanwhile. */
+    const save = async (stalls: number) => {
       async function* stalling(parts: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
         const reader = new FrameReader();
         let previous = -1;
@@ -126,21 +127,21 @@ test('messages that move during a backup', async (context) => {
           for (const { kind, queue } of reader.push(part)) {
             if (kind !== FrameKind.messages || queue === previous) continue;
             previous = queue;
-            if (queue !== 0 || rounds-- <= 0) continue;
-            for (let left = 70; left > 0; left--) channel.nack((await channel.get('work')) || assert.fail());
-            await channel.purgeQueue('long');
-            await addFiller();
+            if (queue === 1 || stalls-- <= 0) continue;
+            for (const _ of jobs(2)) channel.nack((await channel.get('work')) || assert.fail());
+            await fill(channel, queue === 0 ? 'before' : 'after', numbers(18), 1e6);
           }
         }
       }
+      await Promise.all(['before', 'after'].map(refill));
       return run(node, ['backup', path, '-p', 'large'], { writeBytes: (to, parts) => writeBytes(to, stalling(parts)) });
     };
     assert.equal((await save(1)).code, 0);
-    assert.deepEqual(savedTexts(readFileSync(path)).filter(isJob), jobs(70));
-    const { code, errors } = await save(3);
+    assert.deepEqual(savedTexts(readFileSync(path)).filter(isJob), jobs(2));
+    const { code, errors } = await save(5);
     assert.equal(code, 75);
     assert.match(errors, /may lack messages that moved out of queue 'work' in vhost 'large'\./);
-    for (const queue of ['long', 'work']) await channel.deleteQueue(queue);
+    for (const queue of ['before', 'work', 'after']) await channel.deleteQueue(queue);
     const restored = await run(node, ['restore', path]);
     assert.deepEqual([restored.code, /Warning: the backup may lack messages/.test(restored.errors)], [0, true]);
   });
