@@ -21,6 +21,7 @@ export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 
 /** Long files that `--sample` leaves out. Each repeats a kind of check of which `.ci/run` has another form. */
 export const nightlyTests = [
   'admin/backup/oversized',
+  'admin/backup/uncertain',
   // The conformance suite on other queues. Kept: clustered/conformance.
   'conformance/stand-ins/late',
   'conformance/stand-ins/moved',
@@ -230,6 +231,7 @@ export const longTests = [
   'access/planted-secrets',
   'deploy/test-runner',
   'sim/lying-disks',
+  'admin/backup/moving',
   'admin/declared/declared-operations',
   'plugins/stomp/waiting-input',
   'plugins/http-publish/waiting',

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { type Channel, connect, type GetMessage } from 'amqplib';
 import { answerAsLeader } from '../../node/admin/backup/leader-answers.ts';
+import { Watches } from '../../node/admin/backup/watches.ts';
 import { pairsOf, typed, type Value } from '../../proto/amqp10/values.ts';
 import { list, Peer } from '../plugins/amqp10/wire/peer.ts';
 import { ConsumeClient } from '../plugins/http-consume/support/client.ts';
@@ -142,8 +143,12 @@ test("an operator's get neither delays nor counts, and peek, backup and move rea
   assert.equal((await channel.checkQueue(queue)).messageCount, 0);
   assert.deepEqual(await peekTexts(api, queue), ['a']);
   const { id } = queueOf(queue);
-  const slice = await answerAsLeader(parts.broker.topology, id, { type: 'slice', cursors: {}, until: null });
-  const state = await answerAsLeader(parts.broker.topology, id, { type: 'state', backupId: 1 });
+  const slice = await answerAsLeader(parts.broker.topology, new Watches(), id, {
+    type: 'slice',
+    cursors: {},
+    until: null,
+  });
+  const state = await answerAsLeader(parts.broker.topology, new Watches(), id, { type: 'state', backupId: 1 });
   assert.deepEqual([slice?.count, state], [1, { count: 1, transientCount: 0, attempts: 0 }]);
   await channel.assertQueue('target');
   await transfer(api, 'move', queue, { target: { queue: 'target' } });
