@@ -182,6 +182,7 @@ export const longTests = [
   'conformance/mqtt/scripts',
   'conformance/random/random-client',
   'plugins/management/every-route',
+  'plugins/migration/one-broker',
   'plugins/migration/streams',
   'plugins/mqtt/failures/interruptions',
   'plugins/stomp/failures/interruptions',

@@ -36,6 +36,7 @@ for (const step of ['finish', 'abort']) {
     for (const node of [old, warren]) await withChannel(node, (channel) => publish(channel, 'jobs', bodies(50)));
     await eventually(true, async () => (await control(warren, 'migrate', 'status')).includes("'jobs'"));
     assert.match(await control(warren, 'migrate', step), /has ended\. No application and no message is left/);
+    if (step === 'abort') await control(warren, 'migrate', 'release');
     assert.deepEqual([await countOn(old), await countOn(warren)], step === 'finish' ? [0, 100] : [100, 0]);
   });
 }

@@ -5,13 +5,14 @@ import { type CommandContext, command } from '../../cli/command.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { tableCell } from '../../cli/formatters.ts';
 import { UsageMistake } from '../../cli/options.ts';
+import type { Released } from './afterwards.ts';
 import type { Report } from './check.ts';
 import type { Ending, Left } from './ending.ts';
 import { quotedName } from './plan.ts';
 import type { QueueStatus, Status, VhostStatus } from './status.ts';
 import type { Application } from './usage.ts';
 
-const STEPS = ['check', 'start', 'status', 'finish', 'abort'];
+const STEPS = ['check', 'start', 'status', 'finish', 'abort', 'release'];
 const BAR_WIDTH = 20;
 const POLL_MS = 500;
 /** The length of each list in the text of `status`. */
@@ -23,7 +24,8 @@ const NONE = 'No migration is running. Begin with: warrenctl migrate check http:
 export const migrateCommand = command({
   name: 'migrate',
   group: 'Definitions',
-  usage: 'check <url> | start <url> | status | finish | abort [-p <vhost>] [--unordered] [--force] [--amqp-url <url>]',
+  usage:
+    'check <url> | start <url> | status | finish | abort | release [-p <vhost>] [--close] [--unordered] [--force] [--amqp-url <url>]',
   summary: 'Moves a running RabbitMQ to this cluster, or back.',
   details: `
 check <url>\treads the old broker and changes nothing. <url> is http://USER:PASSWORD@HOST:15672, or - for standard input
@@ -31,7 +33,9 @@ start <url>\tcopies the definitions, and relays the clients of this cluster to t
 status\tshows the virtual hosts, their queues, and the applications that connect to the old broker directly
 finish\tcuts over: closes the clients, moves the backlogs, and ends the migration
 abort\tmoves back what has been cut over, and ends the migration when no application uses Warren
--p <vhost>\tlimits finish or abort to one virtual host
+release\tlets Warren serve the virtual hosts that refuse clients since abort
+-p <vhost>\tlimits finish, abort or release to one virtual host
+--close\tfinish makes the old broker refuse connections to its virtual hosts
 --unordered\tclients do not wait for the backlog, so new messages can overtake it
 --force\tcuts over and ends the migration although something is left
 --amqp-url\tthe AMQP port of the old broker, if it differs from the one that it reports; also --mqtt-url and --stomp-url
@@ -49,6 +53,7 @@ abort\tmoves back what has been cut over, and ends the migration when no applica
     const [step = '', given = ''] = context.args;
     if (step === 'status') return show(context, await call<Status>(context, 'migration_status', {}), statusLines);
     if (step === 'finish' || step === 'abort') return end(context, step);
+    if (step === 'release') return release(context);
     const url = given === '-' ? (await context.world.readStdin()).trim() : given;
     const { own, isVhostGiven } = context.options;
     if (isVhostGiven)
@@ -80,11 +85,25 @@ function linesText(lines: readonly string[]): string {
   return lines.map((line) => tableCell(line)).join('\n');
 }
 
+async function release(context: CommandContext): Promise<void> {
+  const { vhost, isVhostGiven } = context.options;
+  const input = { step: 'release', only_vhost: isVhostGiven ? vhost : undefined };
+  show(context, await call<Released>(context, 'migration_step', input), ({ released }) =>
+    released.length === 0 ? ['No virtual host is closed.'] : released.map((name) => `Warren serves '${name}'.`),
+  );
+}
+
 async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<void> {
   const { own, vhost, isVhostGiven } = context.options;
   const side = step === 'abort' ? 'Warren' : 'the old broker';
   const only_vhost = isVhostGiven ? vhost : undefined;
-  const input = { step, only_vhost, unordered: own['unordered'] === true, force: own['force'] === true };
+  const input = {
+    step,
+    only_vhost,
+    close: own['close'],
+    unordered: own['unordered'] === true,
+    force: own['force'] === true,
+  };
   if (step === 'finish') await sayFindings(context);
   for (let last = '', changedAtMs = 0; ; await delay(POLL_MS)) {
     const ending = await call<Ending>(context, 'migration_step', input);
@@ -95,7 +114,13 @@ async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<v
       const turned = `'${vhost}' is ${step === 'abort' ? 'back on the old broker' : 'cut over'}.`;
       const result = ending.state === 'ended' ? 'The migration has ended.' : turned;
       const moved = `Moved to ${step === 'abort' ? 'the old broker' : 'Warren'}: ${counted(ending.moved ?? 0, 'message')}.`;
-      return show(context, ending, () => [result + verdict, ...left, ...(left.length > 0 ? [''] : []), moved]);
+      return show(context, ending, () => [
+        result + verdict,
+        ...left,
+        ...(left.length > 0 ? [''] : []),
+        moved,
+        ...(ending.notes ? ['', ...ending.notes] : []),
+      ]);
     }
     const messages = ending.waiting.reduce((sum, each) => sum + each.messages, 0);
     const progress = `${messages} ${ending.moved}`;
@@ -180,7 +205,11 @@ function reportLines(report: Report, step: string): readonly string[] {
 
 export function statusLines(status: Status & { readonly queue_count?: number }): readonly string[] {
   const { phase, source, vhosts, applications, relayed, queue_count: count = status.queues.length } = status;
-  if (phase === 'none') return [NONE];
+  const aborted = shortSection(
+    'Closed since migrate abort; warrenctl migrate release opens them:',
+    (status.aborted ?? []).map((name) => `'${name}'`),
+  );
+  if (phase === 'none') return [NONE, ...aborted];
   const titles = { moving: 'Moving from', returning: 'Moving back to', ending: 'Ending the migration from' };
   const queues = status.queues.slice(0, SHOWN_MAX);
   const width = Math.max(0, ...queues.map((queue) => quotedName(queue).length));
@@ -193,6 +222,7 @@ export function statusLines(status: Status & { readonly queue_count?: number }):
     `${titles[phase]} ${source}`,
     ...summaryLines(status),
     ...shortSection('Virtual hosts:', vhosts.toSorted((a, b) => rankOf(a) - rankOf(b)).map(vhostLine)),
+    ...aborted,
     ...shortSection('Queues:', lines, count),
     ...shortSection('Relayed by Warren:', linesOf(relayed)),
     ...shortSection('Still connected to the old broker:', linesOf(applications)),

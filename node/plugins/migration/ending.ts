@@ -31,6 +31,8 @@ const DELAYED = 'x-delayed-message';
 export interface EndRequest extends Omit<Wish, 'delayQueues'> {
   /** Null for all. */
   readonly vhost: string | null;
+  /** True if `finish` closes the virtual hosts of the old broker. */
+  readonly isClosing: boolean;
 }
 
 export interface Left {
@@ -55,6 +57,8 @@ export interface Ending extends Left {
   readonly moved?: number;
   /** True if the cutover has not begun, because of the applications and errors. */
   readonly is_refused?: true;
+  /** At the end, says what each broker does with late clients. */
+  readonly notes?: readonly string[];
 }
 
 export class Ender {
@@ -172,6 +176,11 @@ export class Ender {
       ...[...allStored(view, 'wish').keys()].map((vhost) => storing('wish', vhost, null)),
       ...[...allStored(view, 'moved').keys()].map((vhost) => storing('moved', vhost, null)),
       ...[...allStored(view, 'progress').keys()].map((vhost) => storing('progress', vhost, progress)),
+      ...this.vhosts().flatMap((vhost) =>
+        progress !== null && stored(view, 'aborted', vhost) === null
+          ? []
+          : storing('aborted', vhost, progress === null || null),
+      ),
     ];
   }
 

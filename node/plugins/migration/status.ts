@@ -6,7 +6,7 @@ import { Copy } from './copy.ts';
 import type { CutoverDetail } from './cutover.ts';
 import { verdictOf } from './evidence.ts';
 import { type Definitions, type Item, itemsOf, keyIn } from './items.ts';
-import { type Access, allStored, keyOf, MIGRATION, OWN_PREFIX, type Progress, stored } from './plan.ts';
+import { type Access, abortedVhosts, allStored, keyOf, MIGRATION, OWN_PREFIX, type Progress, stored } from './plan.ts';
 import type { Relays } from './relays.ts';
 import { Source, type SourceQueue } from './source.ts';
 import { surveySource } from './survey.ts';
@@ -51,6 +51,8 @@ export type Status = Clients & {
   /** The sums of all queues. `moved` includes earlier runs of the tasks. */
   readonly totals: Readonly<Record<'left' | 'moved' | 'unknown_queues', number>>;
   readonly vhosts: readonly VhostStatus[];
+  /** The virtual hosts that refuse clients until `release`. */
+  readonly aborted: readonly string[];
   /** Those with an error come first, then those with the most messages left. */
   readonly queues: readonly QueueStatus[];
 };
@@ -70,6 +72,7 @@ export async function statusOf(node: ServedNode, relays: Relays): Promise<Status
     source_error: null,
     applications: [],
     relayed: [],
+    aborted: abortedVhosts(view),
     totals: { left: 0, moved: 0, unknown_queues: 0 },
   };
   if (access === null) return { phase: 'none', source: null, ...nothing, vhosts: [], queues: [] };

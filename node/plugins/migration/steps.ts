@@ -9,6 +9,7 @@ import { propose } from '../../admin/metadata-proposer.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { OperationCall } from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
+import { closeSource, lastNotes, type Released, release, reopenSource } from './afterwards.ts';
 import { accessTo, type Checked, check, type Given, type GivenUrls, type Report } from './check.ts';
 import { Copy } from './copy.ts';
 import { Ender, type Ending, type EndRequest, type Left } from './ending.ts';
@@ -34,6 +35,7 @@ import { clientsOfWarren } from './usage.ts';
 
 const DELAY_QUEUES_MAX = 1000;
 const UNAVAILABLE = ['down', 'crashed', 'stopped', 'minority'];
+const RELAXED = 'quorum_queue.property_equivalence.relaxed_checks_on_redeclaration';
 const POLL_MS = 100;
 /** A call waits this long for the tasks. A forced one gives up when no message has moved meanwhile. */
 const WAIT_MS = 2000;
@@ -47,6 +49,7 @@ export interface StepInput extends Readonly<Record<`${keyof GivenUrls}_url` | 'o
   readonly step: string;
   readonly url: string;
   readonly force: boolean;
+  readonly close: boolean;
   readonly allow_plain_text: boolean;
   readonly unordered: boolean;
 }
@@ -60,8 +63,8 @@ export class Steps {
     this.relays = relays;
   }
 
-  async run(input: StepInput, call: OperationCall): Promise<Report | Ending> {
-    const { step, url, only_vhost: vhost, force: isForced, unordered } = input;
+  async run(input: StepInput, call: OperationCall): Promise<Report | Ending | Released> {
+    const { step, url, only_vhost: vhost, force: isForced, close: isClosing, unordered } = input;
     const given = {
       amqp: input.amqp_url,
       mqtt: input.mqtt_url,
@@ -70,11 +73,20 @@ export class Steps {
     };
     try {
       await this.node.metadata.catchUp();
+      if (isClosing && (step !== 'finish' || vhost !== null))
+        throw new MigrationFault('--close: expected migrate finish without -p.');
+      if (step === 'release') return await release(this.node, vhost);
       if (step === 'check') return await this.check(url, given);
       if (step === 'start') return await this.start(url, given);
       if (step !== 'finish' && step !== 'abort')
-        throw new MigrationFault('step: expected check, start, finish or abort');
-      return await this.end({ side: step === 'abort' ? 'source' : 'warren', vhost, isForced, isOrdered: !unordered });
+        throw new MigrationFault('step: expected check, start, finish, abort or release');
+      return await this.end({
+        side: step === 'abort' ? 'source' : 'warren',
+        vhost,
+        isForced,
+        isClosing,
+        isOrdered: !unordered,
+      });
     } catch (error) {
       if (error instanceof MigrationFault) call.refuse(error.message);
       if (!(error instanceof AdminRefusal)) throw error;
@@ -112,9 +124,10 @@ export class Steps {
     }
     const access = await accessTo(node, source, given, running?.targets.nodes);
     if (!isKnown) {
-      const kinds = ['progress', 'copied'] as const;
+      const kinds = ['progress', 'copied', 'closed'] as const;
       await this.store(kinds.flatMap((kind) => [...allStored(view, kind).keys()].map((id) => storing(kind, id, null))));
     }
+    await reopenSource(node, source);
     // A virtual host that was deleted in Warren, as after a rehearsal, begins again.
     const deleted = [...allStored(view, 'progress').keys()].filter((vhost) => view.get('vhosts', vhost) === null);
     const rows = deleted.flatMap((id) => (['progress', 'wish'] as const).map((kind) => ({ kind, id })));
@@ -222,6 +235,11 @@ export class Steps {
       if (!errors.includes(error.message)) errors.push(error.message);
       return null;
     };
+    // --close takes two calls: the first closes the empty broker, and the second finds it still empty.
+    const isClosed = () => allStored(node.metadata.view, 'closed').size > 0;
+    const wasClosed = request.isClosing && isClosed();
+    if (wasClosed) await closeSource(node, source, ender.vhosts());
+    else await reopenSource(node, source).catch(tolerated);
     if (stored(node.metadata.view, 'state') !== null) {
       if (request.vhost !== null) throw new MigrationFault('This migration began before version 0.10: expected no -p.');
       const left = await this.takeOverBridges(request, source, access, ender, lastMs).catch(tolerated);
@@ -237,15 +255,21 @@ export class Steps {
     for (; !now.isIdle && performance.now() < endMs; now = await ender.inTasks()) await delay(POLL_MS);
     const isStalled = request.isForced && now.messages >= before.messages && now.moved === before.moved;
     const { waiting, unknown, advice } = now;
-    if (!now.isIdle && !isStalled)
+    if (!now.isIdle && !isStalled) {
+      await reopenSource(node, source); // a task may need a new connection
       return { state: 'running', applications: [], waiting, unknown, advice, errors: now.errors, moved: now.total };
+    }
     const counted = await ender.left(lastMs);
     // A message that a task has taken meanwhile is in neither count.
     await node.metadata.catchUp();
     const after = await ender.inTasks();
     const isQuiet = after.isIdle && after.moved === now.moved;
-    if (!(isQuiet && isNothing(counted)) && !request.isForced)
-      return { state: 'running', ...counted, moved: after.total };
+    const running: Ending = { state: 'running', ...counted, moved: after.total };
+    if (!(isQuiet && isNothing(counted)) && !request.isForced) return reopenSource(node, source).then(() => running);
+    if (request.isClosing && !wasClosed) {
+      await closeSource(node, source, ender.vhosts());
+      if (isClosed() && !request.isForced) return running;
+    }
     const left = {
       ...counted,
       waiting: counted.waiting.length > 0 ? counted.waiting : after.waiting,
@@ -261,7 +285,7 @@ export class Steps {
     if (request.vhost !== null) return { state: 'switched', ...left, errors };
     await ender.cleanUp().catch(tolerated);
     await this.store(ender.lastCommands());
-    return { state: 'ended', ...left, errors };
+    return { state: 'ended', ...left, errors, notes: lastNotes(node, request) };
   }
 
   /** Copies the definitions that can be copied beforehand, and finds what speaks against a cutover. No client notices it. */
@@ -291,6 +315,14 @@ export class Steps {
       ...live
         .filter(dropsUnacknowledged)
         .map((it) => `${quotedName(it)} would drop what its consumers hold: raise its delivery limit of 0`),
+      ...live
+        .filter(
+          (it) =>
+            !node.config.values.isRedeclarationRelaxed &&
+            typeOf(it) === 'classic' &&
+            node.metadata.view.get('queues', rowKey(it.vhost, it.name))?.type === 'quorum',
+        )
+        .map((it) => `${quotedName(it)} is a quorum queue only in Warren: set ${RELAXED} = true on every node`),
       ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${quotedName(it)} is ${it.state}`),
     ];
     const refusal: Ending = { state: 'running', ...NOTHING, applications, errors, is_refused: true };

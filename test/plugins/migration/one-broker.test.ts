@@ -1,0 +1,244 @@
+/** Only one broker serves a vhost, during a migration and after it. A second node stands for the old broker. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import amqp from 'amqplib';
+import mqtt from 'mqtt';
+import { warrenctl } from '../../support/broker/warrenctl.ts';
+import { RawStompClient } from '../../support/stomp/client.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { eventually, waitFor } from '../../support/wait-for.ts';
+import { type ApiNode, startApiNode } from '../management/support/api.ts';
+import { startPair } from './relay-pair.ts';
+
+const RELAXED = 'quorum_queue.property_equivalence.relaxed_checks_on_redeclaration';
+const JOBS = '/api/queues/%2F/jobs';
+const PUBLISH = '/api/exchanges/%2F/amq.direct/publish';
+const MESSAGE = { routing_key: 'job', payload: 'x', payload_encoding: 'string', properties: {} };
+const SERVICES = ['management', 'amqp', 'mqtt', 'stomp'] as const;
+
+/** Starts a migration of the queue `jobs` with three messages, through a load balancer that `pointAt` moves. */
+async function migrating(t: TestContext, config: object = {}) {
+  const lines: string[] = [];
+  const write = (text: string) => void lines.push(text);
+  const log = { debug: () => {}, info: write, warn: write, error: write };
+  const dataDir = temporaryFolder('one-broker');
+  const metrics = { 'prometheus.tcp.port': 0, 'prometheus.tcp.ip': '127.0.0.1' };
+  const protocols = { mqtt: true, stomp: true };
+  const warren = await startApiNode(t, {
+    ...protocols,
+    dataDir,
+    admin: true,
+    log,
+    plugins: ['rabbitmq_shovel'],
+    config: { ...metrics, ...config },
+  });
+  const old = await startApiNode(t, protocols);
+  await old.api.ok('PUT', JOBS, {});
+  await old.api.ok('POST', '/api/bindings/%2F/e/amq.direct/q/jobs', { routing_key: 'job' });
+  for (let n = 0; n < 3; n++) await old.api.ok('POST', PUBLISH, MESSAGE);
+  const balancer = {
+    target: old,
+    count: 0,
+    pointAt: (node: ApiNode) => Object.assign(balancer, { target: node, count: 0 }),
+  };
+  const [api, ...clients] = await Promise.all(
+    SERVICES.map(async (service) => {
+      const server = createServer((near) => {
+        const far = createConnection(balancer.target.node.ports[service]!, '127.0.0.1');
+        balancer.count++;
+        near.pipe(far).pipe(near);
+        near.on('error', () => far.destroy());
+        far.on('error', () => near.destroy());
+        t.after(() => near.destroy());
+      });
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      t.after(() => server.close());
+      return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    }),
+  );
+  const address = [
+    '--address',
+    `127.0.0.1:${warren.node.ports.admin}`,
+    '--cookie-file',
+    join(dataDir, '.erlang.cookie'),
+  ];
+  const control = (...words: string[]) => warrenctl([...address, ...words]);
+  const urls = SERVICES.slice(1).flatMap((name, i) => [`--${name}-url`, `${name}://${clients[i]}`]);
+  const start = () => control('migrate', 'start', `http://guest:guest@${api}`, ...urls);
+  await start();
+  return { warren, old, control, start, balancer, lines };
+}
+
+const countOf = async ({ api }: ApiNode) => (await api.ok('GET', JOBS)).messages;
+
+const LOGINS: Readonly<Record<string, (node: ApiNode) => Promise<unknown>>> = {
+  amqp: async ({ amqpUrl }) => (await amqp.connect(amqpUrl)).close(),
+  'mqtt 3.1.1': (node) => mqttLogin(node, { clientId: 'lamp' }),
+  'mqtt 3.1.1 without an id': (node) => mqttLogin(node, { clientId: '' }),
+  'mqtt 5': (node) => mqttLogin(node, { protocolVersion: 5 }),
+  stomp: async ({ node }) => {
+    const client = await RawStompClient.open(node.ports.stomp!);
+    client.send('CONNECT', { login: 'guest', passcode: 'guest' });
+    await client.next('CONNECTED');
+    await client.request('DISCONNECT', {});
+  },
+};
+
+async function mqttLogin({ node }: ApiNode, options: mqtt.IClientOptions): Promise<void> {
+  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.ports.mqtt}`, { reconnectPeriod: 0, ...options });
+  await client.endAsync();
+}
+
+test('after abort, Warren refuses all clients and its own shovels until the vhost is released', async (t) => {
+  const { warren, old, control, lines } = await migrating(t);
+  assert.match(await control('migrate', 'abort'), /The migration has ended.*warrenctl migrate release/s);
+  assert.match(await control('migrate', 'status'), /migrate release opens them:\n {2}'\/'/);
+  for (const [name, logIn] of Object.entries(LOGINS)) {
+    lines.length = 0;
+    await assert.rejects(logIn(warren), name);
+    await waitFor(() => lines.some((line) => line.includes('migration was aborted')));
+  }
+  for (const path of [PUBLISH, `${JOBS}/get`]) {
+    const { status, text } = await warren.api.request('POST', path, {
+      ...MESSAGE,
+      count: 1,
+      ackmode: 'ack_requeue_false',
+      encoding: 'auto',
+    });
+    assert.deepEqual([status, /migrate release/.test(text)], [503, true], text);
+  }
+  assert.equal((await warren.api.request('GET', JOBS)).status, 503);
+  const value = {
+    'src-uri': old.amqpUrl,
+    'src-queue': 'jobs',
+    'dest-uri': 'amqp://',
+    'dest-queue': 'jobs',
+    'reconnect-delay': 1,
+  };
+  await warren.api.ok('PUT', '/api/parameters/shovel/%2F/fetch', { value });
+  await eventually(true, async () =>
+    /migration was aborted/.test((await warren.api.request('GET', '/api/tasks')).text),
+  );
+  assert.equal(await countOf(old), 3);
+
+  await assert.rejects(control('migrate', 'release', '-p', 'other'), /'other' was not closed/);
+  assert.equal(await control('migrate', 'release'), "Warren serves '/'.\n");
+  for (const logIn of Object.values(LOGINS)) await logIn(warren);
+  await eventually(3, () => countOf(warren));
+});
+
+test('a new start opens an aborted vhost, and a later start opens what finish --close has closed', async (t) => {
+  const { warren, old, control, start } = await migrating(t);
+  const limits = async ({ api }: ApiNode) => (await api.ok('GET', '/api/vhost-limits'))[0]?.value;
+  await old.api.ok('PUT', '/api/vhost-limits/%2F/max-connections', { value: 50 });
+  await control('migrate', 'abort');
+  await start();
+  await LOGINS['amqp']!(warren);
+  assert.match(await control('migrate', 'finish'), /goes unnoticed.*\n.*migrate finish --close\.\n$/);
+  await old.api.ok('POST', PUBLISH, MESSAGE);
+
+  await start();
+  await assert.rejects(control('migrate', 'finish', '--close', '-p', '/'), /without -p/);
+  assert.match(await control('migrate', 'finish', '--close'), /refuse connections/);
+  for (const [name, logIn] of Object.entries(LOGINS)) {
+    await assert.rejects(logIn(old), name);
+    await logIn(warren);
+  }
+  assert.deepEqual([await countOf(warren), await limits(warren)], [4, { 'max-connections': 50 }]);
+
+  await start();
+  await control('migrate', 'abort');
+  await LOGINS['amqp']!(old);
+  assert.deepEqual([await countOf(old), await limits(old)], [4, { 'max-connections': 50 }]);
+});
+
+test('Warren does not relay a client to itself', async (t) => {
+  const { warren, setDoor } = await startPair(t);
+  const urlOf = (name: 'mqtt' | 'stomp') => `${name}://127.0.0.1:${warren.node.ports[name]}`;
+  setDoor({ state: 'relayed', targets: { amqp: warren.amqpUrl, mqtt: urlOf('mqtt'), stomp: urlOf('stomp') } });
+  for (const [name, logIn] of Object.entries(LOGINS)) {
+    warren.lines.length = 0;
+    await assert.rejects(logIn(warren), name);
+    assert.equal(warren.lines.filter((line) => line.includes('leads to this cluster itself')).length, 1, name);
+  }
+});
+
+test('if the address of the old broker is pointed at Warren, clients and the cutover use its nodes', async (t) => {
+  const { warren, old, control, start, balancer } = await migrating(t);
+  for (const [name, logIn] of Object.entries(LOGINS)) {
+    balancer.pointAt(warren);
+    await logIn(warren);
+    assert.ok(balancer.count <= 2, `${name}: ${balancer.count} connections`);
+  }
+  await assert.rejects(start(), /is this cluster/);
+  await control('migrate', 'finish');
+  assert.deepEqual([await countOf(old), await countOf(warren)], [0, 3]);
+});
+
+test('the counts of a relayed queue are those of the old broker, or absent', async (t) => {
+  const { warren, old, control } = await migrating(t);
+  await old.api.ok('PUT', '/api/queues/%2F/jobs-new', {});
+  const matching = '/api/queues/%2F?page=1&use_regex=true&pagination=false&name=%5Ejobs&page_size=100';
+  const countsIn = (items: { name: string; messages?: number }[]) => items.map((it) => [it.name, it.messages]);
+  assert.deepEqual(countsIn((await warren.api.ok('GET', matching)).items), [
+    ['jobs', 3],
+    ['jobs-new', 0],
+  ]);
+  assert.equal(await countOf(warren), 3);
+  assert.match(await control('list_queues', '-q'), /^jobs\t3$/m);
+  assert.deepEqual((await warren.api.ok('GET', '/api/overview')).queue_totals, {});
+  assert.equal((await warren.api.ok('GET', '/api/vhosts/%2F')).messages, undefined);
+  const scrape = async (path: string) =>
+    (await fetch(`http://127.0.0.1:${warren.node.ports.prometheus}${path}`)).text();
+  for (const path of ['/metrics', '/metrics/per-object'])
+    assert.doesNotMatch(await scrape(path), /^rabbitmq_queue_messages[ {]/m);
+  await warren.api.ok('PUT', '/api/users/stranger', { password: 'p', tags: 'management' });
+  assert.deepEqual((await warren.api.as('stranger', 'p').ok('GET', matching.replace('/%2F', ''))).items, []);
+
+  await old.node.stop();
+  await eventually(503, async () => (await warren.api.request('GET', JOBS)).status);
+  assert.equal((await warren.api.request('GET', matching)).status, 503);
+  assert.deepEqual(countsIn(await warren.api.ok('GET', '/api/queues')), [['jobs', undefined]]);
+  assert.match(await control('list_queues', '-q'), /^jobs\t$/m);
+});
+
+test('changes in a relayed vhost are refused, because they would not reach the applications', async (t) => {
+  const { warren, old, control } = await migrating(t);
+  const requests = [
+    ['PUT', '/api/queues/%2F/other', {}],
+    ['PUT', '/api/exchanges/%2F/other', { type: 'direct' }],
+    ['POST', '/api/bindings/%2F/e/amq.direct/q/jobs', { routing_key: 'other' }],
+    ['DELETE', '/api/bindings/%2F/e/amq.direct/q/jobs/job'],
+    ['DELETE', `${JOBS}/contents`],
+    ['DELETE', JOBS],
+    ['GET', `${JOBS}/messages`],
+    ['PUT', `${JOBS}/pause`],
+    ['POST', PUBLISH, MESSAGE],
+    ['POST', `${JOBS}/get`, { count: 1, ackmode: 'ack_requeue_false', encoding: 'auto' }],
+  ] as const;
+  for (const [method, path, body] of requests) {
+    const { status, text } = await warren.api.request(method, path, body);
+    assert.deepEqual([status, /is in a migration/.test(text)], [503, true], `${method} ${path}: ${text}`);
+  }
+  for (const command of ['purge_queue', 'delete_queue'])
+    await assert.rejects(control(command, 'jobs'), /is in a migration/);
+  assert.equal(await countOf(old), 3);
+});
+
+for (const isRelaxed of [true, false]) {
+  test(`a queue that is declared again as a quorum queue ${isRelaxed ? 'keeps its bindings and applications' : 'needs the relaxed checks'}`, async (t) => {
+    const { warren, control } = await migrating(t, { [RELAXED]: isRelaxed });
+    await warren.api.ok('DELETE', `${JOBS}?copy=true`);
+    await warren.api.ok('PUT', `${JOBS}?copy=true`, { arguments: { 'x-queue-type': 'quorum' } });
+    if (!isRelaxed) return assert.rejects(control('migrate', 'finish'), /'jobs' is a quorum queue only in Warren/);
+    await control('migrate', 'finish');
+    const connection = await amqp.connect(warren.amqpUrl);
+    assert.equal((await (await connection.createChannel()).assertQueue('jobs')).messageCount, 3);
+    await connection.close();
+    assert.deepEqual(await warren.api.ok('POST', PUBLISH, MESSAGE), { routed: true });
+    assert.equal((await warren.api.ok('GET', JOBS)).type, 'quorum');
+  });
+}
