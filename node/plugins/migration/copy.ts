@@ -1,7 +1,7 @@
 /** Copies definitions from one broker to the other, by the rules of items.ts, and stores what the two agree on. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from '../../../cluster/metadata/commands.ts';
-import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { definitionsText, exportedTable } from '../../../proto/amqp091/definitions-json.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import {
@@ -31,7 +31,7 @@ export function topologyOnWarren({ metadata: { view } }: ServedNode, vhost: stri
   const exchanges = [...view.exchangesOf(vhost)];
   const declared = (row: (typeof exchanges)[number] | (typeof queues)[number]) => {
     const { name, type, isDurable: durable, isAutoDelete: auto_delete } = row;
-    return { vhost, name, type, durable, auto_delete, arguments: plainTable(row.arguments) };
+    return { vhost, name, type, durable, auto_delete, arguments: exportedTable(row.arguments) };
   };
   const queues = [...view.queuesOf(vhost)].filter(({ isExclusive }) => !isExclusive);
   return {
@@ -54,7 +54,7 @@ function leadersFor({ metadata: { view } }: ServedNode, live: readonly Placed[])
 
 function bindingJson(row: Extract<Command, { type: 'delete-binding' }>['binding']) {
   const { vhost, source, destination, destinationKind: destination_type, routingKey: routing_key } = row;
-  return { vhost, source, destination, destination_type, routing_key, arguments: plainTable(row.arguments) };
+  return { vhost, source, destination, destination_type, routing_key, arguments: exportedTable(row.arguments) };
 }
 
 /** The queues, exchanges and bindings of one virtual host, or all other definitions. Each has a record of its own. */
@@ -105,7 +105,7 @@ export class Copy {
     await Promise.all(this.commandsFor(removals).map((command) => propose(node.metadata, command)));
     // Deleting a binding can also delete its auto-delete exchange, so compare again.
     const missing = removals.length === 0 ? puts : (await this.plan()).puts;
-    await node.operations.definitions.import(JSON.stringify(documentOf(missing)), {
+    await node.operations.definitions.import(definitionsText(documentOf(missing)), {
       skipsUnsupported: true,
       leaderOf: leadersFor(
         node,

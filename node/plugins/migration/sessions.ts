@@ -6,6 +6,7 @@
  *
  * Source: the exported definitions of RabbitMQ 3.13.7 and 4.2.5. Only the latter include the options of MQTT 5.
  */
+
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { Tables } from '../../../cluster/metadata/features.ts';
 import {
@@ -15,6 +16,7 @@ import {
   RETAIN_AS_PUBLISHED_ARGUMENT,
   sessionOfQueue,
 } from '../../../cluster/metadata/subscription-queue.ts';
+import { definitionsText } from '../../../proto/amqp091/definitions-json.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { Definitions } from './items.ts';
@@ -60,7 +62,7 @@ export async function adoptSessions(node: ServedNode, vhost: string, definitions
     queues: queues.filter(({ name }) => metadata.view.get('queues', rowKey(vhost, name)) === null),
     bindings: bindings.filter((binding) => !isBound(binding)),
   };
-  await node.operations.definitions.import(JSON.stringify(missing), { skipsUnsupported: false });
+  await node.operations.definitions.import(definitionsText(missing), { skipsUnsupported: false });
 }
 
 /** Returns the queues of the persistent sessions of a vhost, and their bindings. */

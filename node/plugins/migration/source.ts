@@ -1,5 +1,7 @@
 /** Reads and changes the old broker through its management API, and connects to it with amqplib. Each fault is one sentence. */
+
 import { type ChannelModel, connect } from 'amqplib';
+import { definitionsText, parseDefinitions } from '../../../proto/amqp091/definitions-json.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { isOwnCluster } from '../../amqp091/server-properties.ts';
 import { CALLER_HEADER } from '../../http/route.ts';
@@ -138,7 +140,12 @@ export class Source {
       'content-type': 'application/json',
       [CALLER_HEADER]: this.node.frontEnds.context.product.clusterId(),
     };
-    const request = { method, url: new URL(`${shown}/api/${path}`), headers, body: JSON.stringify(content) ?? null };
+    const request = {
+      method,
+      url: new URL(`${shown}/api/${path}`),
+      headers,
+      body: content === undefined ? null : definitionsText(content),
+    };
     const { status, text } = await this.http.send(request).catch((error: Error) => {
       const remedy = 'check the host and the port, and that the plugin rabbitmq_management is enabled there';
       throw new Unanswered(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
@@ -159,7 +166,7 @@ export class Source {
       throw new MigrationFault(`${shown} refuses to change /api/${path}: ${text.slice(0, 500)}`);
     }
     try {
-      if (status === 200) return JSON.parse(text);
+      if (status === 200) return parseDefinitions(text);
     } catch {
       // The same mistake as another status.
     }
