@@ -83,6 +83,7 @@ export const nightlyTests = [
   'clustered/maintenance-mode',
   'clustered/membership',
   'clustered/zones',
+  'clustered/migration-spread',
 
   // Clusters that lose nodes or data. Kept: clustered/replicated, streams and alarms, crash/damage, sim/lying-disks,
   // mqtt/exactly-once/kill, and the part `faults`.
@@ -183,6 +184,7 @@ export const longTests = [
   'conformance/random/random-client',
   'plugins/management/every-route',
   'plugins/migration/one-broker',
+  'plugins/migration/nodes',
   'plugins/migration/streams',
   'plugins/mqtt/failures/interruptions',
   'plugins/stomp/failures/interruptions',

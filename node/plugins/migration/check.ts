@@ -13,7 +13,7 @@ import { Copy } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
 import type { Service, SourceNode } from './failover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
-import { findNodes, greetingOf, isOpen, listenersOf, membersOf, type Overview, urlOf } from './nodes.ts';
+import { findNodes, greetingOf, isOfCluster, isOpen, listenersOf, membersOf, type Overview, urlOf } from './nodes.ts';
 import { type Access, allStored, quotedName } from './plan.ts';
 import { findingsOfNodes, findingsOfProtection, type OldBroker } from './protection.ts';
 import {
@@ -70,7 +70,7 @@ export async function accessTo(
   const { user, host, isTls } = parseUri(amqp);
   checkPermissions(user, all);
   const named = new Source(node, source.failover, { url: source.url.href, targets: { amqp, mqtt: null, stomp: null } });
-  await checkIdentity(named, overview, all.queues?.[0]?.vhost).catch((error: unknown) => {
+  await checkIdentity(named, cluster, all.queues?.[0]?.vhost).catch((error: unknown) => {
     // The permissions of an internal user are checked, so the applications have taken all connections.
     if (!(error instanceof ClosedVhost && all.users?.some(({ name }) => name === user))) throw error;
   });
@@ -90,14 +90,19 @@ export async function accessTo(
   const access = {
     url: source.url.href,
     targets,
-    streamPort: await streamPortOf(node, overview, amqp),
+    streamPort: await streamPortOf(node, overview, cluster, amqp),
     mayImpersonate,
   };
   return { ...access, targets: { ...targets, nodes: await findNodes(source, cluster, access, earlier) } };
 }
 
 /** Returns null if the port that the old broker reports is closed to us, or leads to another cluster. */
-async function streamPortOf(node: ServedNode, overview: Overview, amqpUrl: string): Promise<number | null> {
+async function streamPortOf(
+  node: ServedNode,
+  overview: Overview,
+  cluster: Overview,
+  amqpUrl: string,
+): Promise<number | null> {
   const uri = parseUri(amqpUrl);
   const port = overview.listeners?.find(({ protocol }) => protocol === (uri.isTls ? 'stream/ssl' : 'stream'))?.port;
   if (port === undefined) return null;
@@ -106,7 +111,7 @@ async function streamPortOf(node: ServedNode, overview: Overview, amqpUrl: strin
     .then(() => ChunkReader.greet(socket, uri, node))
     .catch(() => null); // a finding names the consequence
   socket.destroy();
-  return peer !== null && peer.clusterName === overview.cluster_name ? port : null;
+  return peer !== null && isOfCluster(peer, cluster) ? port : null;
 }
 
 async function findingsOfStreams(
@@ -237,17 +242,17 @@ function listenerUrl(overview: Overview, service: Service, isTls: boolean, host:
 async function checkIdentity(source: Source, overview: Overview, vhost: string | undefined) {
   const { amqp } = source.targets!;
   const { shown, isTls } = parseUri(amqp);
-  const { clusterName: name, isOwn } = await greetingOf(source, amqp).catch((error: unknown) => {
+  const greeting = await greetingOf(source, amqp).catch((error: unknown) => {
     const remedy = isTls
       ? "name its certificates with --amqp-url 'amqps://HOST:PORT?cacertfile=PATH', or add --allow-plain-text"
       : 'open it, or name another with --amqp-url';
     throw new MigrationFault(`Cannot reach the AMQP port ${shown} (${errorText(error)}): ${remedy}.`);
   });
-  if (isOwn) {
+  if (greeting.isOwn) {
     throw new MigrationFault(`${shown} is this cluster: name the old broker, and its AMQP port with --amqp-url.`);
   }
-  if (name !== overview.cluster_name) {
-    const names = `'${name}', expected '${overview.cluster_name}'`;
+  if (!isOfCluster(greeting, overview)) {
+    const names = `'${greeting.clusterName}', expected '${overview.cluster_name}'`;
     throw new MigrationFault(`${shown} belongs to the cluster ${names}: name the right port with --amqp-url.`);
   }
   if (vhost !== undefined) await inVhost(source, vhost, () => {});

@@ -75,6 +75,25 @@ export function hostOfNode(name: string): string {
   return name.slice(name.indexOf('@') + 1);
 }
 
+/**
+ * Returns whether a greeting with this name can come from the cluster. Unless the operator has named the cluster, each
+ * node of RabbitMQ announces its own name, with the host name of its machine after the `@`.
+ */
+export function isOfCluster(
+  { clusterName, address }: { readonly clusterName: unknown; readonly address?: string | undefined },
+  { node: own = '', cluster_name: expected = '', listeners = [] }: Overview,
+): boolean {
+  if (clusterName === expected) return true;
+  const partsOf = (name: unknown) => /^([^@]*)@([^.]*)/.exec(String(name).toLowerCase())?.slice(1) ?? [];
+  const [[prefix, machine], [ownPrefix, ownMachine]] = [partsOf(clusterName), partsOf(expected)];
+  if (prefix === undefined || ownPrefix !== partsOf(own)[0]) return false;
+  return listeners.some(({ node }) => {
+    const host = hostOfNode(node);
+    const isOnOwnMachine = host === hostOfNode(own) && machine === ownMachine;
+    return partsOf(node)[0] === prefix && (partsOf(node)[1] === machine || host === address || isOnOwnMachine);
+  });
+}
+
 export function listenersOf({ listeners = [] }: Overview, service: Service, isTls: boolean): readonly Listener[] {
   return listeners.filter(({ protocol }) => protocol === PROTOCOLS[service][Number(isTls)]);
 }
@@ -159,7 +178,7 @@ export async function findNodes(
   const reach = async (name: string, host: string, port: number): Promise<SourceNode | null> => {
     const url = urlOf('amqp', isTls, host, port);
     const found = await greetingOf(source, url, amqp).catch(() => null);
-    if (found === null || found.clusterName !== expected.clusterName || found.isOwn) return null;
+    if (found === null || !isOfCluster(found, overview) || found.isOwn) return null;
     if (!isAllowed(found.address, isTls)) return null;
     const urls: Partial<Record<Service, string>> = {};
     for (const service of ['api', 'mqtt', 'stomp', 'stream'] as const) {
@@ -202,6 +221,12 @@ export async function findNodes(
   return nodes.sort((a, b) => Number(a.name === own) - Number(b.name === own) || (a.name < b.name ? -1 : 1));
 }
 
+/** An open port proves nothing: a proxy or a frozen node also accepts connections. */
+async function isServing(source: Source, { name, amqp, api }: SourceNode): Promise<boolean> {
+  if (amqp === undefined || !(await greetingOf(source, amqp, source.targets!.amqp).catch(() => null))) return false;
+  return api === undefined || ((await nodeAt(source, api, 1)) ?? name) === name;
+}
+
 /**
  * Counts the delayed messages, which each node stores and reports by itself. `unknown` says which nodes can have messages
  * that no count includes. A node that is down matters only for delayed messages, because its queues are listed as down.
@@ -213,12 +238,13 @@ export async function askEachNode(source: Source, isOwn: (exchange: QueueName) =
     return all.filter((it) => isOwn(it) && it.type === 'x-delayed-message');
   };
   const [members, exchanges] = await Promise.all([membersOf(source), list(null)]);
-  const { amqp, nodes = [] } = source.targets!;
+  const { nodes = [] } = source.targets!;
   const delayed = exchanges.map(({ vhost, name }) => ({ vhost, name, messages: 0 }));
   const problemOf = async ({ name, running, partitions = [] }: Member): Promise<string | null> => {
     const known = nodes.find((node) => node.name === name);
-    const isApart = running === false && known?.amqp !== undefined && (await isOpen(source, known.amqp, amqp));
-    if (isApart || partitions.length > 0) return 'is in a network partition, and may serve clients';
+    if (partitions.length > 0 || (running === false && known !== undefined && (await isServing(source, known)))) {
+      return 'is in a network partition, and may serve clients';
+    }
     if (exchanges.length === 0) return null;
     const why = 'so its delayed messages are unknown';
     if (running === false) return `is down, ${why}`;
