@@ -208,7 +208,10 @@ test('abort after the cutover takes back the messages and definitions, and relay
   await warren().ok('PUT', '/api/permissions/shop/joined', ALL);
   await served.send('orders', 'order.new', bodies(300));
   await served.send('', 'added', ['direct']);
-  assert.match(await migrate('abort', '-p', 'shop'), /'shop' is back on the old broker/);
+  assert.match(
+    await migrate('abort', '-p', 'shop'),
+    /'shop' is back on the old broker.*\nMoved to the old broker: 601 /,
+  );
   const relayed = await application(context, 'shop', nodes[2]!, 'new user', 'joined:joined');
   assert.match(await migrate('abort', '-p', 'shop'), /'shop' is back on the old broker/);
   await relayed.close();
@@ -299,7 +302,9 @@ test('kill -9 of the node that moves a backlog loses and reorders nothing', asyn
   const victim = nodes.find(({ nodeName }) => nodeName === owner)!;
   nodes = nodes.filter((node) => node !== victim);
   await begun;
-  await migrate('finish', '-p', 'killed');
+  const moved = Number(/Moved to Warren: (\d+) messages/.exec(await migrate('finish', '-p', 'killed'))?.[1]);
+  // A message that has moved twice can count twice.
+  assert.ok(moved >= backlog.length && moved <= backlog.length + 500, `${moved} moved`);
   const after = await application(context, 'killed', nodes[0]!);
   await after.send('', 'jobs', ['new']);
   const { texts } = await after.consume('jobs');

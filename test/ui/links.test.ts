@@ -212,6 +212,11 @@ test('the Overview leads to a migration, which pages thousands of queues with th
   await relayed!.getByText('After the cutover billing has another password in Warren').waitFor();
   await page.getByRole('searchbox').fill('q4999');
   await eventually(2, () => rows.count());
+  await page.getByRole('searchbox').fill('');
+
+  await showMigration(page, { ...sample, queues: [{ ...done, is_unknown: true, error: 'it is down' }] });
+  await page.getByText('The old broker has at least 0 messages').waitFor();
+  await page.getByRole('cell', { name: 'Unknown' }).waitFor();
 
   await showMigration(page, { ...sample, phase: 'returning', source_error: 'connection refused', applications: [] });
   await page.getByRole('alert').getByText('connection refused').waitFor();

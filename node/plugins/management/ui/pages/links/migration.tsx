@@ -17,6 +17,8 @@ interface Queue
   readonly name: string;
   readonly direction: keyof typeof DIRECTIONS;
   readonly seconds_left: number | null;
+  /** True if the broker that gives up the queue cannot count it. */
+  readonly is_unknown?: boolean;
   readonly error: string | null;
 }
 
@@ -76,9 +78,15 @@ const QUEUE_COLUMNS: readonly Column<Queue>[] = [
     title: 'On old broker',
     isNumber: true,
     priority: 2,
-    cell: (it) => holdingsOf(it.on_source, it.consumers_on_source),
+    cell: (it) => (isUnknownOnSource(it) ? 'Unknown' : holdingsOf(it.on_source, it.consumers_on_source)),
   },
-  { title: 'On Warren', isNumber: true, priority: 2, cell: (it) => holdingsOf(it.on_warren, it.consumers_on_warren) },
+  {
+    title: 'On Warren',
+    isNumber: true,
+    priority: 2,
+    cell: (it) =>
+      it.is_unknown && !isUnknownOnSource(it) ? 'Unknown' : holdingsOf(it.on_warren, it.consumers_on_warren),
+  },
   { title: 'Moved', isNumber: true, priority: 3, cell: ({ moved }) => <Count value={moved} /> },
   { title: 'Rate', isNumber: true, cell: ({ rate }) => <Rate value={rate} /> },
   {
@@ -204,7 +212,7 @@ function Summary({ phase, source, source_error, vhosts, queues, applications, re
     <>
       {PHASES[phase]} <bdi>{source}</bdi>.{' '}
       {source_error === null ? (
-        `The old broker has ${messages} and ${plural(applications.length, 'direct application')}. Warren relays ${plural(relayed.length, 'application')}.`
+        `The old broker has ${queues.some(isUnknownOnSource) ? 'at least ' : ''}${messages} and ${plural(applications.length, 'direct application')}. Warren relays ${plural(relayed.length, 'application')}.`
       ) : (
         <Badge tone="bad">The old broker cannot be read</Badge>
       )}{' '}
@@ -222,6 +230,10 @@ function phaseOf({ phase, held }: Vhost): string {
     serving: held === 0 ? 'Served by Warren' : `Served by Warren. Publishers wait for the backlog of ${backlog}`,
     returning: held === 0 ? 'Relayed to the old broker again' : 'Closed until its backlog has moved back',
   }[phase];
+}
+
+function isUnknownOnSource({ is_unknown, direction }: Queue): boolean {
+  return is_unknown === true && direction !== 'to_source';
 }
 
 function errorOf({ error }: Queue | Vhost) {
