@@ -255,6 +255,7 @@ export class Cutover {
     const backlogs = new Backlogs(task, warren ?? old, all, () =>
       isReturning ? surveyWarren(this.node, task.vhost) : surveySource(this.source, task.vhost, awaited()),
     );
+    task.signal.addEventListener('abort', () => this.storeLastTally(all));
     await backlogs.begin();
     const onCounts = async (): Promise<void> => {
       await this.storeTally(all);
@@ -284,6 +285,16 @@ export class Cutover {
     await task.whenOwner();
     if (isDeepStrictEqual(row, stored(node.metadata.view, 'moved', task.vhost))) return;
     await propose(node.metadata, storing('moved', task.vhost, row));
+  }
+
+  /** A run that fails still knows its count, so the next one need not assume that what is gone has moved. */
+  private storeLastTally(backlogs: readonly Backlog[]): void {
+    const { metadata } = this.node;
+    const { vhost } = this.task;
+    if (backlogs.every(({ isDone }) => isDone) || stored(metadata.view, 'wish', vhost)?.side !== this.wish.side) return;
+    const moved = backlogs.reduce((sum, it) => sum + it.moved, 0);
+    // Without a majority, the stored row stays.
+    propose(metadata, storing('moved', vhost, this.tally.rowOf(moved, moved, false))).catch(() => {});
   }
 
   /** Waits until the old broker has no clients. Unless the cutover is forced, it closes those that stay too long. */
