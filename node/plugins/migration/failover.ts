@@ -68,9 +68,10 @@ export class Failover {
   /** Returns the first answer. If all addresses fail, it rejects with the fault of the first one. */
   first<Result>(addresses: readonly Address[], attempts: Attempts<Result>): Promise<Result> {
     const suspects = [...this.suspects];
-    const waiting = addresses.toSorted((a, b) => suspects.indexOf(a.node) - suspects.indexOf(b.node));
+    const ordered = addresses.toSorted((a, b) => suspects.indexOf(a.node) - suspects.indexOf(b.node));
+    const waiting = [...ordered];
     const running = new Set<AbortController>();
-    const faults = new Map<Address, unknown>();
+    let firstFault: unknown;
     let timer: NodeJS.Timeout | undefined;
     const end = (): void => {
       clearTimeout(timer);
@@ -85,29 +86,34 @@ export class Failover {
         const life = new AbortController();
         running.add(life);
         clearTimeout(timer);
-        const passOver = (): void => {
+        if (waiting.length > 0 && attempts.isOneAtATime !== true) timer = setTimeout(tryNext, this.patienceMs);
+        const onAnswer = (): void => {
+          // Only an answer shows that the others are worse. While one node is frozen, the APIs of all nodes hang.
+          for (const { node } of ordered.slice(0, ordered.indexOf(address))) {
+            this.suspects.delete(node);
+            this.suspects.add(node);
+          }
           this.suspects.delete(address.node);
-          this.suspects.add(address.node);
-          tryNext();
+          end();
         };
-        if (waiting.length > 0 && attempts.isOneAtATime !== true) timer = setTimeout(passOver, this.patienceMs);
         const onResult = (result: Result): void => {
           if (life.signal.aborted) return;
           running.delete(life);
-          this.suspects.delete(address.node);
-          end();
+          onAnswer();
           resolve(result);
         };
         const onError = (error: unknown): void => {
           if (life.signal.aborted) return;
           life.abort();
           running.delete(life);
-          const isFault = attempts.isNodeFault(error);
-          faults.set(address, error);
-          if (isFault) passOver();
-          if (isFault && running.size > 0) return;
-          end();
-          reject(isFault ? faults.get(addresses[0]!) : error);
+          if (!attempts.isNodeFault(error)) {
+            onAnswer();
+            reject(error);
+            return;
+          }
+          if (address === addresses[0]) firstFault = error;
+          tryNext();
+          if (running.size === 0) reject(firstFault);
         };
         attempts.run(address.url, life.signal).then(onResult, onError);
       };

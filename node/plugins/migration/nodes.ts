@@ -175,11 +175,16 @@ export async function findNodes(
   const isAllowed = (address: string, isSecure: boolean): boolean =>
     isLoopbackAddress(address) ? isLocal : !isLocal || isSecure || refusesPlainText !== true;
 
+  const greet = async (url: string) => {
+    const found = await greetingOf(source, url, amqp).catch(() => null);
+    const isMember = found !== null && !found.isOwn && isOfCluster(found, overview);
+    return isMember && isAllowed(found.address, isTlsUrl(url)) ? found : null;
+  };
+
   const reach = async (name: string, host: string, port: number): Promise<SourceNode | null> => {
     const url = urlOf('amqp', isTls, host, port);
-    const found = await greetingOf(source, url, amqp).catch(() => null);
-    if (found === null || !isOfCluster(found, overview) || found.isOwn) return null;
-    if (!isAllowed(found.address, isTls)) return null;
+    const found = await greet(url);
+    if (found === null) return null;
     const urls: Partial<Record<Service, string>> = {};
     for (const service of ['api', 'mqtt', 'stomp', 'stream'] as const) {
       const isSecure = isTlsUrl(named[service] ?? amqp);
@@ -200,7 +205,7 @@ export async function findNodes(
     return url === bare && urls.api === undefined ? null : { name, amqp: url, ...urls };
   };
 
-  const find = async ({ name }: Member): Promise<SourceNode> => {
+  const find = async ({ name, running }: Member): Promise<SourceNode> => {
     const linked = members.flatMap(({ cluster_links: links = [] }) => links.filter((link) => link.name === name));
     const hosts = [hostOfNode(name), ...linked.flatMap((link) => link.peer_addr ?? []), source.url.hostname];
     const attempts = listenersOf(overview, 'amqp', isTls)
@@ -214,7 +219,10 @@ export async function findNodes(
       if (found === null || result?.api !== undefined) found = result;
       if (found?.api !== undefined) break;
     }
-    const known = { ...earlier.find((node) => node.name === name), name };
+    // An earlier address of a running node may belong to another broker by now.
+    const before = earlier.find((node) => node.name === name);
+    const isKept = running === false || (before?.amqp !== undefined && (await greet(before.amqp)) !== null);
+    const known = { ...(isKept && before), name };
     return name === own && found?.api === undefined ? { ...known, ...found, ...named } : { ...known, ...found };
   };
   const nodes = await Promise.all(members.map(find));

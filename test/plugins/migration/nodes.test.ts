@@ -99,6 +99,10 @@ test('only the first request waits for a silent node, and a refusal is an answer
   assert.deepEqual(log.splice(0), ['b']);
   assert.equal(await ask({ b: 'fault', c: 'fault' }), 'a');
   await assert.rejects(ask({ a: 'fault', b: 'fault', c: 'fault' }), /fault of a/);
+  // A request that no node answers does not change the order.
+  assert.equal(await ask({ a: 'fault', b: 'fault' }), 'c');
+  await assert.rejects(ask({ a: 'fault', b: 'fault', c: 'fault' }));
+  assert.equal(await ask({}), 'c');
 });
 
 for (const state of ['dead', 'frozen'] as const) {
