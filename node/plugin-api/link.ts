@@ -19,7 +19,7 @@ export interface BrokerOptions {
   readonly backend?: string | undefined;
   /** If true, the loss of the connection rejects its calls, and does not fail the run. */
   readonly isExpendable?: boolean;
-  /** True if a node of this cluster must be refused, before it gets the password. */
+  /** True if a URI with a host must not lead to this cluster. That is checked before the password is sent. */
   readonly isOtherCluster?: boolean;
 }
 

@@ -91,7 +91,7 @@ export class Links {
         uri,
         vhost,
         options.name,
-        options.isOtherCluster ? this.node.frontEnds.context.product : null,
+        options.isOtherCluster && host !== null ? this.node.frontEnds.context.product : null,
       );
     } catch (fault) {
       connection.close();

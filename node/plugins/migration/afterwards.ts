@@ -76,7 +76,10 @@ export function lastNotes({ metadata: { view } }: ServedNode, { side, isClosing 
     ];
   }
   if (isClosing) {
-    return [`The virtual hosts of the old broker refuse connections (${LIMIT} is 0). migrate start opens them again.`];
+    return [
+      `The virtual hosts of the old broker refuse connections (${LIMIT} is 0). migrate start opens them again.`,
+      "RabbitMQ's stream protocol ignores that limit: if the plugin rabbitmq_stream is enabled there, disable it.",
+    ];
   }
   return [
     'The old broker still accepts clients. What a late publisher sends there goes unnoticed, and does not reach Warren.',

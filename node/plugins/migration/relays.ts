@@ -107,7 +107,7 @@ export function reasonOf(vhost: string, state: Door['state']): string {
 
 const REASONS = {
   relayed:
-    'is in a migration: the old broker serves it until the cutover, and Warren only relays AMQP 0-9-1, MQTT and STOMP clients with a password',
+    'is in a migration: until the cutover, only AMQP 0-9-1, MQTT and STOMP clients with a password can use it, on the old broker',
   closed: 'is closed during the cutover of a migration',
   aborted: 'is closed because its migration was aborted: use the old broker, or run warrenctl migrate release',
 } as const;

@@ -11,6 +11,7 @@ import { RawStompClient } from '../../support/stomp/client.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { type ApiNode, startApiNode } from '../management/support/api.ts';
+import { amqpLogin } from './logins.ts';
 import { startPair } from './relay-pair.ts';
 
 const RELAXED = 'quorum_queue.property_equivalence.relaxed_checks_on_redeclaration';
@@ -101,6 +102,11 @@ test('after abort, Warren refuses all clients and its own shovels until the vhos
     await assert.rejects(logIn(warren), name);
     await waitFor(() => lines.some((line) => line.includes('migration was aborted')));
   }
+  const plain = Buffer.from('\0guest\0guest');
+  await assert.rejects(
+    amqpLogin(t, warren.node.ports.amqp, 'PLAIN', plain),
+    /use the old broker, or run warrenctl migrate release/,
+  );
   for (const path of [PUBLISH, `${JOBS}/get`]) {
     const { status, text } = await warren.api.request('POST', path, {
       ...MESSAGE,
