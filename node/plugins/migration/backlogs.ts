@@ -14,7 +14,7 @@ import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { typedTable } from '../../plugin-host/links/changes.ts';
 import type { LinkChannel } from '../../plugin-host/links/channel.ts';
 import type { Flow } from '../../plugin-host/links/flow.ts';
-import { type Problem, type Survey, type Verdict, Watch } from './evidence.ts';
+import { causeOf, type Problem, type Survey, type Verdict, Watch } from './evidence.ts';
 
 /** The interval of the counts: while messages move, and of all queues. */
 const BUSY_MS = 50;
@@ -49,6 +49,7 @@ export class Backlog {
   fault: Problem | null = null;
   /** Stays `empty` until a count finds a message or fails. */
   verdict: Verdict = { kind: 'early' };
+  isMissing = false;
   isProbeDue = true;
   isAsking = false;
   flow: Flow | null = null;
@@ -152,8 +153,10 @@ export class Backlogs {
     const queue = { vhost: this.task.vhost, name };
     const verdict = this.watch.verdictOf(queue, changedAtMs);
     const isMissing = this.watch.sightingOf(queue) === null;
+    backlog.isMissing = isMissing;
     if (flow !== null || ready > 0) return this.isRunning(backlog) ? { kind: 'early' } : verdict;
-    if (this.silence !== null) return { kind: 'unknown', cause: 'silent', reason: this.silence.reason };
+    if (this.silence !== null)
+      return { kind: 'unknown', cause: causeOf(this.silence.reason), reason: this.silence.reason };
     const isEmpty = verdict.kind === 'empty' || (isMissing && isAutoDelete && this.watch.startedAtMs >= changedAtMs);
     return isEmpty ? { kind: consumers === null ? 'early' : 'empty' } : verdict;
   }

@@ -275,7 +275,10 @@ export class Cutover {
 
   private async storeTally(backlogs: readonly Backlog[]): Promise<void> {
     const { node, task, tally } = this;
-    for (const it of backlogs) if (it.problem(task.nowMs())?.cause === 'vanished') tally.lose(it.name);
+    for (const it of backlogs) {
+      if (it.problem(task.nowMs())?.cause === 'vanished') tally.lose(it.name);
+      else if (!it.isMissing) tally.find(it.name);
+    }
     const isDone = backlogs.every(({ isDone }) => isDone);
     if (!isDone && task.nowMs() - this.talliedAtMs < RATE_MS) return;
     this.talliedAtMs = task.nowMs();

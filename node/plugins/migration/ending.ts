@@ -1,9 +1,10 @@
 /** Finds what `finish` leaves on the old broker, or `abort` on Warren, and removes the migration when that is nothing. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../../../cluster/metadata/commands.ts';
+import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { CutoverDetail } from './cutover.ts';
-import { adviceFor, type Cause, LAG_MS, type Problem, type Survey, Watch } from './evidence.ts';
+import { adviceFor, type Cause, causeOf, LAG_MS, type Problem, type Survey, Watch } from './evidence.ts';
 import { askEachNode } from './nodes.ts';
 import {
   type Access,
@@ -104,10 +105,6 @@ export class Ender {
     const reasonOf = (it: (typeof stuck)[number]) => it.fault ?? lastErrorOf(it.vhost) ?? 'it does not move';
     const linesOf = (isUnknown: boolean) =>
       stuck.filter((it) => (it.isUnknown === true) === isUnknown).map((it) => `${quotedName(it)}: ${reasonOf(it)}`);
-    const rows = this.vhosts().flatMap((vhost) => {
-      const row = stored(view, 'moved', vhost);
-      return row?.side === side ? { ...row, vhost } : [];
-    });
     const isIdle = (vhost: string): boolean => {
       if (side === 'source' && stored(view, 'progress', vhost)?.phase === 'relaying') return true;
       return details.get(vhost)?.side === side && details.get(vhost)?.isIdle === true;
@@ -119,10 +116,12 @@ export class Ender {
       waiting: most(queues.map(({ vhost, name, left }) => ({ vhost, name, messages: left }))),
       unknown: linesOf(true).slice(0, LEFT_MAX),
       errors: [...failed.map(({ vhost }) => `'${vhost}': ${lastErrorOf(vhost)}`), ...linesOf(false)].slice(0, LEFT_MAX),
-      advice: this.adviceFor([...failed.map(() => 'failed' as const), ...stuck.flatMap(({ cause }) => cause ?? [])]),
+      advice: this.adviceFor([
+        ...failed.map(({ lastError }) => causeOf(lastError ?? '')),
+        ...stuck.flatMap(({ cause }) => cause ?? []),
+      ]),
       /** Unlike `moved`, this includes earlier runs of the tasks. */
-      total: rows.reduce((sum, { count, inStreams }) => sum + count + inStreams, 0),
-      gone: rows.flatMap(({ vhost, gone }) => gone.map((name) => quotedName({ vhost, name }))).slice(0, LEFT_MAX),
+      total: this.tallies().reduce((sum, { count, inStreams }) => sum + count + inStreams, 0),
     };
   }
 
@@ -140,7 +139,11 @@ export class Ender {
       // A stream was copied while it had no clients, and keeps its messages.
       const queues = survey.queues.filter((it) => this.isOwn(it) && !it.isStream);
       const verdicts = queues.map((queue) => ({ queue, ...watch.verdictOf(queue) }));
-      const obstacles = [...delayed, ...verdicts.flatMap((it) => ('cause' in it ? it : []))];
+      const obstacles = [
+        ...delayed,
+        ...verdicts.flatMap((it) => ('cause' in it ? it : [])),
+        ...this.neverMoved(survey),
+      ];
       const early = verdicts.filter(({ kind }) => kind === 'early').map(({ queue }) => queue);
       return { applications: applications.filter(this.isOwn).slice(0, LEFT_MAX), obstacles, early };
     };
@@ -155,7 +158,7 @@ export class Ender {
       return this.leftOf(found.applications, found.obstacles);
     } catch (error) {
       if (!(error instanceof MigrationFault)) throw error;
-      return this.leftOf([], [{ queue: null, cause: 'silent', reason: error.message }]);
+      return this.leftOf([], [{ queue: null, cause: causeOf(error.message), reason: error.message }]);
     }
   }
 
@@ -185,6 +188,30 @@ export class Ender {
   }
 
   private readonly isOwn = ({ vhost }: Pick<QueueName, 'vhost'>): boolean => (this.request.vhost ?? vhost) === vhost;
+
+  private tallies() {
+    return this.vhosts().flatMap((vhost) => {
+      const row = stored(this.node.metadata.view, 'moved', vhost);
+      return row?.side === this.request.side ? { ...row, vhost } : [];
+    });
+  }
+
+  /** Finds the queues that have disappeared with their node, and the streams that have no copy. */
+  private neverMoved({ queues }: Survey): readonly Obstacle[] {
+    const { view } = this.node.metadata;
+    const gone = this.tallies().flatMap(({ vhost, gone }) => gone.map((name) => ({ vhost, name })));
+    const streams = queues.filter(
+      (it) => it.isStream && this.isOwn(it) && view.get('queues', rowKey(it.vhost, it.name))?.type !== 'stream',
+    );
+    return [
+      ...gone.map((queue) => ({
+        queue,
+        cause: 'lost' as const,
+        reason: 'it disappeared with its node before it had moved',
+      })),
+      ...streams.map((queue) => ({ queue, cause: 'unstreamed' as const, reason: 'Warren has no such stream' })),
+    ];
+  }
 
   /** A queue of Warren refuses messages both when it is full and when it is down. */
   private async withOutages(stuck: readonly (CutoverDetail['queues'][number] & QueueName)[]) {

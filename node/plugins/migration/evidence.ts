@@ -34,7 +34,7 @@ export interface Survey {
 
 /** Why messages remain, or why their number is unknown. Each has its advice. */
 export type Cause =
-  | ('down' | 'vanished' | 'uncounted' | 'silent' | 'unasked' | 'unsteady')
+  | ('down' | 'vanished' | 'lost' | 'unstreamed' | 'uncounted' | 'silent' | 'unasked' | 'unsteady')
   | ('unacknowledged' | 'delayed' | 'undelivered' | 'refused' | 'unconfirmed' | 'uncopied' | 'failed');
 
 export interface Problem {
@@ -64,7 +64,11 @@ export function verdictOf({ sighting, downNodes, quietMs, steadyMs }: Evidence):
   if (sighting === null) {
     // The queues of a node disappear before the node is reported as down.
     if (downNodes.length === 0) return { kind: isSettled ? 'empty' : 'early' };
-    return { kind: 'unknown', cause: 'vanished', reason: `it has disappeared, and ${downNodes.join(', ')} is down` };
+    return {
+      kind: 'unknown',
+      cause: 'vanished',
+      reason: `it has disappeared, and a node is down (${downNodes.join(', ')})`,
+    };
   }
   const { state, node, isLagging, messages, ready, unacknowledged } = sighting;
   if (state !== 'running') {
@@ -111,12 +115,19 @@ export class Watch {
   }
 }
 
+/** Tells a node that does not answer from other faults. */
+export function causeOf(fault: string): Cause {
+  return /no answer|heartbeat|Cannot reach|timed out|in time|status 5\d\d/i.test(fault) ? 'silent' : 'failed';
+}
+
 /** @param side the broker that is to get the messages */
 export function adviceFor(cause: Cause, side: 'warren' | 'source'): string {
   const [from, to] = side === 'warren' ? ['the old broker', 'Warren'] : ['Warren', 'the old broker'];
   return {
     down: 'Start the nodes of the queues that are down or have no majority.',
     vanished: 'Start that node. If the queue was transient, its messages are lost.',
+    lost: 'The old broker has lost the messages of these queues. Accept that with --force.',
+    unstreamed: 'Only a cutover copies a stream. Delete it on the old broker, or run migrate abort and finish again.',
     uncounted: 'Set management.enable_queue_totals = true on the old broker, so that it counts its queues.',
     silent: 'Find the node that does not answer. If it is frozen, stop or restart it.',
     unasked:

@@ -278,10 +278,7 @@ export class Steps {
     };
     if (!isQuiet && isNothing(left))
       left.unknown.push('The cutover had not come to rest, and may have missed messages.');
-    errors.push(
-      ...after.errors,
-      ...after.gone.map((queue) => `${queue} disappeared with its node before it had moved`),
-    );
+    errors.push(...after.errors);
     if (request.vhost !== null) return { state: 'switched', ...left, errors };
     await ender.cleanUp().catch(tolerated);
     await this.store(ender.lastCommands());

@@ -31,6 +31,12 @@ export class Tally {
     if (!gone.includes(queue)) this.base = { ...this.base, total: 0, gone: [...gone, queue].slice(0, GONE_MAX) };
   }
 
+  /** Notes that a queue exists. */
+  find(queue: string): void {
+    const { gone } = this.base;
+    if (gone.includes(queue)) this.base = { ...this.base, gone: gone.filter((name) => name !== queue) };
+  }
+
   /** Returns the row to store. `moved` and `expected` are those of this run; `expected` includes `moved`. */
   rowOf(moved: number, expected: number, isDone: boolean): Moved {
     if (isDone) this.base = { ...this.base, count: Math.max(this.base.count, this.base.total - moved), total: 0 };

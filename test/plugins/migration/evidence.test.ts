@@ -82,6 +82,8 @@ test('messages that expire or disappear do not count as moved', () => {
   const next = new Tally(stored, 'warren');
   next.lose('q');
   assert.deepEqual(next.rowOf(10, 10, true), { side: 'warren', count: 10, total: 10, inStreams: 0, gone: ['q'] });
+  next.find('q');
+  assert.deepEqual(next.gone, []);
 });
 
 test('status begins with a summary, and stays short', () => {
