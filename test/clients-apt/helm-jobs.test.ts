@@ -91,7 +91,7 @@ test('a backup that may lack messages is kept, fails the job, and replaces no ot
   const runWith = (code: string) =>
     run(backupOf({}).container, claim, { PATH: `${bin}:${process.env['PATH']}`, CODE: code });
   for (const _ of ['first', 'again']) await assert.rejects(runWith('75'), { code: 75 });
-  assert.deepEqual(readdirSync(claim).sort(), ['mq.incomplete', ...old]);
+  assert.deepEqual(readdirSync(claim).sort(), [...old, 'mq_latest.incomplete']);
   await runWith('0');
   assert.deepEqual(
     readdirSync(claim)

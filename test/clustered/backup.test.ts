@@ -130,3 +130,21 @@ test('jobs that circle between nodes are in the backup, also if a leader is kill
   assert.deepEqual(new Set(jobsOf(file)), new Set(jobs));
   await cycle.stop();
 });
+
+test('restored queues are spread over the nodes', async (context) => {
+  const [nodes, single] = await Promise.all([new LocalCluster(context).start(), startNode(context)]);
+  const { channel } = await clientOf(context, single);
+  for (const name of numbers(12)) {
+    await channel.assertQueue(name, Number(name) < 6 ? QUORUM : {});
+    await fill(channel, name, [name]);
+  }
+  await restored(nodes[1]!, await backup(single));
+  const leaders = await control(nodes[0]!, 'list_queues', '--no-table-headers', 'pid');
+  assert.deepEqual(
+    nodes.map(({ nodeName }) => leaders.split(nodeName).length - 1),
+    [4, 4, 4],
+    leaders,
+  );
+  const copy = (await clientOf(context, nodes[2]!)).channel;
+  for (const name of numbers(12)) assert.deepEqual(await drainTexts(copy, name), [name]);
+});

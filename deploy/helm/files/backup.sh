@@ -1,12 +1,12 @@
 # Writes a backup into the working directory, through the first of ADDRESSES whose broker runs. Keeps the newest KEEP
 # backups of the release NAME. warrenctl uses a name that ends in .partial until the file is complete and synced.
-# A file that may lack messages fails the job and replaces no backup. Only the latest is kept, as NAME.incomplete.
+# A file that may lack messages fails the job and replaces no backup. Only the latest such file is kept.
 rm -f "$NAME"_*.partial
 for address in $ADDRESSES; do
   warrenctl --address "$address" ${OPTIONS:-} -t 10 check_running || continue
   file=${NAME}_$(date -u +%Y%m%dT%H%M%SZ).backup
-  warrenctl --address "$address" ${OPTIONS:-} backup "$NAME.incomplete"
-  mv "$NAME.incomplete" "$file"
+  warrenctl --address "$address" ${OPTIONS:-} backup "${NAME}_latest.incomplete"
+  mv "${NAME}_latest.incomplete" "$file"
   ls -r "$NAME"_????????T??????Z.backup | tail -n +$((KEEP + 1)) | xargs rm -f
   echo "wrote $file"
   exit 0

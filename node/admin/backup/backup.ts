@@ -38,7 +38,6 @@ interface Source {
   tracking: string;
   /** The result of this round. */
   state: 'unread' | 'complete' | 'uncertain';
-  hasGrown: boolean;
 }
 
 export class Backup {
@@ -63,10 +62,9 @@ export class Backup {
     let uncertain: QueueDefinition[] = [];
     for (let round = 0; round === 0 || (uncertain.length > 0 && round < ROUNDS_MAX); round++) {
       for await (const frame of this.round(round === 0)) yield* [writer.head(frame), frame.payload];
-      const sources = [...this.sources.values()];
-      // A missed message would have made some queue grow since the previous round.
-      const isIdle = round > 0 && !sources.some(({ hasGrown }) => hasGrown);
-      uncertain = sources.flatMap(({ state, queue }) => (isIdle || state === 'complete' ? [] : [queue.definition]));
+      uncertain = [...this.sources.values()].flatMap(({ state, queue }) =>
+        state === 'complete' ? [] : queue.definition,
+      );
     }
     const trailer = writer.trailer(uncertain.length === 0 ? Coverage.complete : Coverage.uncertain);
     yield* [writer.head(trailer), trailer.payload];
@@ -135,7 +133,7 @@ export class Backup {
       else if (known.queue.id !== id && (isStream(known.queue) || isStream(queue))) continue;
       const { cursors = {}, until = 0, tracking = '' } = former.get(id) ?? {};
       const index = known?.index ?? this.known.size;
-      const source: Source = { index, queue, cursors, until, tracking, state: 'unread', hasGrown: needsWatch(queue) };
+      const source: Source = { index, queue, cursors, until, tracking, state: 'unread' };
       this.known.set(rowKey(vhost, name), source);
       this.sources.set(id, source);
     }
@@ -188,8 +186,8 @@ function* take(
 ): Generator<Frame> {
   source.cursors = cursors;
   if (!hasMore) {
-    source.state = isWatched === true ? 'complete' : 'uncertain';
-    source.hasGrown &&= until !== source.until;
+    // A queue that has got no message since the previous round had none to miss.
+    source.state = isWatched === true || until === source.until ? 'complete' : 'uncertain';
     source.until = until;
   }
   if (count > 0) yield { kind: FrameKind.messages, queue: source.index, count, payload };

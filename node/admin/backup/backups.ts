@@ -2,7 +2,7 @@
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
 import { Backup } from './backup.ts';
 import { Leaders } from './leaders.ts';
-import { Restore } from './restore.ts';
+import { Restore, type RestoreOptions } from './restore.ts';
 
 export class Backups extends Leaders {
   /** Yields the bytes of a file. @param vhost null for the whole cluster. @throws AdminRefusal */
@@ -10,13 +10,13 @@ export class Backups extends Leaders {
     return new Backup(this, vhost).bytes();
   }
 
-  /** Resolves with notes for the operator. @throws AdminRefusal */
+  /** @throws AdminRefusal */
   restore(
     parts: AsyncIterable<Buffer>,
     definitions: DefinitionOperations,
     isCancelled: () => boolean,
-    withAccess: boolean,
+    options: RestoreOptions,
   ) {
-    return new Restore(this, definitions, isCancelled, withAccess).run(parts);
+    return new Restore(this, definitions, isCancelled, options).run(parts);
   }
 }

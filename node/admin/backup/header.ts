@@ -70,15 +70,21 @@ export function clusterIdOf(view: MetadataView): string {
   return view.get('cluster', CLUSTER_KEY)?.clusterId ?? '';
 }
 
+/** Returns the lists of definitions.json. Those of one vhost have no users and no global parameters. */
+export function listsOfVhost(all: Row, only: string | null): Header['definitions'] {
+  const lists: Record<string, readonly Row[]> = {};
+  for (const [section, rows] of Object.entries(all)) {
+    if (Array.isArray(rows))
+      lists[section] = rows.filter((row) => only === null || row[section === 'vhosts' ? 'name' : 'vhost'] === only);
+  }
+  return lists;
+}
+
 /** @param only a vhost, or null for the whole cluster */
 export function headerOf(view: MetadataView, only: string | null, queues: readonly SavedQueue[]): Header {
   const isWanted = (vhost: unknown): boolean => only === null || vhost === only;
   const exported: Row = JSON.parse([...writeDefinitions(view, { isForBackup: true })].join(''));
-  const definitions: Record<string, readonly Row[]> = {};
-  for (const [section, rows] of Object.entries(exported)) {
-    if (Array.isArray(rows))
-      definitions[section] = rows.filter((row) => isWanted(row[section === 'vhosts' ? 'name' : 'vhost']));
-  }
+  const definitions = listsOfVhost(exported, only);
   const ofCore = definitions['parameters']!.filter(
     ({ component }) => component === OPERATOR_POLICY || component === VHOST_LIMITS,
   );

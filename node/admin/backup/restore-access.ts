@@ -30,12 +30,16 @@ export class RestoredAccess {
   private readonly differences: string[] = [];
   private readonly otherNotes: string[] = [];
 
-  /** @param withAccess true if the operator asks for the access rules of the backup */
-  constructor(view: MetadataView, header: Header, withAccess: boolean) {
+  /**
+   * @param header the selected part of the backup
+   * @param withAccess true if the operator asks for the access rules of the backup
+   * @param whole the header of the file
+   */
+  constructor(view: MetadataView, header: Header, withAccess: boolean, whole: Header) {
     this.view = view;
     this.header = header;
     this.withAccess = withAccess;
-    this.isKept = !withAccess && isInUse(view, header);
+    this.isKept = !withAccess && isInUse(view, whole);
   }
 
   /** Returns the definitions that may be imported. Call it once. */
@@ -60,18 +64,19 @@ export class RestoredAccess {
     };
   }
 
-  /** Returns the parameters of plugins that may be set. A link has the permissions of its author, unless they were revoked. */
+  /** Returns the parameters of plugins that may be set. A link has credentials, and the permissions of its author. */
   parameters(): readonly ParameterDefinition[] {
     if (!this.isKept) return this.header.parameters;
     const authorOf = ({ user, backend }: ParameterDefinition) => ({ author: user ?? null, backend });
-    const hashes = new Map(this.header.definitions['users']?.map((row) => [row['name'], row['password_hash']]));
-    return this.header.parameters.filter((saved) => {
-      const { component, vhost, name, user } = saved;
+    for (const saved of this.header.parameters) {
+      const { component, vhost, name } = saved;
       const present = this.view.get('parameters', rowKey(component, vhost, name));
-      const isRevoked = this.view.get('users', user ?? '')?.passwordHash === '' && hashes.get(user) !== '';
-      if (present === null ? !isRevoked : isDeepStrictEqual(authorOf(saved), authorOf(present))) return true;
-      return this.takes(`${component} '${name}' in vhost '${vhost}'`, authorOf(saved), present && authorOf(present));
-    });
+      const what = `${component} '${name}' in vhost '${vhost}'`;
+      if (present !== null && !isDeepStrictEqual(saved.value, present.value))
+        this.differences.push(`${what}: another value in the backup`); // it may have a password
+      else this.takes(what, authorOf(saved), present && authorOf(present));
+    }
+    return [];
   }
 
   notes(): readonly string[] {

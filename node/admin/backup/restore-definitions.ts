@@ -10,6 +10,7 @@ import { queueNames } from '../../base/words.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
 import { reasonOf, refusalLines } from '../definitions/plan.ts';
+import { changeLine } from '../definitions/preview.ts';
 import type { NodeParts } from '../node-parts.ts';
 import type { Header, Row, SavedQueue } from './header.ts';
 
@@ -22,11 +23,16 @@ export class RestoredDefinitions {
   readonly notes: string[] = [];
   /** One line for each item that was left out or does not work. */
   readonly problems = new Set<string>();
+  /** One line for each change that a dry run has found. */
+  readonly changes: string[] = [];
   private readonly leftOut = new Set<string>();
   private readonly parts: NodeParts;
   private readonly operations: DefinitionOperations;
+  private readonly isDryRun: boolean;
+  private placedCount = 0;
 
-  constructor(parts: NodeParts, operations: DefinitionOperations) {
+  constructor(parts: NodeParts, operations: DefinitionOperations, isDryRun: boolean) {
+    this.isDryRun = isDryRun;
     this.parts = parts;
     this.operations = operations;
   }
@@ -80,6 +86,13 @@ export class RestoredDefinitions {
       ...restoredSessions(metadata.view, header.sessions, { nodeId, incarnation, connectionId: null }, time.nowMs()),
       ...header.parameters.map((parameter) => ({ type: 'put-parameter', parameter }) as const),
     ];
+    if (this.isDryRun) {
+      for (const { component, name, vhost } of header.parameters)
+        this.changes.push(`set ${component} ${JSON.stringify(name)} in vhost ${JSON.stringify(vhost)}`);
+      const sessionCount = commands.length - header.parameters.length;
+      if (sessionCount > 0) this.changes.push('add the missing sessions');
+      return;
+    }
     while (commands.length > 0) {
       const some = commands.splice(0, PROPOSALS_MAX);
       for (const [i, reply] of (await Promise.all(some.map((command) => metadata.propose(command)))).entries()) {
@@ -96,13 +109,20 @@ export class RestoredDefinitions {
   checkComplete(notes: readonly string[]): void {
     if (this.problems.size === 0) return;
     const lines = refusalLines([...this.problems, ...notes.flatMap((note) => `Warning: ${note}`.split('\n'))]);
-    const title =
-      'the restore is incomplete. A queue that was left out lacks its messages. Everything else was restored:';
+    const title = this.isDryRun
+      ? 'the restore would be incomplete. Nothing was changed:'
+      : 'the restore is incomplete. A queue that was left out lacks its messages. Everything else was restored:';
     throw new AdminRefusal('bad-definitions', [title, ...lines].join('\n'));
   }
 
   private async add(lists: Header['definitions']): Promise<void> {
-    const { problems, leftOut } = await this.operations.restore(lists);
+    const { operations, parts } = this;
+    const nodes = Array.from(parts.metadata.view.rows('nodes'), ({ nodeId }) => nodeId);
+    // The placement replaces a node that is down or drained.
+    const leaderOf = () => nodes[(nodes.indexOf(parts.nodeId) + this.placedCount++) % nodes.length];
+    const preview = this.isDryRun ? await operations.previewRestore(lists) : null;
+    for (const change of preview?.changes ?? []) this.changes.push(changeLine(change));
+    const { problems, leftOut } = preview ?? (await operations.restore(lists, leaderOf));
     for (const problem of problems) this.problems.add(problem);
     for (const key of leftOut) this.leftOut.add(key);
   }

@@ -14,7 +14,7 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import { labelOf, setBindingOrder } from '../../../proto/entry/envelope.ts';
 import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { queueNames } from '../../base/words.ts';
+import { count, queueNames } from '../../base/words.ts';
 import { LengthLimits } from '../../broker/queue/length-limits.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
@@ -28,6 +28,19 @@ import { type Leaders, unavailable } from './leaders.ts';
 import { Loader, WINDOW_BYTES } from './loader.ts';
 import { RestoredAccess } from './restore-access.ts';
 import { RestoredDefinitions } from './restore-definitions.ts';
+import { type Selected, Selection } from './selection.ts';
+
+/** Maximum number of lines about definitions, and about queues. All travel in one reply. */
+const LINES_MAX = 1000;
+
+export interface RestoreOptions extends Selected {
+  readonly withAccess: boolean;
+  /** Makes the same checks, and changes nothing. */
+  readonly isDryRun: boolean;
+}
+
+/** Warnings, and the lines that say what was restored, or would be. */
+export type RestoreResult = Readonly<Record<'notes' | 'lines', readonly string[]>>;
 
 interface Target {
   readonly saved: SavedQueue;
@@ -35,15 +48,19 @@ interface Target {
   /** The messages of the file so far. */
   count: number;
   bodyBytes: number;
+  /** True if the queue has messages of this backup already. */
+  isResumed: boolean;
 }
 
 export class Restore {
   private readonly leaders: Leaders;
   private readonly definitions: RestoredDefinitions;
   private readonly isCancelled: () => boolean;
-  private readonly withAccess: boolean;
+  private readonly options: RestoreOptions;
+  private readonly selection: Selection;
   private readonly addresses = new AddressCache();
-  private readonly targets: Target[] = [];
+  /** By the number of the queue in the file. Null if it is not selected. */
+  private readonly targets: (Target | null)[] = [];
   private readonly notes = new Set<string>();
   /** The reader ensures that it comes first. */
   private header!: Header;
@@ -52,25 +69,37 @@ export class Restore {
   private isRepeated = false;
   private loader: Loader | null = null;
 
-  constructor(leaders: Leaders, definitions: DefinitionOperations, isCancelled: () => boolean, withAccess: boolean) {
-    this.withAccess = withAccess;
+  constructor(
+    leaders: Leaders,
+    definitions: DefinitionOperations,
+    isCancelled: () => boolean,
+    options: RestoreOptions,
+  ) {
+    this.options = options;
+    this.selection = new Selection(leaders.parts.metadata.view, options);
     this.leaders = leaders;
-    this.definitions = new RestoredDefinitions(leaders.parts, definitions);
+    this.definitions = new RestoredDefinitions(leaders.parts, definitions, options.isDryRun);
     this.isCancelled = isCancelled;
   }
 
-  /** Resolves with notes for the operator when all messages are confirmed. @throws AdminRefusal */
-  async run(parts: AsyncIterable<Buffer>): Promise<readonly string[]> {
+  /** Resolves when all messages are confirmed. @throws AdminRefusal */
+  async run(parts: AsyncIterable<Buffer>): Promise<RestoreResult> {
     const reader = new FrameReader(checkAnnounced);
     try {
       for await (const part of parts) for (const frame of reader.push(part)) await this.onFrame(frame);
       reader.end();
+      this.selection.checkFound();
       await this.loader?.drain(0);
       this.noteOverflows();
       await this.definitions.activate({ sessions: this.header.sessions, parameters: this.access.parameters() });
-      const notes = [...this.definitions.notes, ...this.notes, ...this.access.notes()];
+      const notes = [
+        ...this.selection.notes.slice(0, LINES_MAX),
+        ...this.definitions.notes,
+        ...this.notes,
+        ...this.access.notes(),
+      ];
       this.definitions.checkComplete(notes);
-      return notes;
+      return { notes, lines: [...shortened(this.definitions.changes), ...shortened(this.queueLines())] };
     } catch (error) {
       if (error instanceof BadBackup) throw new AdminRefusal('invalid', `the backup ${error.message}`);
       throw error instanceof Refusal || error instanceof MetadataUnavailable ? unavailable(error.message) : error;
@@ -79,14 +108,20 @@ export class Restore {
     }
   }
 
-  private async onFrame({ kind, queue: index, payload }: Frame): Promise<void> {
+  private async onFrame({ kind, queue: index, count: messageCount, payload }: Frame): Promise<void> {
     if (kind === FrameKind.header) return this.begin(await parsePayload(payload));
-    if (kind === FrameKind.queue) return this.addTargets([await parsePayload(payload)]);
+    if (kind === FrameKind.queue) return this.addTargets([this.selection.targetOf(await parsePayload(payload))]);
     if (kind === FrameKind.trailer) return;
     const target = this.targets[index];
     if (target === undefined) throw new BadBackup(`has messages for the unknown queue ${index}`);
-    const opened = await this.open(target.saved);
-    if (opened === null) return;
+    if (target === null) return;
+    const opened = this.options.isDryRun ? null : await this.open(target.saved);
+    if (opened === null || kind === FrameKind.chunks) target.count += messageCount;
+    if (opened === null) {
+      for (const { bodyBytes } of kind === FrameKind.messages ? decodeMessages(payload, this.addresses) : [])
+        target.bodyBytes += bodyBytes;
+      return;
+    }
     const { queue, loader } = opened;
     if (!isStream(queue)) {
       await loader.drain(WINDOW_BYTES);
@@ -102,48 +137,56 @@ export class Restore {
     }
   }
 
-  private async begin(header: Header): Promise<void> {
+  private async begin(whole: Header): Promise<void> {
     const { parts } = this.leaders;
-    this.header = header;
     await this.leaders.checkCluster();
+    const header = this.selection.narrow(whole);
+    const targets = header.queues.map((saved) => this.selection.targetOf(saved));
+    const queues = targets.filter((saved) => saved !== null);
+    this.header = header;
     if (!hasFeature(parts.metadata.view, 'stream_imports')) {
       throw unavailable(`a restore ${needsFeature('stream_imports')}`);
     }
-    if (header.queues.some(({ isPaused }) => isPaused) && !hasFeature(parts.metadata.view, 'work_queues')) {
+    if (queues.some(({ isPaused }) => isPaused) && !hasFeature(parts.metadata.view, 'work_queues')) {
       throw unavailable(`a restore of paused queues ${needsFeature('work_queues')}`);
     }
-    await this.addTargets(header.queues);
-    this.access = new RestoredAccess(parts.metadata.view, header, this.withAccess);
-    await this.definitions.import(this.access.definitions(), header);
-    for (const saved of header.queues) await this.pauseAsSaved(saved);
+    await this.addTargets(targets);
+    this.access = new RestoredAccess(parts.metadata.view, header, this.options.withAccess, whole);
+    await this.definitions.import(this.access.definitions(), { ...header, queues });
+    for (const saved of queues) await this.pauseAsSaved(saved);
   }
 
   /** Call it before the queue gets its messages. @throws AdminRefusal */
   private async pauseAsSaved(saved: SavedQueue): Promise<void> {
-    if (saved.isPaused !== true || this.find(saved) === null || this.definitions.isLeftOut(saved)) return;
+    if (saved.isPaused !== true || this.definitions.isLeftOut(saved)) return;
+    if (this.options.isDryRun) return void this.notes.add(`${queueNames([saved])} would be paused`);
+    if (this.find(saved) === null) return;
     await setPaused(this.leaders.parts.metadata, saved, true);
     this.notes.add(`${queueNames([saved])} is paused, as it was during the backup`);
   }
 
   /** @throws AdminRefusal not-empty */
-  private async addTargets(queues: readonly SavedQueue[]): Promise<void> {
+  private async addTargets(queues: readonly (SavedQueue | null)[]): Promise<void> {
     const { id: backupId } = this.header;
     const occupied: SavedQueue[] = [];
     const filled: LiveQueue[] = [];
     const emptied: SavedQueue[] = [];
     for (const saved of queues) {
-      const target = { saved, publisherId: backupId, count: 0, bodyBytes: 0 };
+      const target = saved && { saved, publisherId: backupId, count: 0, bodyBytes: 0, isResumed: false };
       this.targets.push(target);
+      if (saved === null || target === null) continue;
       const queue = this.find(saved);
       if (queue === null) continue;
       if (isStream(queue)) {
         if (await this.streamHasOthers(queue)) occupied.push(saved);
+        target.isResumed = (await queue.streamStatus()).nextOffset > 0;
         continue;
       }
       const state = await this.leaders.ask(queue, { type: 'state', backupId });
       if (state === null) continue;
       if (state.attempts === ATTEMPTS_MAX)
         throw unavailable(`${queueNames([saved])} was restored too often: delete it`);
+      target.isResumed = state.count > 0;
       this.isRepeated ||= state.attempts > 0;
       target.publisherId += state.count === 0 ? state.attempts : Math.max(0, state.attempts - 1);
       if (state.transientCount > 0) occupied.push(saved);
@@ -156,7 +199,8 @@ export class Restore {
     }
     for (const queue of filled) if (await this.hasOthers(queue)) occupied.push(queue.definition);
     if (occupied.length === 0) return;
-    const remedy = 'Purge or delete these queues, or restore into another cluster';
+    const remedy =
+      'Restore single queues with --queue, and with --to-queue if they are not empty, or use another cluster';
     throw new AdminRefusal(
       'not-empty',
       `messages that are not from this backup are in ${queueNames(occupied, 20)}. ${remedy}`,
@@ -242,12 +286,32 @@ export class Restore {
 
   private noteOverflows(): void {
     const limits = new LengthLimits();
-    for (const { saved, count, bodyBytes } of this.targets) {
+    for (const { saved, count, bodyBytes } of this.loaded()) {
       const settings = this.find(saved)?.settings;
       if (settings?.overflow !== 'drop-head') continue;
       limits.take(settings);
       if (!limits.isOver(count, bodyBytes)) continue;
-      this.notes.add(`the length limit of ${queueNames([saved])} has removed the oldest of its ${count} messages`);
+      const verb = this.options.isDryRun ? 'would remove' : 'has removed';
+      this.notes.add(`the length limit of ${queueNames([saved])} ${verb} the oldest of its ${count} messages`);
     }
   }
+
+  private loaded(): Target[] {
+    return this.targets.flatMap((target) =>
+      target === null || this.definitions.isLeftOut(target.saved) ? [] : target,
+    );
+  }
+
+  private queueLines(): string[] {
+    const { isDryRun, queue } = this.options;
+    const targets = this.loaded().filter((target) => target.count > 0 || queue !== '');
+    return targets.map(({ saved, count: messageCount, isResumed }) => {
+      const what = `${isResumed ? 'the missing ones of ' : ''}${count(messageCount, 'message')}`;
+      return `${isDryRun ? 'load' : 'loaded'} ${what} into ${queueNames([saved])}`;
+    });
+  }
+}
+
+function shortened(lines: readonly string[]): readonly string[] {
+  return lines.length > LINES_MAX ? [...lines.slice(0, LINES_MAX), `and ${lines.length - LINES_MAX} more`] : lines;
 }

@@ -157,9 +157,23 @@ export class DefinitionOperations {
     return result;
   }
 
+  /** Lists the changes of `restore` without making them. @throws AdminRefusal */
+  async previewRestore(lists: Readonly<Record<string, readonly Json[]>>) {
+    const { view } = this.metadata;
+    const { items, ...result } = await runInSlices(withinHeap(this.planOfBackup(lists)));
+    const { changes } = await runInSlices(
+      previewChanges(
+        view,
+        withRoomForQueues(items, view, () => true),
+      ),
+    );
+    return { ...result, changes };
+  }
+
+  /** The defaults of vhosts do not apply, because a backup has their limits, policies and permissions. */
   private *planOfBackup(lists: Readonly<Record<string, readonly Json[]>>): Steps<RestorePlan> {
     const { view } = this.metadata;
-    const read = yield* withDefaults(yield* readSaved(lists, this.importingNode()), this.defaults, view, true);
+    const read = yield* readSaved(lists, this.importingNode());
     const plan = yield* planRestore(view, this.exchangeTypes, read);
     checkHeapFor(plan.items);
     return plan;
@@ -217,7 +231,7 @@ export class DefinitionOperations {
       : null;
     if (hash !== null && isStoredHash(view, hash)) return null;
     const given = yield* readDefinitions(input, this.importingNode(), vhost);
-    const read = yield* withDefaults(given, this.defaults, view, false);
+    const read = yield* withDefaults(given, this.defaults, view);
     const plan = yield* planImport(view, this.exchangeTypes, read, skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
     checkVhostMax(view, vhosts, this.limits.vhostsMax);

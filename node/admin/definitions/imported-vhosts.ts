@@ -1,6 +1,6 @@
 /**
  * Adds the defaults of virtual hosts to an import. The file's own users and policies are applied later, so they
- * override the defaults. A backup has all limits and policies of its vhosts, so a restore adds only the users.
+ * override the defaults.
  */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
@@ -11,15 +11,12 @@ export function* withDefaults(
   read: ReadDefinitions,
   defaults: VhostDefaults,
   view: MetadataView,
-  isBackup: boolean,
 ): Steps<ReadDefinitions> {
   const expand = defaults.expander(view);
   const items: DefinitionItem[] = [];
   const users = new Set(read.names.users);
   for (const item of read.items) {
-    const [own, ...added] = expand(item.command);
-    const commands = isBackup ? [item.command, ...added.filter(({ type }) => type !== 'put-policy')] : [own!, ...added];
-    for (const command of commands) {
+    for (const command of expand(item.command)) {
       if (command.type === 'put-user') users.add(command.user.name);
       items.push(command === item.command ? item : { ...item, command });
     }

@@ -63,6 +63,11 @@ export function* previewChanges(
   return { changes: found, after: state };
 }
 
+export function changeLine({ action, kind, name, vhost, fields }: DefinitionChange): string {
+  const place = vhost === null ? '' : ` in vhost ${JSON.stringify(vhost)}`;
+  return `${action} ${kind} ${JSON.stringify(name)}${place}${fields.length === 0 ? '' : `: ${fields.join(', ')}`}`;
+}
+
 function describe({ table, before, after }: Change): DefinitionChange {
   const row = after!; // an import deletes nothing
   const changed =

@@ -62,7 +62,7 @@ export class AdminGate {
     if (probe !== null && auth.isProbeProof(Buffer.from(probe[2]!, 'hex'))) {
       void answerProbe(stream, probe[1]!, operations);
     } else if (typeof token === 'string' && auth.isValid(address, token)) {
-      if (headers[':path']?.endsWith('/Restore') === true) widenWindow(stream);
+      if (/\/Restore(Selection)?$/.test(headers[':path'] ?? '')) widenWindow(stream);
       serve();
     } else if (!openPaths.has(headers[':path'] ?? '')) {
       this.askForPassword(stream, headers, serve);

@@ -49,6 +49,18 @@ function scopeOf(request: Fields): QueueScope {
   return isOnline ? 'online' : 'offline';
 }
 
+const restore: AdminMethod = {
+  kind: 'upload',
+  handle: async ({ backups, definitions }, parts, isCancelled, firstPart) =>
+    (await backups()).restore(parts, definitions, isCancelled, {
+      withAccess: firstPart['withAccess'] === true,
+      isDryRun: firstPart['dryRun'] === true,
+      vhost: textField(firstPart, 'vhost'),
+      queue: textField(firstPart, 'queue'),
+      toQueue: textField(firstPart, 'toQueue'),
+    }),
+};
+
 export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   Challenge: { kind: 'open', handle: challenge },
   Authenticate: { kind: 'open', handle: authenticate },
@@ -150,12 +162,8 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
     kind: 'download',
     handle: async ({ backups }, request) => (await backups()).backup(textField(request, 'vhost') || null),
   },
-  Restore: {
-    kind: 'upload',
-    handle: async ({ backups, definitions }, parts, isCancelled, firstPart) => ({
-      notes: await (await backups()).restore(parts, definitions, isCancelled, firstPart['withAccess'] === true),
-    }),
-  },
+  Restore: restore,
+  RestoreSelection: restore,
 
   ...declaredMethods,
   ...messageMethods,

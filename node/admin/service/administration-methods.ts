@@ -6,7 +6,7 @@ import { attemptRows } from '../access/login-operations.ts';
 import { type Fields, flagOf } from '../admin-codec.ts';
 import { summaryLines } from '../declared/methods.ts';
 import type { ImportOptions } from '../definitions/definition-operations.ts';
-import type { DefinitionChange } from '../definitions/preview.ts';
+import { changeLine } from '../definitions/preview.ts';
 import { change, list, type Named, question, type Texts, tableOf } from '../method-kinds.ts';
 import type { AdminMethod } from '../operations.ts';
 import type { GlobalParameter } from '../parameters/stored-parameters.ts';
@@ -79,7 +79,7 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
     handle: async ({ definitions }, json, firstPart) => {
       const { changes, skipped, warnings = [], policies } = await definitions.preview(json, importOptionsOf(firstPart));
       return {
-        changes: changes.slice(0, PREVIEW_LINES_MAX).map(lineOf),
+        changes: changes.slice(0, PREVIEW_LINES_MAX).map(changeLine),
         notes: skipped.slice(0, PREVIEW_LINES_MAX),
         changeCount: changes.length,
         effects: [
@@ -93,11 +93,6 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
 
 function withJsonValue(parameter: GlobalParameter): Readonly<Record<string, string>> {
   return { ...parameter, value: sortedJson(parameter.value) };
-}
-
-function lineOf({ action, kind, name, vhost, fields }: DefinitionChange): string {
-  const place = vhost === null ? '' : ` in vhost ${JSON.stringify(vhost)}`;
-  return `${action} ${kind} ${JSON.stringify(name)}${place}${fields.length === 0 ? '' : `: ${fields.join(', ')}`}`;
 }
 
 function importOptionsOf(part: Fields): ImportOptions {

@@ -25,12 +25,15 @@ export const backupCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'restore',
-    usage: '<file_path | "-"> [--with-access]',
-    summary: 'Loads a backup. It can be repeated after an interruption',
-    details: 'A cluster that is in use keeps its users, permissions and limits, unless --with-access is given.',
+    usage: '<file_path | "-"> [--vhost <vhost>] [--queue <queue> [--to-queue <queue>]] [--with-access] [--dry-run]',
+    summary: 'Loads a backup, or one of its vhosts or queues. It can be repeated after an interruption',
+    details: 'A cluster that is in use keeps its users, permissions, limits and links, unless --with-access is given.',
     args: 1,
-    check: (_args, { isVhostGiven }) => {
-      if (isVhostGiven) throw new UsageMistake('--vhost: a restore loads all vhosts of the backup, under their names');
+    check: (_args, { own, vhost }) => {
+      if ([vhost, own['queue'], own['toQueue']].includes(''))
+        throw new UsageMistake('expected a name that is not empty');
+      if (own['toQueue'] !== undefined && own['queue'] === undefined)
+        throw new UsageMistake('--to-queue needs --queue');
     },
     run: restore,
   }),
@@ -68,10 +71,21 @@ async function restore(context: CommandContext): Promise<void> {
     });
     await link.call('Ping', {}); // renews the token if that has taken long
   }
-  const coverage = await step(context, 'Restored', ExitCode.data, world.readBytes(path), async (checked) => {
-    const reply = await link.send('Restore', requestsOf(checked, options.own['withAccess'] === true));
-    for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
-  });
+  const { queue = '', toQueue = '', withAccess = false, dryRun = false } = options.own;
+  const asked = { vhost: options.isVhostGiven ? options.vhost : '', queue, toQueue, withAccess, dryRun };
+  const isWhole = !options.isVhostGiven && queue === '' && !dryRun;
+  const coverage = await step(
+    context,
+    isWhole ? 'Restored' : 'Read',
+    ExitCode.data,
+    world.readBytes(path),
+    async (checked) => {
+      const reply = await link.send(isWhole ? 'Restore' : 'RestoreSelection', requestsOf(checked, asked));
+      if (dryRun) world.writeOut('Dry run: nothing was changed. A restore would:\n');
+      for (const line of isWhole ? [] : textsOf(reply, 'lines')) world.writeOut(`${line}\n`);
+      for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
+    },
+  );
   if (coverage === Coverage.uncertain)
     world.writeErr('Warning: the backup may lack messages that moved while it was made\n');
 }
@@ -121,6 +135,6 @@ async function* verified(parts: AsyncIterable<Buffer>, reader: FrameReader): Asy
   reader.end();
 }
 
-async function* requestsOf(parts: AsyncIterable<Buffer>, withAccess: boolean): AsyncGenerator<Fields> {
-  for await (const data of parts) yield { data, withAccess };
+async function* requestsOf(parts: AsyncIterable<Buffer>, asked: Fields): AsyncGenerator<Fields> {
+  for await (const data of parts) yield { ...asked, data };
 }

@@ -118,4 +118,17 @@ test('a restore never widens access', async (context) => {
     assert.match(await restored(source, withLink), leftOut);
     assert.doesNotMatch(await control(source, 'list_parameters'), /link/);
   });
+
+  await context.test('a link that was deleted or changed comes back only on request', async () => {
+    await control(source, 'set_parameter', 'shovel', 'link', SHOVEL);
+    const withLink = await backup(source);
+    await control(source, 'set_parameter', 'shovel', 'link', SHOVEL.replace('"b"', '"changed"'));
+    assert.match(await restored(source, withLink), /shovel 'link' in vhost '\/': another value in the backup/);
+    assert.match(await control(source, 'list_parameters'), /changed/);
+    await control(source, 'clear_parameter', 'shovel', 'link');
+    assert.match(await restored(source, withLink), /shovel 'link' in vhost '\/': .* in the backup, none here/);
+    assert.doesNotMatch(await control(source, 'list_parameters'), /link/);
+    await restored(source, withLink, null, '--with-access');
+    assert.match(await control(source, 'list_parameters'), /link/);
+  });
 });

@@ -19,24 +19,33 @@ export const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
 const PART_BYTES = 256 * 1024;
 
 /** Starts a single node, or starts it again on its directory. */
-export async function startNode(context: TestContext, dataDir = join(temporaryFolder('backup'), 'data')) {
+export async function startNode(
+  context: TestContext,
+  dataDir = join(temporaryFolder('backup'), 'data'),
+  settings = {},
+) {
   const plugins = join(dataDir, '..', 'enabled_plugins');
   writeFileSync(plugins, '[rabbitmq_management,rabbitmq_shovel,rabbitmq_mqtt,rabbitmq_stream].');
   const process = await WarrenProcess.start({
     dataDir,
     environment: { RABBITMQ_ENABLED_PLUGINS_FILE: plugins },
-    settings: { 'mqtt.listeners.tcp.default': '127.0.0.1:0', 'stream.listeners.tcp.default': '127.0.0.1:0' },
+    settings: {
+      ...settings,
+      'mqtt.listeners.tcp.default': '127.0.0.1:0',
+      'stream.listeners.tcp.default': '127.0.0.1:0',
+    },
   });
   context.after(() => process.kill());
   return { ...(process.ready as LocalNode), process, dataDir };
 }
 
 export async function run(node: LocalNode, words: readonly string[], changes: Partial<CliWorld> = {}) {
-  let errors = '';
+  let [output, errors] = ['', ''];
   const address = ['--cookie-file', node.cookieFile, '--address', `127.0.0.1:${node.ports.admin}`];
   const writeErr = (text: string) => void (errors += text);
-  const code = await runCli([...address, ...words], { ...world, isTerminal: false, writeErr, ...changes });
-  return { code, errors };
+  const writeOut = (text: string) => void (output += text);
+  const code = await runCli([...address, ...words], { ...world, isTerminal: false, writeErr, writeOut, ...changes });
+  return { code, errors, output };
 }
 
 /** @param meanwhile runs after the first megabyte. The node is then at most about 12 MB ahead */
