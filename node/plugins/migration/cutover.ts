@@ -360,7 +360,7 @@ export class Cutover {
       defaultVhost: this.task.vhost,
       name: OWN_PREFIX,
       user: null,
-      isOtherCluster: uri !== LOCAL,
+      isOtherCluster: true,
     });
   }
 
