@@ -73,6 +73,7 @@ export const nightlyTests = [
   'upgrade/stored-returns',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
+  'clients-apt/migration-evidence',
   'clients-apt/oslo-messaging',
   'deploy/help',
   'pack/git-install',

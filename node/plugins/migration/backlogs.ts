@@ -29,6 +29,8 @@ const PREFETCH = 500;
 /** The other queues wait this long for a count. The answer is awaited on its own channel, for up to `ASKING_MS`. */
 const COUNT_MS = 2000;
 const ASKING_MS = 600_000;
+/** A survey that takes longer is reported, and still awaited. */
+const SURVEY_MS = 5000;
 const PASSIVE = { passive: true, durable: false, exclusive: false, autoDelete: false, noWait: false };
 
 export type Destination = Pick<api.Forwarding, 'to' | 'change'> & { readonly prefetch?: number | undefined };
@@ -185,9 +187,13 @@ export class Backlogs {
     if (this.isSurveying || busy.length === 0 || nowMs - (silence?.atMs ?? watch.endedAtMs) < pauseMs) return;
     this.isSurveying = true;
     task.after(0, async () => {
-      await this.look().catch((fault: unknown) => {
+      const onFault = (fault: unknown): void => {
         this.silence = { reason: errorText(fault), atMs: task.nowMs() };
-      });
+      };
+      // One frozen node blocks the lists of all nodes.
+      const cancel = task.after(SURVEY_MS, () => onFault('the broker has not listed its queues in time'));
+      await this.look().catch(onFault);
+      cancel();
       this.isSurveying = false;
     });
   }

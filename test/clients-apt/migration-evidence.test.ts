@@ -1,0 +1,146 @@
+/** `migrate finish` ends only when it knows that each queue of a real RabbitMQ is empty, and says what it does not know. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { type ConfirmChannel, connect } from 'amqplib';
+import type { Ending } from '../../node/plugins/migration/ending.ts';
+import { bodies, control, LocalCluster, publish } from '../clustered/support/local-cluster.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
+import { startRabbitCluster } from '../support/broker/rabbit-cluster.ts';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+
+const QUORUM = { 'x-queue-type': 'quorum' };
+const SMALL = { pattern: '.', definition: { 'max-length': 5, overflow: 'reject-publish' } };
+const CLEAN = /has ended\. No application and no message is left on the old broker\.\nMoved to Warren: (\d+) messages/;
+
+async function using<Result>(port: number, use: (channel: ConfirmChannel) => Promise<Result>): Promise<Result> {
+  const model = await connect(`amqp://127.0.0.1:${port}`);
+  return use(await model.createConfirmChannel()).finally(() => model.close());
+}
+
+function fill(port: number, queue: string, count: number, options = {}): Promise<unknown> {
+  return using(port, (it) => it.assertQueue(queue, options).then(() => publish(it, queue, bodies(count))));
+}
+
+async function migrationFrom(context: TestContext, managementPort: number, ...flags: string[]) {
+  const warren = await WarrenProcess.start({ dataDir: temporaryFolder('evidence') });
+  context.after(() => warren.stop());
+  const api = new ApiClient(warren.ready.ports.management);
+  const migrate = (...words: string[]) => control(warren.ready, 'migrate', ...words);
+  await migrate('start', `http://guest:guest@127.0.0.1:${managementPort}`, ...flags);
+  return {
+    api,
+    migrate,
+    /** Repeats `finish`, which must not end, until its answer has all these texts. */
+    async finishUntil(...texts: RegExp[]): Promise<Ending> {
+      for (;;) {
+        const ending: Ending = await api.ok('POST', '/api/operations/migration_step', { step: 'finish' });
+        assert.equal(ending.state, 'running');
+        if (texts.every((text) => text.test(JSON.stringify(ending)))) return ending;
+        context.signal.throwIfAborted();
+      }
+    },
+    held: async () => (await api.ok('GET', '/api/migration')).vhosts[0].held,
+    distinct: (queue: string) =>
+      using(warren.ready.ports.amqp, async (channel) => {
+        const { messageCount } = await channel.checkQueue(queue);
+        const texts: string[] = [];
+        await new Promise((resolve) => {
+          void channel.consume(queue, (it) => texts.push(String(it!.content)) === messageCount && resolve(null), {
+            noAck: true,
+          });
+        });
+        return new Set(texts).size;
+      }),
+  };
+}
+
+const LONG = { timeout: 240_000 };
+
+test('without statistics, dead letters keep the migration running, and it ends without them', LONG, async (context) => {
+  const settings = { 'management_agent.disable_metrics_collector': 'true', 'management.disable_stats': 'true' };
+  const { ports } = (await startRabbitCluster(context, 1, settings))[0]!;
+  const kept = { 'x-dead-letter-strategy': 'at-least-once', 'x-overflow': 'reject-publish', 'x-message-ttl': 1 };
+  await fill(ports.amqp, 'letters', 90, { deadLetterExchange: 'missing', arguments: { ...QUORUM, ...kept } });
+  await fill(ports.amqp, 'classic', 700);
+  await fill(ports.amqp, 'quorum', 300, { arguments: QUORUM });
+  const { migrate, finishUntil, held } = await migrationFrom(
+    context,
+    ports.management,
+    `--amqp-url=amqp://127.0.0.1:${ports.amqp}`,
+  );
+  assert.match(await migrate('status'), /'classic' +700 messages/);
+  const { waiting, advice } = await finishUntil(/Dead letters need a target/);
+  assert.deepEqual([waiting, advice.length, await held()], [[{ vhost: '/', name: 'letters', messages: 90 }], 1, 0]);
+  assert.match(
+    await migrate('finish', '-p', '/', '--force'),
+    /cut over\.\n\nMessages on the old broker:\n +90 in 'letters'/,
+  );
+  await using(ports.amqp, (channel) => channel.deleteQueue('letters'));
+  assert.equal(CLEAN.exec(await migrate('finish'))?.[1], '1000');
+});
+
+test(
+  'queues of failed nodes hold their publishers, are named, and move when the nodes return',
+  LONG,
+  async (context) => {
+    const [first, second, third] = await startRabbitCluster(context, 3, { net_ticktime: '8' });
+    await fill(second!.ports.amqp, 'quorum', 10_000, { arguments: QUORUM });
+    await fill(second!.ports.amqp, 'classic', 2000);
+    await fill(second!.ports.amqp, 'transient', 2000, { durable: false });
+    await fill(first!.ports.amqp, 'healthy', 100);
+    const { api, migrate, finishUntil, held, distinct } = await migrationFrom(context, first!.ports.management);
+    await api.ok('PUT', '/api/policies/%2F/small', SMALL);
+    await finishUntil(/A full queue on Warren needs a consumer/);
+    await Promise.all([second!.node.kill(), third!.node.kill()]);
+    await api.ok('DELETE', '/api/policies/%2F/small');
+    const named = [/'quorum': it /, /'classic': it is down/, /'transient': it (has disappeared|is down)/];
+    const { advice } = await finishUntil(...named, /^(?!.*'?healthy)/, /Start the nodes/);
+    assert.doesNotMatch(String(advice), /full queue/);
+    assert.equal(await held(), 3);
+    const forced = await migrate('finish', '-p', '/', '--force');
+    context.diagnostic(`${await migrate('status')}\n${forced}`);
+    assert.match(forced, /Unknown, so messages may be left on the old broker:\n.*'quorum'/s);
+    assert.doesNotMatch(forced, /no message is left/);
+    await Promise.all([second!.node.launch(), third!.node.launch()]);
+    await finishUntil(/Accept that with --force/);
+    const ended = await migrate('finish', '--force');
+    context.diagnostic(ended);
+    assert.match(ended, /has ended\.\n\nUnknown.*\n +'transient': it disappeared with its node.*\n\n/);
+    assert.deepEqual(await Promise.all(['quorum', 'classic', 'healthy'].map(distinct)), [10_000, 2000, 100]);
+  },
+);
+
+test('messages that a frozen node holds are waited for, with advice that fits', LONG, async (context) => {
+  const [first, second] = await startRabbitCluster(context, 3, { net_ticktime: '20' });
+  await fill(first!.ports.amqp, 'classic', 1000);
+  await fill(first!.ports.amqp, 'quorum', 1000, { arguments: QUORUM });
+  const { api, migrate, finishUntil, distinct } = await migrationFrom(context, first!.ports.management);
+  await api.ok('PUT', '/api/policies/%2F/small', SMALL);
+  await finishUntil(/A full queue on Warren/);
+  const model = (await connect(`amqp://127.0.0.1:${second!.ports.amqp}`)).on('error', () => {});
+  const channel = await model.createChannel();
+  for (const queue of ['classic', 'quorum']) assert.ok(await channel.get(queue));
+  second!.node.signal('SIGSTOP');
+  await api.ok('DELETE', '/api/policies/%2F/small');
+  const { advice } = await finishUntil(/frozen|failed node/, /^(?!.*full queue)/);
+  context.diagnostic(String(advice));
+  assert.equal(CLEAN.exec(await migrate('finish'))?.[1], '2000');
+  assert.deepEqual(await Promise.all(['classic', 'quorum'].map(distinct)), [1000, 1000]);
+});
+
+test('abort waits for a queue of Warren whose node is down', LONG, async (context) => {
+  const cluster = new LocalCluster(context);
+  const [[old], [first, second]] = await Promise.all([startRabbitCluster(context, 1), cluster.start()]);
+  const migrate = (...words: string[]) => control(first!, 'migrate', ...words);
+  await migrate('start', `http://guest:guest@127.0.0.1:${old!.ports.management}`);
+  await migrate('finish', '-p', '/');
+  await fill(second!.ports.amqp, 'jobs', 100);
+  process.kill(second!.pid, 'SIGKILL');
+  const forced = await migrate('abort', '-p', '/', '--force');
+  assert.match(forced, /Unknown, so messages may be left on Warren:\n +'jobs': it is down/);
+  assert.doesNotMatch(forced, /no message is left/);
+  await cluster.restarted(second!);
+  assert.match(await migrate('abort'), /no message is left on Warren\.\nMoved to the old broker: 100 messages/);
+  assert.equal((await using(old!.ports.amqp, (channel) => channel.checkQueue('jobs'))).messageCount, 100);
+});
