@@ -143,13 +143,23 @@ async function nodeAt(source: Source, api: string, times: number): Promise<strin
   return names.size === 1 ? ([...names][0] ?? null) : null;
 }
 
+/** A broker without statistics reports no listeners. Its nodes probably have the same ports. */
+function listenersLike(urls: Omit<SourceNode, 'name'>, node: string): readonly Listener[] {
+  return (Object.entries(urls) as [Service, string][]).map(([service, url]) => {
+    const isTls = isTlsUrl(url);
+    const usual = service === 'api' ? (isTls ? 443 : 80) : isTls ? 5671 : 5672;
+    const port = Number(new URL(url).port || usual);
+    return { node, protocol: PROTOCOLS[service][Number(isTls)]!, ip_address: '::', port };
+  });
+}
+
 /**
  * Returns all nodes, each with the ports that Warren reaches. The node of the URL comes last.
  * @param earlier the result of an earlier call for this cluster, which may have nodes that are down
  */
 export async function findNodes(
   source: Source,
-  overview: Overview,
+  reported: Overview,
   { targets, streamPort }: Access,
   earlier: readonly SourceNode[],
 ): Promise<readonly SourceNode[]> {
@@ -168,6 +178,8 @@ export async function findNodes(
     ...(stomp && { stomp }),
     ...(stream && { stream }),
   };
+  const listeners = reported.listeners ?? members.flatMap(({ name }) => listenersLike(named, name));
+  const overview = { ...reported, listeners };
   const isTls = isTlsUrl(amqp);
   const isLocal = isLoopbackAddress(expected.address);
   // A password that the URL keeps on this machine must not cross the network in plain text. And the old broker trusts

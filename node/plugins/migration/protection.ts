@@ -79,6 +79,12 @@ export function findingsOfProtection(old: OldBroker, warren: Warren, { targets }
   return [
     findingOf(
       'differs',
+      old.listeners.length === 0 ? ['listeners'] : [],
+      'The old broker has no statistics. So Warren cannot see its TLS ports, required client certificates and login plugins.',
+      'Name its TLS ports with --amqp-url, --mqtt-url and --stomp-url, and compare its configuration with that of Warren.',
+    ),
+    findingOf(
+      'differs',
       plain.filter(hasTls).map((protocol) => LABELS[protocol]),
       targets.refusesPlainText === true
         ? 'Warren reaches the old broker without TLS in these protocols. It refuses their TLS clients until the cutover.'

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { connect, createServer as createTcpServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
@@ -199,4 +200,26 @@ test('a migration that version 0.12 has begun continues, and start adds the node
   assert.equal(unreached(await step('check')).length, 3);
   assert.deepEqual(unreached(await step('start', nodes[1]!.url)), []);
   await finish();
+});
+
+const skip = process.platform !== 'linux' && 'needs the address 127.0.0.2';
+
+test('if the old broker reports no listeners, its nodes are sought at the named ports', { skip }, async (t) => {
+  const { warren, old, nodes, publish } = await migration(t);
+  const [first, second] = [nodes[0]!, nodes[1]!];
+  old.edit = (path, json) => path === 'overview' && delete json.listeners;
+  second.name = 'old2@127.0.0.2';
+  for (const protocol of ['http', 'amqp'] as const) {
+    const forwarder = createTcpServer((socket) => {
+      const back = connect(second.ports[protocol], '127.0.0.1').on('error', () => {});
+      socket.pipe(back).pipe(socket);
+    });
+    await listen(t, forwarder, '127.0.0.2', first.ports[protocol]);
+  }
+  const input = { step: 'start', url: first.url, amqp_url: `amqp://127.0.0.1:${first.ports.amqp}` };
+  const report = await warren.api.ok('POST', STEP, input);
+  assert.deepEqual(unreached(report), ['old3@127.0.0.1 (management, AMQP)']);
+  assert.match(JSON.stringify(report.findings), /cannot see its TLS ports/);
+  first.state = 'dead';
+  await publish();
 });

@@ -10,7 +10,7 @@ import type { StartNodeOptions } from '../../../node/index.ts';
 import { type ApiNode, startApiNode } from '../management/support/api.ts';
 
 export interface OldNode {
-  readonly name: string;
+  name: string;
   readonly ports: Record<'http' | 'amqp' | 'mqtt', number>;
   /** A `dead` node closes each connection, and a `frozen` one answers nothing. */
   state: 'running' | 'dead' | 'frozen';
@@ -28,14 +28,14 @@ export interface OldCluster extends ApiNode {
   edit(path: string, json: any): void;
 }
 
-export async function listen(t: TestContext, server: Server): Promise<number> {
+export async function listen(t: TestContext, server: Server, host = '127.0.0.1', port = 0): Promise<number> {
   const sockets = new Set<Socket>();
   server.on('connection', (socket) => sockets.add(socket.on('error', () => {})));
   t.after(() => {
     server.close();
     for (const socket of sockets) socket.destroy();
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await once(server.listen(port, host), 'listening');
   return (server.address() as AddressInfo).port;
 }
 
