@@ -5,7 +5,6 @@
  * further member of the item, `amqp_arguments`: the encoded table in base64. RabbitMQ and earlier releases ignore it.
  */
 import { isUtf8 } from 'node:buffer';
-import { isDeepStrictEqual } from 'node:util';
 import { isObject } from '../base/json.ts';
 import { bytesOfField } from './erlang-field.ts';
 import type { FieldTable, FieldValue } from './field-table.ts';
@@ -71,7 +70,7 @@ function importedValue(value: unknown): FieldValue {
 export function argumentMembers(table: FieldTable, keepsAllTypes: boolean): Members {
   const members = exportedTable(table);
   const isKept = keepsAllTypes
-    ? isDeepStrictEqual(importedTable(JSON.parse(JSON.stringify(members))), table)
+    ? isSame(importedTable(JSON.parse(JSON.stringify(members))), table)
     : table.every(([, value]) => isEquivalentInJson(value));
   const encoded = isKept ? null : encodedTable(table);
   return { arguments: members, ...(encoded !== null && { [ENCODED_ARGUMENTS]: encoded }) };
@@ -81,14 +80,18 @@ export function argumentMembers(table: FieldTable, keepsAllTypes: boolean): Memb
 function isEquivalentInJson(value: FieldValue): boolean {
   if ('bBsuIilTx'.includes(value.t)) return value.t !== 'x' || !value.v.startsWith(BASE64_PREFIX);
   const imported = importedValue(exportedValue(value));
-  return value.t === 'f' ? imported.t === 'd' : isDeepStrictEqual(imported, value);
+  return value.t === 'f' ? imported.t === 'd' : isSame(imported, value);
+}
+
+function isSame<T extends FieldTable | FieldValue>(a: T, b: T): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
 }
 
 /** Returns null for a table that AMQP cannot transmit. Such a table came from JSON, so it needs no second form. */
 function encodedTable(table: FieldTable): string | null {
   try {
     const encoded = encodeTable(table).toString('base64');
-    return isDeepStrictEqual(decodedTable(encoded), table) ? encoded : null;
+    return isSame(decodedTable(encoded), table) ? encoded : null;
   } catch (error) {
     if (error instanceof RangeError || error instanceof MalformedTable) return null;
     throw error;

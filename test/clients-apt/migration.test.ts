@@ -253,6 +253,25 @@ test('a virtual host with an unusual name moves, with a binding that asks for th
   await eventually(['old', 'new'], (await after.consume('sized')).texts);
 });
 
+test('long integers and bytes in arguments move, and so do more queues than max-queues', async (context) => {
+  await addVhost('types');
+  const long = { '!': 'long', value: '9223372036854775807' };
+  const headers = { long, text: Buffer.from('é'), bytes: Buffer.of(255) };
+  const unlimited = { arguments: { 'x-max-length': long } };
+  const before = await application(context, 'types', null);
+  for (const queue of ['typed', 'second']) await before.channel.assertQueue(queue, unlimited);
+  await before.channel.bindQueue('typed', 'amq.headers', '', headers);
+  await before.close();
+  await old.ok('PUT', '/api/vhost-limits/types/max-queues', { value: 1 });
+  await migrate('start', url);
+  await migrate('finish', '-p', 'types');
+  const after = await application(context, 'types', nodes[0]!);
+  await after.channel.assertQueue('second', unlimited);
+  after.channel.publish('amq.headers', '', Buffer.from('routed'), { headers });
+  await eventually(['routed'], (await after.consume('typed')).texts);
+  assert.deepEqual((await warren().ok('GET', '/api/vhost-limits/types'))[0].value, { 'max-queues': 1 });
+});
+
 test('a full queue holds only its own publishers, and loses nothing of its backlog', async (context) => {
   await addVhost('full');
   await migrate('start', url);

@@ -72,11 +72,7 @@ export interface ImportPreview {
   readonly policies?: Preview;
 }
 
-type HashedPlan = ImportPlan & {
-  readonly hash: string | null;
-  /** The values of `max-queues` in the file. They do not apply to its own queues. */
-  readonly ownLimits: ReadonlyMap<string, number>;
-};
+type HashedPlan = ImportPlan & { readonly hash: string | null };
 
 export class DefinitionOperations {
   private readonly metadata: MetadataClient;
@@ -131,8 +127,7 @@ export class DefinitionOperations {
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
     const plan = await runInSlices(withinHeap(this.plan(input, options)));
     if (plan === null) return null;
-    const items = withRoomForQueues(plan.items, this.metadata.view, (vhost) => (plan.ownLimits.get(vhost) ?? -1) >= 0);
-    if (items.length > 0 || plan.hash !== null) await this.apply(items, plan.hash, options.leaderOf);
+    if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan.items, plan.hash, options.leaderOf);
     return plan.skipped;
   }
 
@@ -237,7 +232,9 @@ export class DefinitionOperations {
     checkVhostMax(view, vhosts, this.limits.vhostsMax);
     yield* this.checkLimits(plan);
     checkHeapFor(plan.items);
-    return { ...plan, hash, ownLimits: queueLimitsIn(given.items) };
+    // A value of `max-queues` in the file does not apply to the file's own queues.
+    const ownLimits = queueLimitsIn(given.items);
+    return { ...plan, hash, items: withRoomForQueues(plan.items, view, (name) => (ownLimits.get(name) ?? -1) >= 0) };
   }
 
   /** A plan has only the queues and exchanges that are new. @throws AdminRefusal invalid */

@@ -57,7 +57,7 @@ export function* previewChanges(
     const [change] = changes;
     // A stored row can have fields that definitions lack, such as `ttlSinceMs`.
     const isSame = change === undefined || isDeepStrictEqual(change.before, { ...change.before, ...change.after });
-    if (!isSame) found.push(describe(change));
+    if (!isSame && item.isAuxiliary !== true) found.push(describe(change));
     yield;
   }
   return { changes: found, after: state };

@@ -35,7 +35,7 @@ export function withRoomForQueues(
   const first = items.findIndex(({ command }) => command.type === 'declare-queue');
   const setting = (name: string, maxQueues: number): DefinitionItem => {
     const command: Command = { type: 'change-vhost', name, changes: { maxQueues } };
-    return { ...items[first]!, command };
+    return { ...items[first]!, command, isAuxiliary: true };
   };
   const [lifts, resets] = [full.map((it) => setting(it, -1)), full.map((it) => setting(it, limitOf(it)))];
   return [...items.slice(0, first), ...lifts, ...items.slice(first), ...resets];

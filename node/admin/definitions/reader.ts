@@ -36,6 +36,8 @@ export interface DefinitionItem {
   readonly position: string;
   /** False for a queue that gets the default type of its virtual host. */
   readonly hasType: boolean;
+  /** A step that only makes room for other items. A preview does not list it. */
+  readonly isAuxiliary?: true;
 }
 
 export interface ReadDefinitions {

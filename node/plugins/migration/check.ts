@@ -3,13 +3,12 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { BehaviourName } from '../../../cluster/metadata/quorum-behaviour.ts';
-import { definitionsText } from '../../../proto/amqp091/definitions-json.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { ChunkReader } from './chunk-reader.ts';
-import { Copy } from './copy.ts';
+import { Copy, importText } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
 import type { Service, SourceNode } from './failover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
@@ -153,8 +152,8 @@ export async function check(node: ServedNode, source: Source, access: Access): P
   const copies = await Promise.all([null, ...vhosts].map((vhost) => new Copy(node, vhost, items).plan()));
   // An object that is declared again would collide with the one that it replaces.
   const replaced = new Set(copies.flatMap(({ removals }) => removals.map(({ key }) => key)));
-  const puts = documentOf(copies.flatMap((copy) => copy.puts).filter(({ key }) => !replaced.has(key)));
-  const { skipped } = await node.operations.definitions.preview(definitionsText(puts), { skipsUnsupported: true });
+  const puts = copies.flatMap((copy) => copy.puts).filter(({ key }) => !replaced.has(key));
+  const { skipped } = await node.operations.definitions.preview(importText(node, puts), { skipsUnsupported: true });
   const known = allStored(view, 'progress');
   const present = vhosts.filter((vhost) => !known.has(vhost) && view.get('vhosts', vhost) !== null);
   const filled = await Promise.all(present.map((vhost) => messagesOnWarren(node, vhost)));

@@ -3,6 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { definitionsText, exportedTable } from '../../../proto/amqp091/definitions-json.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
+import { LIMITS, VHOST_LIMITS } from '../../admin/parameters/stored-parameters.ts';
+import { namedVhostLimits } from '../../admin/vhosts/limits.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import {
   type Agreed,
@@ -50,6 +52,19 @@ function leadersFor({ metadata: { view } }: ServedNode, live: readonly Placed[])
     const place = places.get(name) ?? -1;
     return place < 0 ? undefined : own[place % own.length]?.nodeId;
   };
+}
+
+/** The old broker may have more queues than `max-queues`. An import allows that if it sets the limit, so the text repeats it. */
+export function importText({ metadata: { view } }: ServedNode, puts: readonly Item[]): string {
+  const vhostsOf = (kind: Item['kind']) => new Set(puts.filter((it) => it.kind === kind).map(({ vhost }) => vhost!));
+  const given = vhostsOf('vhosts');
+  const limits = [...vhostsOf('queues')].flatMap((vhost) => {
+    const row = given.has(vhost) ? null : view.get('vhosts', vhost);
+    if (row === null || row.maxQueues < 0) return [];
+    return [{ component: VHOST_LIMITS, vhost, name: LIMITS, value: namedVhostLimits(row) }];
+  });
+  const document = documentOf(puts);
+  return definitionsText({ ...document, parameters: [...(document.parameters ?? []), ...limits] });
 }
 
 function bindingJson(row: Extract<Command, { type: 'delete-binding' }>['binding']) {
@@ -105,7 +120,7 @@ export class Copy {
     await Promise.all(this.commandsFor(removals).map((command) => propose(node.metadata, command)));
     // Deleting a binding can also delete its auto-delete exchange, so compare again.
     const missing = removals.length === 0 ? puts : (await this.plan()).puts;
-    await node.operations.definitions.import(definitionsText(documentOf(missing)), {
+    await node.operations.definitions.import(importText(node, missing), {
       skipsUnsupported: true,
       leaderOf: leadersFor(
         node,

@@ -85,7 +85,10 @@ for (let seed = 1; seed <= caseCount({ short: 1, long: 10 }); seed++) {
 
     await restored(target, await backup(source));
     assert.deepEqual(target.rows(), source.rows());
-    await importer.definitions.import([...source.definitions.export()].join(''));
+    const exported = [...source.definitions.export()].join('');
+    const { changes: listed } = await importer.definitions.preview(exported);
+    assert.equal(listed.filter(({ kind, name }) => kind === 'vhost' && name === vhost).length, 1);
+    await importer.definitions.import(exported);
     for (const node of [target, importer]) {
       assert.deepEqual(await state.routes(await node.channel(vhost)), expected);
       await state.declare(await node.channel(vhost));
