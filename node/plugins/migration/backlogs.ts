@@ -51,7 +51,8 @@ export class Backlog {
   fault: Problem | null = null;
   /** Stays `empty` until a count finds a message or fails. */
   verdict: Verdict = { kind: 'early' };
-  isMissing = false;
+  /** True if the last survey has found the queue running. */
+  isServed = false;
   isProbeDue = true;
   isAsking = false;
   flow: Flow | null = null;
@@ -155,7 +156,7 @@ export class Backlogs {
     const queue = { vhost: this.task.vhost, name };
     const verdict = this.watch.verdictOf(queue, changedAtMs);
     const isMissing = this.watch.sightingOf(queue) === null;
-    backlog.isMissing = isMissing;
+    backlog.isServed = !isMissing && this.isRunning(backlog);
     if (flow !== null || ready > 0) return this.isRunning(backlog) ? { kind: 'early' } : verdict;
     if (this.silence !== null)
       return { kind: 'unknown', cause: causeOf(this.silence.reason), reason: this.silence.reason };

@@ -276,8 +276,12 @@ export class Cutover {
   private async storeTally(backlogs: readonly Backlog[]): Promise<void> {
     const { node, task, tally } = this;
     for (const it of backlogs) {
-      if (it.problem(task.nowMs())?.cause === 'vanished') tally.lose(it.name);
-      else if (!it.isMissing) tally.find(it.name);
+      const cause = it.problem(task.nowMs())?.cause;
+      // RabbitMQ 4 lists a transient queue as down, and deletes it when its node returns.
+      const isTransient = () => node.metadata.view.get('queues', rowKey(task.vhost, it.name))?.isDurable === false;
+      if (cause === 'vanished' || (cause === 'down' && this.wish.side === 'warren' && isTransient()))
+        tally.lose(it.name);
+      else if (it.isServed) tally.find(it.name);
     }
     const isDone = backlogs.every(({ isDone }) => isDone);
     if (!isDone && task.nowMs() - this.talliedAtMs < RATE_MS) return;
