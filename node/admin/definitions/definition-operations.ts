@@ -59,6 +59,8 @@ export interface ImportOptions {
   readonly skipsUnchanged?: boolean;
   /** Hash function for `skipsUnchanged`. Default sha256. */
   readonly hashAlgorithm?: string;
+  /** Called with the virtual host of each new queue, exchange and binding. It throws to refuse the import. */
+  readonly checkVhost?: (vhost: string) => void;
   /** Returns the id of the node that counts as the declaring one of a new queue. Default: this node. */
   readonly leaderOf?: (queue: QueueDefinition) => string | undefined;
 }
@@ -229,6 +231,11 @@ export class DefinitionOperations {
     const read = yield* withDefaults(given, this.defaults, view);
     const plan = yield* planImport(view, this.exchangeTypes, read, skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
+    for (const { command } of plan.items) {
+      if (command.type === 'declare-queue') options.checkVhost?.(command.queue.vhost);
+      else if (command.type === 'declare-exchange') options.checkVhost?.(command.exchange.vhost);
+      else if (command.type === 'declare-binding') options.checkVhost?.(command.binding.vhost);
+    }
     checkVhostMax(view, vhosts, this.limits.vhostsMax);
     yield* this.checkLimits(plan);
     checkHeapFor(plan.items);

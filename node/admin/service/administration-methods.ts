@@ -69,8 +69,11 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
   ExportDefinitions: { kind: 'export', handle: ({ definitions }) => definitions.export() },
   ImportDefinitions: {
     kind: 'import',
-    handle: async ({ definitions }, json, firstPart) => {
-      const skipped = await definitions.import(json, importOptionsOf(firstPart));
+    handle: async ({ definitions, objects }, json, firstPart) => {
+      const skipped = await definitions.import(json, {
+        ...importOptionsOf(firstPart),
+        checkVhost: objects.checkServed,
+      });
       return { notes: skipped ?? [], isUnchanged: skipped === null };
     },
   },

@@ -220,6 +220,7 @@ test('changes in a relayed vhost are refused, because they would not reach the a
     ['DELETE', '/api/bindings/%2F/e/amq.direct/q/jobs/job'],
     ['DELETE', `${JOBS}/contents`],
     ['DELETE', JOBS],
+    ['POST', '/api/definitions/%2F', { queues: [{ name: 'other', durable: true, auto_delete: false, arguments: {} }] }],
     ['GET', `${JOBS}/messages`],
     ['PUT', `${JOBS}/pause`],
     ['POST', PUBLISH, MESSAGE],

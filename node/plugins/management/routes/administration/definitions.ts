@@ -63,12 +63,12 @@ function exportDefinitions(
 
 async function importDefinitions(
   request: ApiRequest,
-  { definitions, node, records }: BrokerOperations,
+  { definitions, node, objects, records }: BrokerOperations,
 ): Promise<Answer> {
   const { vhost } = request.params;
   if (vhost !== undefined) checkVhostExists(records, vhost);
   const isDryRun = queryFlag(request, 'dry_run');
-  const options = { vhost, skipsUnsupported: queryFlag(request, 'skip_unsupported') };
+  const options = { vhost, skipsUnsupported: queryFlag(request, 'skip_unsupported'), checkVhost: objects.checkServed };
   const { uploadedText } = await import('./upload.ts');
   const text = await uploadedText(request, node.config.read(managementSettings).needsJsonExtension);
   if (isDryRun) return jsonText(previewPieces(await definitions.preview(text, options)));
