@@ -47,6 +47,8 @@ export class Backup {
   private readonly known = new Map<string, Source>();
   /** The queues of this round, by id. */
   private sources = new Map<number, Source>();
+  /** The queues that the header has no place for, by id. Null if they were there before it, and got no missed message. */
+  private readonly strays = new Map<number, QueueDefinition | null>();
   /** The keys of the vhosts and durable exchanges in the header. */
   private owners = new Set<string>();
 
@@ -66,13 +68,14 @@ export class Backup {
         state === 'complete' ? [] : queue.definition,
       );
     }
+    uncertain = [...uncertain, ...[...this.strays.values()].filter((queue) => queue !== null)];
     const trailer = writer.trailer(uncertain.length === 0 ? Coverage.complete : Coverage.uncertain);
     yield* [writer.head(trailer), trailer.payload];
     if (uncertain.length === 0) return;
     throw new AdminRefusal(
       'incomplete',
-      `the backup may lack messages that moved out of ${queueNames(uncertain, NAMED_QUEUES_MAX)}. ` +
-        `In each of ${ROUNDS_MAX} rounds, a leader changed or had an earlier release, or messages moved faster than the file was written`,
+      `the backup may lack messages that moved out of or into ${queueNames(uncertain, NAMED_QUEUES_MAX)}. ` +
+        `A leader changed or had an earlier release, or messages moved faster than the file was written`,
     );
   }
 
@@ -108,7 +111,7 @@ export class Backup {
     const vhosts = this.vhost === null ? Array.from(view.rows('vhosts'), ({ name }) => name) : [this.vhost];
     const exchanges = [...view.rows('exchanges')].filter(({ isDurable }) => isDurable);
     this.owners = new Set([...vhosts.map((name) => rowKey(name)), ...exchanges.map((it) => rowKey(it.vhost, it.name))]);
-    return jsonFrame(FrameKind.header, 0, headerOf(view, this.vhost, this.addQueues()));
+    return jsonFrame(FrameKind.header, 0, headerOf(view, this.vhost, this.addQueues(true)));
   }
 
   private presentQueues(): Queue[] {
@@ -120,17 +123,19 @@ export class Backup {
   }
 
   /** Selects the queues of a round, and returns those whose names are new. */
-  private addQueues(): QueueDefinition[] {
+  private addQueues(isFirst = false): QueueDefinition[] {
     const added: QueueDefinition[] = [];
     const former = this.sources;
     this.sources = new Map();
     for (const queue of this.presentQueues()) {
       const { id, vhost, name, exchange } = queue.definition;
-      if (!this.owners.has(rowKey(vhost)) || (exchange !== undefined && !this.owners.has(rowKey(vhost, exchange))))
-        continue;
       const known = this.known.get(rowKey(vhost, name));
+      const hasOwner = this.owners.has(exchange === undefined ? rowKey(vhost) : rowKey(vhost, exchange));
+      if (!hasOwner || (known !== undefined && known.queue.id !== id && (isStream(known.queue) || isStream(queue)))) {
+        if (!this.strays.has(id)) this.strays.set(id, isFirst ? null : queue.definition);
+        continue;
+      }
       if (known === undefined) added.push(queue.definition);
-      else if (known.queue.id !== id && (isStream(known.queue) || isStream(queue))) continue;
       const { cursors = {}, until = 0, tracking = '' } = former.get(id) ?? {};
       const index = known?.index ?? this.known.size;
       const source: Source = { index, queue, cursors, until, tracking, state: 'unread' };

@@ -51,7 +51,7 @@ test('moved messages beyond the memory limit cost a further round, or the exit c
   );
   const { code, errors } = await save(5);
   assert.equal(code, 75);
-  assert.match(errors, /may lack messages that moved out of queue 'work' in vhost '\/'\./);
+  assert.match(errors, /may lack messages that moved out of or into queue 'work' in vhost '\/'\./);
   for (const queue of ['before', 'work', 'after']) await channel.deleteQueue(queue);
   const restored = await run(node, ['restore', path]);
   assert.deepEqual([restored.code, /Warning: the backup may lack messages/.test(restored.errors)], [0, true]);
