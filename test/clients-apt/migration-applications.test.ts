@@ -1,7 +1,10 @@
 /**
- * The applications of support/shop.ts move from a real RabbitMQ to three Warren nodes, and see no more than in a restart
- * of RabbitMQ. WARREN_MIGRATION_SEED decides the order in which they switch, their nodes, and when the node that runs
- * the cutover is killed. That node does not return.
+ * The applications of support/shop.ts move from a RabbitMQ cluster with mirrored queues to three Warren nodes. Each node
+ * of RabbitMQ is killed during the relay and during a cutover. In the last cutover, the node of Warren that runs it is
+ * killed and does not return, and the applications see no more than in a restart of RabbitMQ.
+ *
+ * The tests build on each other. WARREN_MIGRATION_SEED decides the order in which the applications switch, their nodes,
+ * and the moments of the kills.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -10,108 +13,148 @@ import { shuffled } from '../chaos/world.ts';
 import { control, LocalCluster, type LocalNode, PATIENT_CLUSTER } from '../clustered/support/local-cluster.ts';
 import { Random } from '../fuzz/core/random.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
-import { freePort } from '../support/broker/ports.ts';
-import { RabbitNode } from '../support/broker/rabbit.ts';
+import { type RabbitMember, startRabbitCluster } from '../support/broker/rabbit-cluster.ts';
 import { eventually } from '../support/wait-for.ts';
 import { type Arrivals, amqpUrlOf, Shop } from './support/shop.ts';
 
 const SEED = Number(process.env['WARREN_MIGRATION_SEED'] ?? 1);
 const BACKLOG = 20_000;
+const ENDED = /has ended\..* No application and no message is left on the old broker/s;
 /** What clients report when a broker stops, or does not serve yet. */
 const RESTART =
   /CONNECTION.FORCED|ECONNREFUSED|ECONNRESET|EPIPE|Socket closed|Unexpected close|channel closed|Server unavailable/i;
 /** RabbitMQ also refuses a message in transit to an exclusive queue whose subscriber leaves. */
 const SUBSCRIBER_LEFT = 'news publisher: Error: message nacked';
 
+type ListedQueue = Record<'durable' | 'exclusive', boolean> &
+  Partial<Record<'online' | 'synchronised_slave_nodes', string[]>>;
+
 const shop = new Shop();
 after(() => Promise.all(shop.applications.map((application) => application.stop())));
-const [management, mqtt] = [await freePort(), await freePort()];
-const cluster = new LocalCluster({ after });
-const [rabbit, nodes] = await Promise.all([
-  RabbitNode.start(
-    {
-      'management.tcp.ip': '127.0.0.1',
-      'management.tcp.port': String(management),
-      'mqtt.listeners.tcp.1': `127.0.0.1:${mqtt}`,
-    },
-    {},
-    ['rabbitmq_management', 'rabbitmq_mqtt'],
-  ),
-  cluster.start(...PATIENT_CLUSTER),
+const [rabbits, nodes] = await Promise.all([
+  startRabbitCluster({ after }, 3, { collect_statistics_interval: '1000' }),
+  new LocalCluster({ after }).start(...PATIENT_CLUSTER),
 ]);
-after(() => rabbit.stop());
-const old = new ApiClient(management);
-const oldPorts = { amqp: rabbit.address.port, mqtt };
-const apiOf = (node: LocalNode) => new ApiClient(node.ports.management);
+const apiOf = ({ ports }: LocalNode | RabbitMember) => new ApiClient(ports.management);
+const random = new Random(SEED);
+const anyOf = (all: readonly (LocalNode | RabbitMember)[]) => shuffled(random, all).map(({ ports }) => ports);
+const operator = nodes[random.below(nodes.length)]!;
+const finish = (node: LocalNode) => control(node, 'migrate', 'finish');
+const start = ({ ports }: RabbitMember) =>
+  control(operator, 'migrate', 'start', `http://guest:guest@127.0.0.1:${ports.management}`);
 
-test(`applications switch in any order, and lose nothing when a node is killed in the cutover (seed ${SEED})`, async (t) => {
-  const random = new Random(SEED);
-  const anyNodes = () => shuffled(random, nodes).map(({ ports }) => ports);
-  const operator = nodes[random.below(nodes.length)]!;
-  const isKilledEarly = random.oneIn(3);
-  const note = (text: string) => t.diagnostic(`${(performance.now() / 1000).toFixed(1)} s: ${text}`);
-
+test(`applications switch in any order, and notice nothing (seed ${SEED})`, async () => {
+  const old = apiOf(rabbits[0]!);
   await old.ok('PUT', '/api/vhosts/shop');
   await old.ok('PUT', '/api/users/app', { password: 'app', tags: '' });
   for (const user of ['app', 'guest']) {
     await old.ok('PUT', `/api/permissions/shop/${user}`, { configure: '.*', write: '.*', read: '.*' });
   }
+  const definition = { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' };
+  await old.ok('PUT', '/api/policies/shop/ha', { pattern: '', 'apply-to': 'classic_queues', definition });
   await startApplications();
   await untilAllProgress('on RabbitMQ');
-
-  await control(operator, 'migrate', 'start', `http://guest:guest@127.0.0.1:${management}`);
-  // RabbitMQ 4 has no mirrored queues, so the operator sets the policy on Warren.
-  await apiOf(operator).ok('PUT', '/api/policies/shop/ha', { pattern: '', definition: { 'ha-mode': 'all' } });
+  await start(rabbits[0]!);
   await untilAllProgress('after the start');
   for (const application of shuffled(random, shop.applications)) {
-    await application.use(anyNodes());
+    await application.use(anyOf(nodes));
     await untilAllProgress(`after the switch of the ${application.name}`);
-    note(`switched the ${application.name}`);
   }
-  assert.deepEqual(faults(), []);
+  assert.deepEqual(takeFaults(), []);
+});
 
-  await buildBacklog();
-  await eventually([], async () => (await apiOf(operator).ok('GET', '/api/migration')).applications);
-  const finish = (node: LocalNode) => control(node, 'migrate', 'finish');
-  const finished = finish(operator).catch(String);
-  const victim = await Promise.race([ownerOfCutover(operator), finished.then(assert.fail)]);
-  shop.isLedgerStalled = false;
-  shop.celeryWorker!.signal('SIGCONT');
-  const ledger = shop.arrivals.find(({ feed }) => feed === shop.ledger)!.numbers;
-  const countBefore = ledger.size;
-  if (!isKilledEarly) await eventually(true, () => ledger.size > countBefore);
-  process.kill(victim.pid, 'SIGKILL');
-  const left = await ledgerOnRabbit();
-  note(`killed ${victim.nodeName} with ${left} entries of the ledger on RabbitMQ`);
-  assert.ok(left > 0, 'the cutover was over before the kill');
+for (const [index, victim] of rabbits.entries()) {
+  test(`relayed applications continue while node ${index + 1} of RabbitMQ is dead`, async () => {
+    await untilReplicated();
+    await victim.node.kill();
+    await untilAllProgress('without that node');
+    await victim.node.launch();
+  });
+}
 
-  const survivor = nodes.find((node) => node !== victim)!;
-  const output = victim === operator ? await finished.then(() => finish(survivor)) : await finished;
-  assert.match(output, /has ended\. No application and no message is left on the old broker/);
-  note('the migration has ended');
-  await rabbit.kill();
-  await shop.application('MQTT handheld').use(anyNodes());
-  await untilAllProgress('on Warren');
+for (const [index, victim] of rabbits.entries()) {
+  test(`when finish succeeds, Warren has every message, although node ${index + 1} of RabbitMQ was killed`, async (t) => {
+    await untilReplicated();
+    await start(victim);
+    const { finished } = await beginCutover();
+    await victim.node.kill();
+    const output = await finished;
+    t.diagnostic(`without that node: ${output}`);
+    await shop.application('MQTT handheld').use(anyOf(nodes));
+    await untilAllProgress('without that node');
+    // Only the dead node knows whether it has messages, so the command may refuse until that node is back.
+    if (ENDED.test(output)) await checkWithout(rabbits.filter((other) => other !== victim));
+    await victim.node.launch();
+    if (!ENDED.test(output)) {
+      assert.match(await finish(operator), ENDED);
+      await checkWithout(rabbits);
+    }
 
-  const durable = shop.arrivals.filter(({ isDurable }) => isDurable);
-  const confirmed = new Map(durable.map((arrivals) => [arrivals, arrivals.feed.confirmed]));
-  await eventually({}, () => byName(durable, (it) => missingIn(it, confirmed.get(it)!)));
-  const ordered = shop.arrivals.filter(({ isOrdered }) => isOrdered);
-  assert.deepEqual(byName(ordered, overtakenIn), {});
-  assert.deepEqual(shop.lostSessions, []);
-  note(`faults: ${JSON.stringify(faults())}`);
+    await start(victim);
+    await control(operator, 'migrate', 'abort', '-p', 'shop');
+    await untilAllProgress('back on RabbitMQ');
+  });
+}
+
+test('applications lose nothing and see only a restart when the node of Warren that runs the cutover is killed', async () => {
+  takeFaults();
+  const { finished, owner } = await beginCutover();
+  process.kill(owner.pid, 'SIGKILL');
+  const survivor = nodes.find((node) => node !== owner)!;
+  assert.match(owner === operator ? await finished.then(() => finish(survivor)) : await finished, ENDED);
+  await shop.application('MQTT handheld').use(anyOf(nodes));
+  await checkWithout(rabbits);
   assert.deepEqual(
-    faults().filter((fault) => !RESTART.test(fault)),
+    takeFaults().filter((fault) => !RESTART.test(fault)),
     [],
   );
 });
 
+/** Returns while a backlog moves. `finished` has the output of the command, or its error. */
+async function beginCutover(): Promise<{ finished: Promise<string>; owner: LocalNode }> {
+  await buildBacklog();
+  await eventually([], async () => (await apiOf(operator).ok('GET', '/api/migration')).applications);
+  const finished = finish(operator).catch(String);
+  const owner = await Promise.race([ownerOfCutover(operator), finished.then(assert.fail)]);
+  shop.isLedgerStalled = false;
+  shop.celeryWorker!.signal('SIGCONT');
+  const ledger = shop.arrivals.find(({ feed }) => feed === shop.ledger)!.numbers;
+  const countBefore = ledger.size;
+  if (!random.oneIn(3)) await eventually(true, () => ledger.size > countBefore);
+  assert.ok((await ledgerOnRabbit()) > 0, 'the cutover was over before the kill');
+  return { finished, owner };
+}
+
+/** Finds every confirmed message while these nodes are frozen, so that it can come only from Warren. */
+async function checkWithout(running: readonly RabbitMember[]): Promise<void> {
+  for (const { node } of running) node.signal('SIGSTOP');
+  try {
+    await untilAllProgress('on Warren');
+    const durable = shop.arrivals.filter(({ isDurable }) => isDurable);
+    const confirmed = new Map(durable.map((arrivals) => [arrivals, arrivals.feed.confirmed]));
+    await eventually({}, () => byName(durable, (it) => missingIn(it, confirmed.get(it)!)));
+  } finally {
+    for (const { node } of running) node.signal('SIGCONT');
+  }
+  const ordered = shop.arrivals.filter(({ isOrdered }) => isOrdered);
+  assert.deepEqual(byName(ordered, overtakenIn), {});
+  assert.deepEqual(shop.lostSessions, []);
+}
+
+/** Before that, RabbitMQ itself would lose messages with a node. */
+function untilReplicated(): Promise<void> {
+  const isExposed = ({ durable, exclusive, online, synchronised_slave_nodes: mirrors }: ListedQueue): boolean =>
+    durable && !exclusive && online?.length !== 3 && mirrors?.length !== 2;
+  return eventually([], async () => (await apiOf(rabbits[0]!).ok('GET', '/api/queues/shop')).filter(isExposed));
+}
+
 /** The sensor starts last, because its messages reach only the sessions that exist. */
 async function startApplications(): Promise<void> {
   const sensor = shop.application('MQTT sensor');
-  for (const application of shop.applications) if (application !== sensor) await application.use([oldPorts]);
-  await eventually(2, async () => (await old.ok('GET', '/api/exchanges/shop/amq.topic/bindings/source')).length);
-  await sensor.use([oldPorts]);
+  for (const application of shop.applications) if (application !== sensor) await application.use(anyOf(rabbits));
+  const path = '/api/exchanges/shop/amq.topic/bindings/source';
+  await eventually(2, async () => (await apiOf(rabbits[0]!).ok('GET', path)).length);
+  await sensor.use(anyOf(rabbits));
 }
 
 /** Waits until each place has got a message that was published after the call. */
@@ -119,7 +162,7 @@ async function untilAllProgress(when: string): Promise<void> {
   const marks = shop.arrivals.map(({ feed }) => feed.confirmed);
   const isStuck = ({ numbers }: Arrivals, index: number) => ![...numbers].some((number) => number > marks[index]!);
   await eventually([], () => shop.arrivals.filter(isStuck).map(({ name }) => name)).catch((cause) =>
-    assert.fail(`no progress ${when}: ${cause.actual.join(', ')}; faults: ${faults().join('\n')}`),
+    assert.fail(`no progress ${when}: ${cause.actual.join(', ')}; faults: ${takeFaults().join('\n')}`),
   );
 }
 
@@ -147,15 +190,16 @@ async function ownerOfCutover(asked: LocalNode): Promise<LocalNode> {
 
 /** The management API has only the counts of some seconds ago. */
 async function ledgerOnRabbit(): Promise<number> {
-  const model = await connect(amqpUrlOf(oldPorts));
+  const model = await connect(amqpUrlOf(rabbits[0]!.ports));
   const { messageCount } = await (await model.createChannel()).checkQueue('ledger');
   await model.close();
   return messageCount;
 }
 
-function faults(): readonly string[] {
-  const own = shop.applications.flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`));
-  return [...new Set([...own, ...shop.celeryFaults])].filter((fault) => fault !== SUBSCRIBER_LEFT);
+/** Returns the faults since the last call. */
+function takeFaults(): readonly string[] {
+  const own = shop.applications.flatMap(({ name, faults }) => faults.splice(0).map((fault) => `${name}: ${fault}`));
+  return [...new Set([...own, ...shop.celeryFaults.splice(0)])].filter((fault) => fault !== SUBSCRIBER_LEFT);
 }
 
 /** Returns the first numbers of each place that has any. */

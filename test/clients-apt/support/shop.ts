@@ -133,7 +133,13 @@ export class Shop {
     const feed = { confirmed: 0 };
     const [began, done] = [this.track('jobs', feed), this.track('retried jobs', feed, { isOrdered: false })];
     const declare = async (channel: ConfirmChannel): Promise<void> => {
-      const to = (queue: string) => ({ deadLetterExchange: '', deadLetterRoutingKey: queue });
+      // Other queues of RabbitMQ lose the dead letters that are on their way when a node is killed.
+      const safely = {
+        'x-queue-type': 'quorum',
+        'x-dead-letter-strategy': 'at-least-once',
+        'x-overflow': 'reject-publish',
+      };
+      const to = (queue: string) => ({ deadLetterExchange: '', deadLetterRoutingKey: queue, arguments: { ...safely } });
       await channel.assertQueue('jobs.retry', { ...to('jobs'), messageTtl: RETRY_MS });
       await channel.assertQueue('jobs', to('jobs.retry'));
     };
