@@ -38,6 +38,11 @@ const positive =
   (what: string): Check =>
   (value) =>
     isInteger(value) && value > 0 ? null : `${termOf(value)} is not a valid ${what}`;
+/** Accepts 2^63-1, which is "no limit" in Java. */
+const length =
+  (what: string): Check =>
+  (value, key) =>
+    typeof value === 'number' && value >= 2 ** 53 && value <= 2 ** 63 ? null : notNegative(what)(value, key);
 const between =
   (min: number, max: number, what: string): Check =>
   (value) =>
@@ -83,8 +88,8 @@ export const KEYS: PolicyKeys = new Map<string, Check>([
   ['dead-letter-strategy', oneOf(['at-most-once', 'at-least-once'], 'is not a valid dead letter strategy')],
   ['message-ttl', notNegative('message TTL')],
   ['expires', positive('queue expiry')],
-  ['max-length', notNegative('maximum length')],
-  ['max-length-bytes', notNegative('maximum length in bytes')],
+  ['max-length', length('maximum length')],
+  ['max-length-bytes', length('maximum length in bytes')],
   ['max-in-memory-length', notNegative('maximum memory in bytes')],
   ['max-in-memory-bytes', notNegative('maximum memory in bytes')],
   ['queue-mode', oneOf(['default', 'lazy'], 'is not a valid queue-mode value')],

@@ -431,7 +431,9 @@ function numberSetting(table: FieldTable, policy: EffectivePolicy, name: string,
 }
 
 function numberFrom(least: number, value: unknown): number | null {
-  return typeof value === 'number' && Number.isFinite(value) && value >= least ? value : null;
+  return typeof value === 'number' && Number.isFinite(value) && value >= least
+    ? Math.min(value, Number.MAX_SAFE_INTEGER)
+    : null;
 }
 
 function stringSetting(table: FieldTable, policy: EffectivePolicy, name: string): string | null {

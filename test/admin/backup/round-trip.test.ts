@@ -77,7 +77,7 @@ for (let seed = 1; seed <= caseCount({ short: 1, long: 10 }); seed++) {
     const logs = await source.channel();
     await logs.bind(await logs.declareQueue({ durable: true }), 'amq.rabbitmq.log', 'never');
     const changes = { maxQueues: 1, defaultQueueType: 'stream' };
-    const policy = { pattern: '', definition: { 'max-length': Number.MAX_SAFE_INTEGER } };
+    const policy = { pattern: '', definition: { 'max-length': 2 ** 63 } };
     const parameters = [{ name: '"', component: 'operator_policy', value: { ...policy, 'apply-to': 'queues' } }];
     await source.definitions.import(JSON.stringify({ vhost, policies: [{ name: 'é', ...policy }], parameters }));
     await source.metadata.propose({ type: 'change-vhost', name: vhost, changes });
