@@ -61,6 +61,7 @@ export class Backup {
   /** @throws AdminRefusal; incomplete after the last byte of a usable file */
   async *bytes(): AsyncGenerator<Buffer> {
     const writer = new FrameWriter();
+    const copied = this.leaders.whyCopied((vhost) => (this.vhost ?? vhost) === vhost);
     let uncertain: QueueDefinition[] = [];
     for (let round = 0; round === 0 || (uncertain.length > 0 && round < ROUNDS_MAX); round++) {
       for await (const frame of this.round(round === 0)) yield* [writer.head(frame), frame.payload];
@@ -69,8 +70,9 @@ export class Backup {
       );
     }
     uncertain = [...uncertain, ...[...this.strays.values()].filter((queue) => queue !== null)];
-    const trailer = writer.trailer(uncertain.length === 0 ? Coverage.complete : Coverage.uncertain);
+    const trailer = writer.trailer(uncertain.length === 0 && copied === null ? Coverage.complete : Coverage.uncertain);
     yield* [writer.head(trailer), trailer.payload];
+    if (copied !== null) throw new AdminRefusal('incomplete', `the backup lacks the old broker's messages: ${copied}`);
     if (uncertain.length === 0) return;
     throw new AdminRefusal(
       'incomplete',

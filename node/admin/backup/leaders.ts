@@ -55,6 +55,11 @@ export class Leaders {
     }
   }
 
+  /** Returns why another broker has the messages of one of these vhosts, or null. */
+  whyCopied(isWanted: (vhost: string) => boolean): string | null {
+    return [...this.parts.broker.copiedVhosts].find(([vhost]) => isWanted(vhost))?.[1].reason ?? null;
+  }
+
   /** Call it while waiting for a queue. @throws AdminRefusal if further waiting is useless */
   checkPatience(queue: Queue, sinceMs: number): void {
     if (this.isStopped) throw unavailable('the node is stopping');

@@ -144,6 +144,8 @@ export class Restore {
     const targets = header.queues.map((saved) => this.selection.targetOf(saved));
     const queues = targets.filter((saved) => saved !== null);
     this.header = header;
+    const copied = this.leaders.whyCopied((vhost) => queues.some((saved) => saved.vhost === vhost));
+    if (copied !== null) throw unavailable(`no client would get the restored messages: ${copied}`);
     if (!hasFeature(parts.metadata.view, 'stream_imports')) {
       throw unavailable(`a restore ${needsFeature('stream_imports')}`);
     }

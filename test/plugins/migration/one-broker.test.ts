@@ -136,6 +136,13 @@ test('after abort, Warren refuses all clients and its own shovels until the vhos
   await eventually(3, () => countOf(warren));
 });
 
+test('a backup of a relayed vhost does not succeed, and a restore into it is refused', async (t) => {
+  const { control } = await migrating(t);
+  const file = join(temporaryFolder('one-broker'), 'backup');
+  await assert.rejects(control('backup', file), /lacks the old broker's messages: vhost '\/' is in a migration/);
+  await assert.rejects(control('restore', file), /no client would get the restored messages/);
+});
+
 test('a new start opens an aborted vhost, and a later start opens what finish --close has closed', async (t) => {
   const { warren, old, control, start } = await migrating(t);
   const limits = async ({ api }: ApiNode) => (await api.ok('GET', '/api/vhost-limits'))[0]?.value;
