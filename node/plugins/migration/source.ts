@@ -151,7 +151,7 @@ export class Source {
       throw new Unanswered(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
     });
     if (status === 508) throw new Unanswered(`${shown} is this cluster: the address must lead to the old broker.`);
-    if ((status === 401 || status === 403) && /Not (management|administrator|monitor) user/.test(text)) {
+    if ((status === 401 || status === 403) && /Not (management|administrator|monitor) user|not authorised/.test(text)) {
       throw new MigrationFault(
         `The user '${user}' needs the tag administrator on ${shown}: see rabbitmqctl set_user_tags.`,
       );
