@@ -4,10 +4,11 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL, levelOf, needsFeature } from '../../../cluster/metadata/features.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
 import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
-import { settingProblems } from '../../../node/admin/definitions/checks.ts';
+import { obstacleOf } from '../../../node/admin/definitions/checks.ts';
 import { PolicyOperations } from '../../../node/admin/vhosts/policy-operations.ts';
 import { MetadataWarnings } from '../../../node/alarms/metadata-warnings.ts';
 import { Warnings } from '../../../node/alarms/warnings.ts';
+import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { policy } from '../../cluster/builders.ts';
@@ -146,7 +147,7 @@ test('below the feature, policies are refused, and arguments wait with a warning
     policy: policy({ definition: { 'delivery-limit': -1 } }),
     isOperator: true,
   } as const;
-  assert.deepEqual(settingProblems(imported, metadata.view, new Map()), [`delivery-limit -1 ${needs}`]);
+  assert.equal(obstacleOf(imported, metadata.view, new ExchangeTypes()), `delivery-limit -1 ${needs}`);
   assert.deepEqual([queue.settings.maxUnacked, metadata.apply(pause).type], [null, 'refused']);
   assert.match(warnings.list().join(), /x-max-unacked of queue 'q' in vhost '\/' has no effect yet: it needs/);
 
