@@ -157,7 +157,7 @@ class DurableTopology {
       destination,
       destination_type: destinationKind,
       routing_key: row.routingKey,
-      ...argumentMembers(row.arguments, this.isForBackup),
+      ...argumentMembers(row.arguments, true), // an unbind compares the types
     };
   }
 }
