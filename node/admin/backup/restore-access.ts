@@ -20,6 +20,8 @@ const DIFFERENCES_MAX = 1000;
 const VALUE_CHARS_MAX = 300;
 /** The names of the global parameters with which plugins admit clients to a vhost. */
 const LOGIN_PARAMETER = /vhost/;
+/** The keys of a policy that remove messages. */
+const DROPPING_KEY = /^(max-length(-bytes)?|max-age|message-ttl|expires|delivery-limit)$/;
 
 export class RestoredAccess {
   private readonly view: MetadataView;
@@ -27,6 +29,8 @@ export class RestoredAccess {
   private readonly withAccess: boolean;
   /** True if the cluster keeps its access rules. It is decided once, before the restore adds queues. */
   private readonly isKept: boolean;
+  /** The vhosts that have queues. */
+  private readonly usedVhosts = new Set<string>();
   private readonly differences: string[] = [];
   private readonly otherNotes: string[] = [];
 
@@ -39,13 +43,14 @@ export class RestoredAccess {
     this.view = view;
     this.header = header;
     this.withAccess = withAccess;
-    this.isKept = !withAccess && isInUse(view, whole);
+    for (const queue of view.rows('queues')) if (!isInternalQueue(queue)) this.usedVhosts.add(queue.vhost);
+    this.isKept = !withAccess && (this.usedVhosts.size > 0 || isRelated(view, whole));
   }
 
   /** Returns the definitions that may be imported. Call it once. */
   definitions(): Header['definitions'] {
     const { definitions } = this.header;
-    const { vhosts = [], parameters = [], global_parameters: globals = [] } = definitions;
+    const { vhosts = [], policies = [], parameters = [], global_parameters: globals = [] } = definitions;
     const { permissions = [], topic_permissions: topics = [] } = definitions;
     const users = this.users();
     const saved = new Set(definitions['users']?.map(({ name }) => name));
@@ -59,6 +64,7 @@ export class RestoredAccess {
       permissions: permissions.filter((row) => hasUser(row) && this.takesPermission(row)),
       topic_permissions: topics.filter((row) => hasUser(row) && this.takesTopicPermission(row)),
       vhosts: vhosts.map((row) => this.vhost(row)),
+      policies: policies.filter((row) => this.takesPolicy(row)),
       parameters: parameters.filter((row) => this.takesLimit(row)),
       global_parameters: globals.filter((row) => this.takesGlobal(row)),
     };
@@ -153,6 +159,15 @@ export class RestoredAccess {
     return this.takes(`operator policy '${name}' in vhost '${vhost}'`, value, present && policyValue(present));
   }
 
+  /** An earlier policy could remove the messages that have arrived since the backup. */
+  private takesPolicy({ vhost, name, pattern, definition, priority, 'apply-to': applyTo }: Row): boolean {
+    const present = this.view.get('policies', rowKey(`${vhost}`, `${name}`));
+    const drops = isObject(definition) && Object.keys(definition).some((key) => DROPPING_KEY.test(key));
+    if (present === null && !(drops && this.usedVhosts.has(`${vhost}`))) return true;
+    const saved = { pattern, 'apply-to': applyTo, definition, priority };
+    return this.takes(`policy '${name}' in vhost '${vhost}'`, saved, present && policyValue(present));
+  }
+
   private takesGlobal({ name, value }: Row): boolean {
     if (!LOGIN_PARAMETER.test(`${name}`)) return true;
     const present = this.view.get('parameters', rowKey('', '', `${name}`));
@@ -161,11 +176,10 @@ export class RestoredAccess {
 }
 
 /**
- * Returns true if the cluster has a queue, has made the backup, or has got its users before. The last two also hold after
- * all queues were deleted. Hashes are salted, so users who only have the same password do not count.
+ * Returns true if the cluster has made the backup, or has got its users before. It is then in use, even without queues.
+ * Hashes are salted, so users who only have the same password do not count.
  */
-function isInUse(view: MetadataView, { clusterId, definitions: { users = [] } }: Header): boolean {
-  for (const queue of view.rows('queues')) if (!isInternalQueue(queue)) return true;
+function isRelated(view: MetadataView, { clusterId, definitions: { users = [] } }: Header): boolean {
   if (clusterId === clusterIdOf(view)) return true;
   return users.some(
     ({ name, password_hash: hash }) => hash !== '' && view.get('users', `${name}`)?.passwordHash === hash,

@@ -132,3 +132,23 @@ test('a restore never widens access', async (context) => {
     assert.match(await control(source, 'list_parameters'), /link/);
   });
 });
+
+test('a restore brings back no policy that removes newer messages', async (context) => {
+  const node = await startNode(context);
+  const limit = (name: string, length: number) => `set_policy ${name} ^${name} {"max-length":${length}}`;
+  await commands(node, limit('raised', 5), limit('cleared', 5), 'set_policy harmless ^other {"queue-mode":"lazy"}');
+  const file = await backup(node);
+  await commands(node, limit('raised', 5000), 'clear_policy cleared', 'clear_policy harmless');
+  const { channel } = await clientOf(context, node);
+  for (const queue of ['raised', 'cleared']) {
+    await channel.assertQueue(queue);
+    await fill(channel, queue, numbers(100), 10);
+  }
+  const warnings = await restored(node, file);
+  for (const queue of ['raised', 'cleared']) {
+    assert.equal((await channel.checkQueue(queue)).messageCount, 100);
+    assert.match(warnings, new RegExp(`policy '${queue}' in vhost '/': .*"max-length":5}.* in the backup`));
+  }
+  assert.match(await control(node, 'list_policies'), /harmless/);
+  assert.doesNotMatch(await restored(node, file), /harmless/);
+});
