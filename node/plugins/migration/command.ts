@@ -20,6 +20,7 @@ const SHOWN_MAX = 10;
 /** `finish` and `abort` wait until no message has moved for this long. */
 const STALLED_MS = 30_000;
 const NONE = 'No migration is running. Begin with: warrenctl migrate check http://USER:PASSWORD@HOST:15672';
+const WAY_BACK = 'Nothing has moved. To go back after migrate finish, run migrate start, and then abort.';
 
 export const migrateCommand = command({
   name: 'migrate',
@@ -108,7 +109,7 @@ async function end(context: CommandContext, step: 'finish' | 'abort'): Promise<v
   for (let last = '', changedAtMs = 0; ; await delay(POLL_MS)) {
     const ending = await call<Ending>(context, 'migration_step', input);
     const left = [...leftLines(ending, side), ...section('Errors:', ending.errors ?? [])];
-    if (ending.state === 'none') return show(context, ending, () => [NONE]);
+    if (ending.state === 'none') return show(context, ending, () => [NONE, ...(step === 'abort' ? [WAY_BACK] : [])]);
     if (ending.state !== 'running') {
       const verdict = left.length === 0 ? ` No application and no message is left on ${side}.` : '';
       const turned = `'${vhost}' is ${step === 'abort' ? 'back on the old broker' : 'cut over'}.`;

@@ -127,10 +127,10 @@ export class Cutover {
       await adoptSessions(node, vhost, definitions);
       await this.copyStreams(this.streamsIn(definitions), old, null);
     }
-    const exists = (queue: string): boolean => node.metadata.view.get('queues', rowKey(vhost, queue)) !== null;
-    const queues = [...(definitions.queues ?? []), ...missing.map((name) => ({ vhost, name }))].filter(({ name }) =>
-      exists(name),
-    );
+    const copyOf = (queue: string) => node.metadata.view.get('queues', rowKey(vhost, queue));
+    const exists = (queue: string): boolean => copyOf(queue) !== null;
+    const vanished = missing.map((name) => ({ vhost, name, auto_delete: copyOf(name)?.isAutoDelete === true }));
+    const queues = [...(definitions.queues ?? []), ...vanished].filter(({ name }) => exists(name));
     await this.move(queues, old, null, async (queue) => (exists(queue) ? { to: { queue }, change: () => ({}) } : null));
   }
 

@@ -141,7 +141,7 @@ export class Ender {
       const verdicts = queues.map((queue) => ({ queue, ...watch.verdictOf(queue) }));
       const obstacles = [
         ...delayed,
-        ...verdicts.flatMap((it) => ('cause' in it ? it : [])),
+        ...verdicts.flatMap((it) => ('cause' in it ? this.withOrigin(it) : [])),
         ...this.neverMoved(survey),
       ];
       const early = verdicts.filter(({ kind }) => kind === 'early').map(({ queue }) => queue);
@@ -188,6 +188,12 @@ export class Ender {
   }
 
   private readonly isOwn = ({ vhost }: Pick<QueueName, 'vhost'>): boolean => (this.request.vhost ?? vhost) === vhost;
+
+  /** No task moves what a virtual host had on Warren before it was relayed. */
+  private withOrigin(obstacle: Obstacle & { readonly queue: QueueName }): Obstacle {
+    const isRelayed = stored(this.node.metadata.view, 'progress', obstacle.queue.vhost)?.phase === 'relaying';
+    return isRelayed && obstacle.cause === 'uncopied' ? { ...obstacle, cause: 'earlier' } : obstacle;
+  }
 
   private tallies() {
     return this.vhosts().flatMap((vhost) => {
@@ -258,9 +264,7 @@ export class Ender {
     const { node } = this;
     const { view } = node.metadata;
     const clients = [...(this.request.vhost === null ? await relayedClients(node, this.relays) : [])];
-    const used = this.vhosts().filter(
-      (it) => view.get('vhosts', it) && stored(view, 'progress', it)?.phase !== 'relaying',
-    );
+    const used = this.vhosts().filter((it) => view.get('vhosts', it));
     // Warren also lists the connections that it relays.
     const own = used.filter((vhost) => !isOnSource(stored(view, 'progress', vhost) ?? SWITCHED));
     const served = await Promise.all(own.map((vhost) => clientsOfWarren(node, vhost)));

@@ -35,7 +35,7 @@ export interface Survey {
 /** Why messages remain, or why their number is unknown. Each has its advice. */
 export type Cause =
   | ('down' | 'vanished' | 'lost' | 'unstreamed' | 'uncounted' | 'silent' | 'unasked' | 'unsteady')
-  | ('unacknowledged' | 'delayed' | 'undelivered' | 'refused' | 'unconfirmed' | 'uncopied' | 'failed');
+  | ('unacknowledged' | 'delayed' | 'undelivered' | 'refused' | 'unconfirmed' | 'uncopied' | 'earlier' | 'failed');
 
 export interface Problem {
   readonly cause: Cause;
@@ -133,13 +133,14 @@ export function adviceFor(cause: Cause, side: 'warren' | 'source'): string {
     unasked:
       'Each node must run in one cluster with the others. If Warren does not reach one, run migrate start with its URL.',
     unsteady: 'Wait until these queues keep their leaders.',
-    unacknowledged: `A connection to ${from} holds messages. Close it, or wait until that of a failed node times out.`,
+    unacknowledged: `A connection to ${from} holds messages. Close it, or wait until that of a failed node times out.${side === 'source' ? ' Dead letters that wait for a full queue count too.' : ''}`,
     delayed:
       'Delayed messages move when they are due. Dead letters need a target queue that exists and has room; RabbitMQ retries them every 3 minutes.',
     undelivered: `Resume paused queues on ${from}, close their other consumers, and check that no node is frozen.`,
     refused: `A full queue on ${to} needs a consumer or a higher limit, and an alarm there must end.`,
     unconfirmed: `Find the node of ${to} that is frozen or overloaded, and restart it.`,
     uncopied: `Declare the queues that ${to} lacks${side === 'warren' ? ', as with migrate start' : ''}.`,
+    earlier: 'Warren had these messages before migrate start. To move them, run migrate finish first.',
     failed: 'Correct the error. The cutover retries by itself.',
   }[cause];
 }

@@ -147,7 +147,8 @@ export class Source {
       body: content === undefined ? null : definitionsText(content),
     };
     const { status, text } = await this.http.send(request).catch((error: Error) => {
-      const remedy = 'check the host and the port, and that the plugin rabbitmq_management is enabled there';
+      const remedy =
+        'check the host and the port, that the plugin rabbitmq_management is enabled there, and that no node of its cluster is frozen';
       throw new Unanswered(`Cannot reach ${shown} (${errorText(error.cause ?? error)}): ${remedy}.`);
     });
     if (status === 508) throw new Unanswered(`${shown} is this cluster: the address must lead to the old broker.`);

@@ -320,7 +320,9 @@ export class Steps {
             node.metadata.view.get('queues', rowKey(it.vhost, it.name))?.type === 'quorum',
         )
         .map((it) => `${quotedName(it)} is a quorum queue only in Warren: set ${RELAXED} = true on every node`),
-      ...live.filter(({ state = '' }) => UNAVAILABLE.includes(state)).map((it) => `${quotedName(it)} is ${it.state}`),
+      ...live
+        .filter(({ state = '' }) => UNAVAILABLE.includes(state))
+        .map((it) => `${quotedName(it)} ${it.state === 'minority' ? 'has no majority' : `is ${it.state}`}`),
     ];
     const refusal: Ending = { state: 'running', ...NOTHING, applications, errors, is_refused: true };
     return { refusal: applications.length + errors.length > 0 && refusal, delayQueues: live.filter(isDelayQueue) };

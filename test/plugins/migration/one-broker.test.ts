@@ -136,6 +136,15 @@ test('after abort, Warren refuses all clients and its own shovels until the vhos
   await eventually(3, () => countOf(warren));
 });
 
+test('abort does not succeed while Warren has messages from before the migration', async (t) => {
+  const { warren, control, start } = await migrating(t);
+  await control('migrate', 'abort');
+  await control('migrate', 'release');
+  await warren.api.ok('POST', PUBLISH, MESSAGE);
+  await start();
+  assert.match(await control('migrate', 'abort', '--force'), /Messages on Warren:\n {2}1 in 'jobs'/);
+});
+
 test('a backup of a relayed vhost does not succeed, and a restore into it is refused', async (t) => {
   const { control } = await migrating(t);
   const file = join(temporaryFolder('one-broker'), 'backup');
