@@ -60,6 +60,7 @@ const OPERATOR_WINS: ReadonlySet<string> = new Set([
   'ha-sync-mode',
   'delayed-retry-type',
   'delayed-retry-backoff',
+  'delayed-retry-rejected',
   'message-group-by',
 ]);
 /**

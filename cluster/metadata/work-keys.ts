@@ -11,7 +11,7 @@ import { CLUSTER_KEY } from './keys.ts';
 type Values = Readonly<Record<string, unknown>>;
 
 interface WorkKey {
-  readonly kind: 'number' | 'string';
+  readonly kind: 'number' | 'string' | 'boolean';
   /** Follows the word "expected". */
   readonly expected: string;
   isValid(value: unknown): boolean;
@@ -29,12 +29,14 @@ const oneOf = (names: readonly string[], pattern?: RegExp): WorkKey => ({
 });
 const COUNT = positive('an integer');
 const TIME = positive('whole milliseconds');
+const FLAG: WorkKey = { kind: 'boolean', expected: 'true or false', isValid: (value) => typeof value === 'boolean' };
 
 export const WORK_KEYS: ReadonlyMap<string, WorkKey> = new Map([
   ['delayed-retry-type', oneOf(['disabled', 'all', 'failed', 'returned'])],
   ['delayed-retry-min', TIME],
   ['delayed-retry-max', TIME],
   ['delayed-retry-backoff', oneOf(['linear', 'exponential'])],
+  ['delayed-retry-rejected', FLAG],
   [
     'message-group-by',
     oneOf(
@@ -51,7 +53,7 @@ export const WORK_KEYS: ReadonlyMap<string, WorkKey> = new Map([
 /**
  * Checks the value of `key`, and its combination with the other values. Returns an error text, or null if it is valid.
  * @param values one policy, or the arguments of one queue, by policy key
- * @param prefix `x-` for arguments
+ * @param prefix `x-` for arguments. As in RabbitMQ, these may have a type of retry without a minimum
  */
 export function expectedOf(key: string, values: Values, prefix = ''): string | null {
   const rule = WORK_KEYS.get(key);
@@ -59,8 +61,8 @@ export function expectedOf(key: string, values: Values, prefix = ''): string | n
   if (rule === undefined || value === undefined) return null;
   if (!rule.isValid(value)) return `expected ${rule.expected}`;
   const min = values['delayed-retry-min'];
-  if (key === 'delayed-retry-type' && value !== 'disabled' && min === undefined) {
-    return `expected together with ${prefix}delayed-retry-min`;
+  if (key === 'delayed-retry-type' && value !== 'disabled' && min === undefined && prefix === '') {
+    return 'expected together with delayed-retry-min';
   }
   if (key === 'delayed-retry-max' && Number(value) < Number(min)) {
     return `expected at least ${min}, the value of ${prefix}delayed-retry-min`;

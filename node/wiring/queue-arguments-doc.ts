@@ -46,6 +46,8 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'delayed-retry-max': 'The longest delay. Without it, the delay does not grow',
   'delayed-retry-backoff':
     '`linear` (default) multiplies the first delay by the number of failures. `exponential` doubles the delay with each requeue, and adds up to 20 % at random',
+  'delayed-retry-rejected':
+    'With `true`, a reject without requeue is retried too, until `delivery-limit`. Without a limit, it is retried for ever',
   'message-group-by':
     'The key of a [group](../getting-started/work-queues.md#order-per-key): `routing-key`, `header:NAME`, `correlation-id` or `group-id`',
   'message-group-concurrency': 'How many messages of one group may be in progress. The default is 1',

@@ -10,7 +10,7 @@ import type { NodeConfig } from '../../config/config.ts';
 import { Secret } from '../../config/secret.ts';
 import { groupsOf, type TextMap } from '../../config/setting-collections.ts';
 import type { DefaultPermissions } from '../../config/settings/users.ts';
-import { byteSize, integer, text, type ValueType } from '../../config/values.ts';
+import { boolean, byteSize, integer, text, type ValueType } from '../../config/values.ts';
 
 export interface LimitRule {
   readonly vhosts: Pattern;
@@ -75,7 +75,7 @@ const pattern: ValueType<Pattern> = {
   },
 };
 
-const POLICY_KEYS: Readonly<Record<string, ValueType<number | string | string[]>>> = {
+const POLICY_KEYS: Readonly<Record<string, ValueType<number | string | boolean | string[]>>> = {
   expires: duration,
   message_ttl: duration,
   max_length: count,
@@ -84,7 +84,7 @@ const POLICY_KEYS: Readonly<Record<string, ValueType<number | string | string[]>
   max_in_memory_bytes: size,
   delivery_limit: limit,
   ...Object.fromEntries(
-    [...WORK_KEYS].map(([key, { kind }]) => [key.replaceAll('-', '_'), kind === 'number' ? count : text]),
+    [...WORK_KEYS].map(([key, { kind }]) => [key.replaceAll('-', '_'), { number: count, string: text, boolean }[kind]]),
   ),
   'classic_queues.ha_mode': text,
   'classic_queues.ha_params': {

@@ -8,7 +8,7 @@ import { SystemTimers } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import { notFound } from '../../broker/declare/names.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
-import { type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
+import { FAILURE, type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
 import { askQueue, replyTo } from '../../network/consuming/ask-queue.ts';
 import type { TakenMessage, TakenMessages } from './message-operations.ts';
@@ -85,7 +85,8 @@ export class Getter implements TakenMessages {
 
   /** Settles the messages. By default, they return uncounted and without a delay, because no consumer has failed. */
   private release(outcome: SettleOutcome = SettleOutcome.unsent): void {
-    for (const { epoch, position } of this.messages) this.queue.settle(this.holder, epoch, position, outcome);
+    const change = outcome === SettleOutcome.reject ? FAILURE : undefined; // see `isRejectRetried`
+    for (const { epoch, position } of this.messages) this.queue.settle(this.holder, epoch, position, outcome, change);
     this.isFinished = true;
     clearTimeout(this.timer);
     this.queue.release(this.holder);

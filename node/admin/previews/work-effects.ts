@@ -22,6 +22,7 @@ export function workValues({ retry, groups, rate, maxUnacked }: QueueSettings): 
     'delayed-retry-min': retry?.minMs,
     'delayed-retry-max': retry?.maxMs,
     'delayed-retry-backoff': retry?.backoff,
+    'delayed-retry-rejected': retry?.retriesRejected || undefined,
     'message-group-by': groups && keyOf(groups),
     'message-group-concurrency': groups?.concurrency,
     'delivery-rate': rate?.count,

@@ -94,6 +94,12 @@ const RULES: readonly Rule[] = [
   },
   waitingFor('work_queues', WORK, () => true),
   {
+    keys: /^delayed-retry-(type|rejected)$/,
+    when: ({ value, settings }) => value !== 'disabled' && value !== false && settings().retry === null,
+    reason: 'retries need a delayed-retry-type that is not disabled, and a delayed-retry-min',
+    isSerious: true,
+  },
+  {
     keys: /^delayed-retry-(min|max|backoff)$/,
     when: (use) => use.settings().retry === null,
     reason: 'the queue has no delayed-retry-type',

@@ -327,7 +327,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       if (held.isMover) this.contents.finishMoved(item);
       else this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
-      this.contents.die(item, 'rejected', change?.annotations);
+      this.contents.returner.reject(item, consumer?.request ?? null, change);
     } else {
       const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
       const isLost = outcome === SettleOutcome.lost;

@@ -11,8 +11,8 @@ import type { Contents, ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
 import { byPosition } from './ordered-ring.ts';
-import type { Modification, RequeueLoop, SubscribeRequest } from './queue.ts';
-import { type ReturnCause, retryDelayMs } from './returns.ts';
+import { FAILURE, type Modification, type RequeueLoop, type SubscribeRequest } from './queue.ts';
+import { isRejectRetried, type ReturnCause, retryDelayMs } from './returns.ts';
 
 /** The latest due time that a log can store: the year 6429. */
 const DUE_MS_MAX = 2 ** 47;
@@ -65,6 +65,12 @@ export class Returner {
     if (countsReturns || item.dueAtMs !== 0) contents.log.requeue(item);
     if (item.dueAtMs === 0) contents.lanes.requeue(item);
     else contents.delay(item);
+  }
+
+  /** Handles a reject without requeue. */
+  reject(item: QueuedMessage, by: SubscribeRequest | null, change?: Modification): void {
+    if (isRejectRetried(this.contents.settings, change)) this.giveBack(item, by, 'requeued', FAILURE);
+    else this.contents.die(item, 'rejected', change?.annotations);
   }
 
   /** Returns whether a message with a due time from the log must still wait. If not, the due time is removed. */

@@ -9,6 +9,7 @@
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueSettings } from './arguments.ts';
 import { IMPLICIT_PREFETCH } from './delivery-budget.ts';
+import type { Modification } from './queue.ts';
 import type { RetrySettings } from './work-settings.ts';
 
 /**
@@ -73,6 +74,11 @@ export function retryDelayMs(retry: RetrySettings, item: QueuedMessage, isFailur
   return Math.min(Math.floor(minMs * factor), maxMs);
 }
 
-function hasRetriesOrGroups({ retry, groups }: QueueSettings): boolean {
+/** A reject with a change is final: it is an operator's, or AMQP 1.0's `modified` with `undeliverable-here`. */
+export function isRejectRetried({ retry }: QueueSettings, change: Modification | undefined): boolean {
+  return retry?.retriesRejected === true && change === undefined;
+}
+
+export function hasRetriesOrGroups({ retry, groups }: QueueSettings): boolean {
   return retry !== null || groups !== null;
 }

@@ -20,6 +20,8 @@ export interface RetrySettings {
   /** At least `minMs`. */
   readonly maxMs: number;
   readonly backoff: 'linear' | 'exponential';
+  /** A reject without requeue is retried as a failure. The type is then never `returned`, which would not delay it. */
+  readonly retriesRejected: boolean;
 }
 
 export interface GroupSettings {
@@ -52,7 +54,8 @@ export function workArguments(table: FieldTable): Values {
   const values: Record<string, unknown> = {};
   for (const [name, value] of table) {
     const key = name.startsWith('x-') ? name.slice(2) : '';
-    if (WORK_KEYS.has(key) && !(key in values)) values[key] = value.t === 'S' ? value.v : integerOf(value);
+    if (!WORK_KEYS.has(key) || key in values) continue;
+    values[key] = value.t === 'S' || value.t === 't' ? value.v : integerOf(value);
   }
   return values;
 }
@@ -71,7 +74,7 @@ export function invalidWorkArguments(table: FieldTable): ReadonlyMap<string, str
 export function workSettings(queue: QueueDefinition, policy: Values | null): WorkSettings {
   if ((policy === null && queue.arguments.length === 0) || isExemptFromWork(queue)) return NO_WORK_SETTINGS;
   const declared = workArguments(queue.arguments);
-  const own = Object.fromEntries(Object.entries(declared).filter(([key]) => expectedOf(key, declared) === null));
+  const own = Object.fromEntries(Object.entries(declared).filter(([key]) => expectedOf(key, declared, 'x-') === null));
   const set = Object.fromEntries(
     Object.entries(policy ?? {}).filter(([key, value]) => WORK_KEYS.get(key)?.isValid(value)),
   );
@@ -80,13 +83,15 @@ export function workSettings(queue: QueueDefinition, policy: Values | null): Wor
     const given = [own[key], set[key]].filter((value) => typeof value === 'number');
     return given.length === 0 ? null : Math.min(...given);
   };
-  const type = set['delayed-retry-type'] ?? own['delayed-retry-type'];
+  const retriesRejected = text('delayed-retry-rejected') === true;
+  const named = set['delayed-retry-type'] ?? own['delayed-retry-type'];
+  const type = retriesRejected && named === 'returned' ? 'all' : named;
   const minMs = Math.min(number('delayed-retry-min') ?? 0, DELAY_MS_MAX);
   const maxMs = Math.min(Math.max(number('delayed-retry-max') ?? 0, minMs), DELAY_MS_MAX);
   const backoff = text('delayed-retry-backoff') === 'exponential' ? 'exponential' : 'linear';
   const isRetried = type === 'all' || type === 'failed' || type === 'returned';
   return {
-    retry: isRetried && minMs > 0 ? { type, minMs, maxMs, backoff } : null,
+    retry: isRetried && minMs > 0 ? { type, minMs, maxMs, backoff, retriesRejected } : null,
     groups: groupsOf(text('message-group-by'), number('message-group-concurrency') ?? 1),
     maxUnacked: number('max-unacked'),
     rate: rateOf(slowerOf(own, set)),

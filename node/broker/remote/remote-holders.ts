@@ -10,12 +10,14 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import {
   type CancelReason,
+  FAILURE,
   type HolderId,
   type Modification,
   type QueueReply,
   SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
+import { isRejectRetried } from '../queue/returns.ts';
 import type { QueueClient } from './queue-client.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';
@@ -181,6 +183,10 @@ export class RemoteHolders {
   }
 
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
+    if (outcome === SettleOutcome.reject && isRejectRetried(this.queue.settings, change)) {
+      this.settle(holder, epoch, position, SettleOutcome.requeue, FAILURE); // only this can be repeated (rule 33)
+      return;
+    }
     const known = this.holders.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
     const deliveryCount = known.take(position);

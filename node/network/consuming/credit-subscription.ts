@@ -76,7 +76,14 @@ export abstract class CreditSubscription extends QueueSubscription {
     const annotations = isKept ? Buffer.from(change.annotations) : null;
     if (isKept || deliveryTimeMs !== 0) {
       this.queue.settle(this.holder, epoch, position, outcome, { isFailed, annotations, deliveryTimeMs });
-    } else this.queue.settle(this.holder, epoch, position, outcome, isFailed ? FAILURE : undefined);
+    } else
+      this.queue.settle(
+        this.holder,
+        epoch,
+        position,
+        outcome,
+        isFailed || change.isUndeliverable ? FAILURE : undefined,
+      );
   }
 
   onDelivery(

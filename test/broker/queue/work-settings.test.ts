@@ -42,7 +42,7 @@ test('policies, operator policies and arguments refuse a value with its key and 
   const { declare } = worldAt(FEATURE_LEVEL);
   const cases: readonly (readonly [values: Values, expected: string])[] = [
     [{ 'delayed-retry-type': 'some' }, 'disabled, all, failed or returned'],
-    [{ 'delayed-retry-type': 'failed' }, 'together with (x-)?delayed-retry-min'],
+    [{ 'delayed-retry-rejected': 'true' }, 'true or false'],
     [{ 'delayed-retry-min': 0 }, 'whole milliseconds above 0'],
     [{ 'delayed-retry-min': '500' }, 'whole milliseconds above 0'],
     [{ 'delayed-retry-max': 499, ...RETRY }, 'at least 500'],
@@ -64,19 +64,32 @@ test('policies, operator policies and arguments refuse a value with its key and 
   assert.equal(await declare('q', { 'delivery-limit': 3, ...RETRY }), 'ok');
 });
 
+test('a type of retry without a minimum is accepted as an argument, but not in a policy', async () => {
+  const definition = { 'delayed-retry-type': 'failed' };
+  assert.equal(await worldAt(FEATURE_LEVEL).declare('q', definition), 'ok');
+  assert.match(whatIsWrongWithPolicy({ pattern: '', applyTo: 'all', definition }, false)!, /with delayed-retry-min/);
+});
+
 test('arguments, policy and operator policy are combined key by key', () => {
-  const retry = { type: 'all', minMs: 500, maxMs: 500, backoff: 'linear' } as const;
+  const retry = { type: 'all', minMs: 500, maxMs: 500, backoff: 'linear', retriesRejected: false } as const;
   const perMinute = { 'delivery-rate': 60, 'delivery-rate-period': 60_000 };
   const slower = { rate: { count: 60, periodMs: 60_000 } };
   const cases: readonly (readonly [own: Values, set: Values, operator: Values, Partial<QueueSettings>])[] = [
     [RETRY, {}, {}, { retry, groups: null, maxUnacked: null, rate: null }],
+    [{ 'delayed-retry-type': 'all' }, { 'delayed-retry-min': 500 }, {}, { retry }],
+    [
+      { ...RETRY, 'delayed-retry-type': 'returned' },
+      { 'delayed-retry-rejected': false },
+      { 'delayed-retry-rejected': true },
+      { retry: { ...retry, retriesRejected: true } },
+    ],
     [RETRY, { 'delayed-retry-type': 'disabled' }, {}, { retry: null }],
     [RETRY, { 'delayed-retry-type': 'failed', 'delayed-retry-min': 900 }, {}, { retry: { ...retry, type: 'failed' } }],
     [
       {},
       { ...RETRY, 'delayed-retry-max': 9000, 'delayed-retry-backoff': 'exponential' },
       { 'delayed-retry-type': 'returned', 'delayed-retry-min': 700, 'delayed-retry-max': 800 },
-      { retry: { type: 'returned', minMs: 700, maxMs: 800, backoff: 'exponential' } },
+      { retry: { ...retry, type: 'returned', minMs: 700, maxMs: 800, backoff: 'exponential' } },
     ],
     [
       { 'message-group-by': 'header:a:b', 'message-group-concurrency': 5 },

@@ -24,6 +24,7 @@ export const WORK_KEYS: readonly PolicyKey[] = [
   key('queues', 'delayed-retry-min', 'Retry min delay', 'number', 'milliseconds', true),
   key('queues', 'delayed-retry-max', 'Retry max delay', 'number', 'milliseconds', true),
   key('queues', 'delayed-retry-backoff', 'Retry back-off', 'string', 'linear, exponential', true),
+  key('queues', 'delayed-retry-rejected', 'Retry rejected', 'boolean', 'also without requeue', true),
   key('queues', 'message-group-by', 'Group by', 'string', 'routing-key, header:NAME, correlation-id, group-id', true),
   key('queues', 'message-group-concurrency', 'Group concurrency', 'number', 'messages of one group at a time', true),
   key('queues', 'delivery-rate', 'Delivery rate', 'number', 'deliveries per period', true),
