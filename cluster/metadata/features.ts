@@ -31,6 +31,10 @@ const FEATURES = {
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
   delivery_windows: { level: 9, description: 'A leader limits the deliveries that wait for a client of another node' },
   delivery_bounds: { level: 13, description: 'A new leader marks only messages that may have been delivered' },
+  held_messages: {
+    level: 14,
+    description: 'An orderly close or a stop of a node uses up no deliveries; rejects can be retried',
+  },
   idempotency_keys: { level: 3, description: 'Queues store a repeated HTTP publish with an Idempotency-Key once' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
   journaled_commits: { level: 7, description: 'Messages that are settled soon are written to disk only once' },
@@ -51,6 +55,7 @@ const FEATURES = {
   revived_nodes: { level: 3, description: 'A drained node can lead queues again without a restart' },
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   sick_nodes: { level: 9, description: 'A slow or full node leaves the in-sync sets and leads no queue' },
+  retry_delayed: { level: 14, description: 'Any node can make the delayed messages of a queue due' },
   silent_nodes: { level: 13, description: 'Queues that depend on a silent node wait for it for a minute' },
   steady_expiry: { level: 9, description: 'Streams and MQTT messages expire independently of the clocks' },
   stream_checkpoints: { level: 9, description: 'A new leader of a stream reads only its latest entries' },
