@@ -16,6 +16,8 @@ export class Gap {
   bytes = 0;
   persistentCount = 0;
   persistentBytes = 0;
+  /** The arrival of the first message, or of the one that was read before it. Null until the first read. */
+  arrivedAtMs: number | null = null;
   /**
    * Positions that a read may return although they are not ready. Clients may have held these messages since the
    * previous leader. Or an operator has removed them, and the replicated log has not applied the settle yet.
@@ -34,7 +36,10 @@ export class Gap {
 
   /** Appends a message that has left memory. */
   add(item: QueuedMessage): void {
-    if (this.count === 0) this.first = item.position;
+    if (this.count === 0) {
+      this.first = item.position;
+      this.arrivedAtMs = item.arrivedAtMs;
+    }
     this.last = item.position;
     this.count++;
     this.bytes += item.bodyBytes;
@@ -45,6 +50,7 @@ export class Gap {
   }
 
   subtract(item: QueuedMessage): void {
+    if (item.position < this.first) this.arrivedAtMs = item.arrivedAtMs;
     this.count--;
     this.bytes -= item.bodyBytes;
     if (item.isPersistent) {

@@ -63,7 +63,7 @@ export class ReadyLane {
   private headBytes = 0;
   private tailBytes = 0;
 
-  private readonly gap = new Gap();
+  readonly gap = new Gap();
   /** The message after the head is too large to be read ahead: it would be paged out again at once. */
   private isNextLarge = false;
 
@@ -182,11 +182,11 @@ export class ReadyLane {
   peek(): QueuedMessage | null {
     const returned = this.requeued.peek();
     if (returned !== null) return returned.message === null ? null : returned;
-    if (this.head.length === 0) this.moveTailToHead();
-    return this.head.peek();
+    return this.peekHead();
   }
 
   peekHead(): QueuedMessage | null {
+    if (this.head.length === 0) this.moveTailToHead();
     return this.head.peek();
   }
 

@@ -25,8 +25,10 @@ export class Returner {
   private readonly contents: Contents;
   private readonly context: QueueContext;
   private readonly random: SeededRandom;
-  /** True once retries were disabled. The due times that are still on disk are older, and do not apply. */
-  private ignoresStored = false;
+  /** True after `releaseAll`. The due times that are still on disk are older, and do not apply. */
+  ignoresStored = false;
+  /** True once a delayed message was copied to the tail. It is set aside only when it is first in its lane. */
+  private hasDelayedCopies = false;
   private passedCount = 0;
 
   constructor(contents: Contents, queue: ContentsOwner, context: QueueContext) {
@@ -59,6 +61,7 @@ export class Returner {
     }
     item.dueAtMs = cause === 'restored' ? 0 : this.dueTimeOf(item, isFailure, change?.deliveryTimeMs ?? 0);
     if (cause === 'requeued' && this.needsCopy(item, annotations)) {
+      this.hasDelayedCopies ||= item.dueAtMs !== 0;
       contents.moveToTail(item, annotations);
       return;
     }
@@ -75,11 +78,30 @@ export class Returner {
 
   /** Returns whether a message with a due time from the log must still wait. If not, the due time is removed. */
   isStillDelayed(item: QueuedMessage): boolean {
+    if (this.isDelayed(item)) return true;
+    this.release(item);
+    return false;
+  }
+
+  isDelayed(item: QueuedMessage): boolean {
+    const { timeMs, log, aside } = this.contents;
+    const isIgnored = this.ignoresStored && item.position < log.recovered.nextPosition && aside?.has(item) !== true;
+    return item.dueAtMs > timeMs && !isIgnored;
+  }
+
+  /** Removes the due time of a message that is not set aside. Returns true if that time had not come yet. */
+  release(item: QueuedMessage): boolean {
     const isFuture = item.dueAtMs > this.contents.timeMs;
-    if (isFuture && !(this.ignoresStored && item.position < this.contents.log.recovered.nextPosition)) return true;
     item.dueAtMs = 0;
     if (isFuture) this.contents.log.requeue(item);
-    return false;
+    return isFuture;
+  }
+
+  /** Returns the position below which a lane may have delayed messages that are not set aside yet. */
+  delayedBelow(priority: number): number {
+    const { nextPosition, log } = this.contents;
+    if (this.hasDelayedCopies) return nextPosition;
+    return log.recovered.lanes.find(({ lane }) => lane === priority)?.delayedBelow ?? 0;
   }
 
   /**
