@@ -1,7 +1,7 @@
 /** The `Book` of `npm run chaos` detects each kind of flaw. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ACKS_IN_FLIGHT, Book, type Flaw } from './book.ts';
+import { ACKS_IN_FLIGHT, Book, type Flaw, keyOf } from './book.ts';
 import { faultTimesIn } from './unplanned-faults.ts';
 
 /** Returns a book with one confirmed message. */
@@ -143,3 +143,34 @@ test('lost links and changes of leader are found in the log of a node, with thei
     [0, 2, 3],
   );
 });
+
+/** Steps: `a` and `b` have one key, and `c` another. A letter is a delivery; `+` acknowledges, and `-` returns. */
+const stories: readonly (readonly [claim: string, steps: string, isGrouped: boolean, flaws: readonly Flaw[]])[] = [
+  ['others pass a returned message', 'a- b+ c+ a+', false, []],
+  ['a returned message never comes back', 'a- b+ c+', false, ['lost']],
+  ['another key passes a returned message', 'a- c+ a- a+ b+', true, []],
+  ['a returned message is passed by its own key', 'a- b+ a+ c+', true, ['out of order']],
+  ['a held message is passed by its own key', 'a b+ a+ c+', true, ['out of order']],
+  ['the first deliveries of a key are swapped', 'b+ a+ c+', true, ['out of order']],
+];
+
+for (const [claim, steps, isGrouped, flaws] of stories) {
+  test(`${isGrouped ? 'groups' : 'retries'}: ${claim}: ${flaws[0] ?? 'no flaw'}`, () => {
+    const book = new Book();
+    if (isGrouped) book.groupedQueues.add('q');
+    const all = Array.from({ length: 100 }, () => book.onPublish('q', 'p.1'));
+    const b = all.findIndex((number) => number > 0 && keyOf(number) === keyOf(0));
+    const numbers: Record<string, number> = { a: 0, b, c: b + 1 };
+    for (const number of Object.values(numbers)) book.onConfirm(number);
+    const seen = new Set<number>();
+    for (const [name, answer] of steps.split(' ')) {
+      const number = numbers[name!]!;
+      book.onDelivery(number, 'q', seen.has(number), true);
+      seen.add(number);
+      if (answer === '+') book.onAck(number);
+      if (answer === '-') book.onReturn(number);
+    }
+    book.checkEnd();
+    assert.deepEqual([...book.flaws.keys()], flaws);
+  });
+}

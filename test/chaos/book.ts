@@ -2,12 +2,12 @@
  * Records what the clients of a real cluster have published, received and acknowledged, and what was
  * confirmed. It reports these flaws:
  *
- * - lost: a confirmed message was never delivered
+ * - lost: a confirmed message was never delivered, or not again after its consumer returned it
  * - delivered twice: two deliveries of a message are both marked as the first
  * - delivered after its ack: a message is delivered again, although there was no fault while its publish or its
  *   acknowledgement was in flight. Faults include those that a busy machine causes
  * - out of order: the first deliveries of a publisher's messages from a queue have another order than the
- *   publishes
+ *   publishes. In a queue with groups, this applies to each key, and also to redeliveries before the ack
  * - unknown: a message was never published to that queue, or its body has changed
  * - wrong answer: an answer that its protocol does not allow, such as status 500 or the loss of an MQTT session
  *
@@ -26,6 +26,11 @@ const UNSURE_MS = 3000;
 export const ACKS_IN_FLIGHT = 100;
 /** For each kind of flaw in each queue, so that a frequent one does not hide the others. */
 const TOLD_MAX = 5;
+/** A prime, so that each key has messages of all sizes, and some that are returned. */
+const KEYS = 13;
+
+/** Returns the key of a message, for queues with groups. */
+export const keyOf = (number: number): string => `key ${number % KEYS}`;
 
 interface Entry {
   readonly queue: string;
@@ -35,6 +40,8 @@ interface Entry {
   /** Number of deliveries that were not marked as redelivered. */
   firsts: number;
   deliveries: number;
+  /** Whether the queue owes a delivery: the first one, or one after a return. */
+  isOwed: boolean;
   /** The index of its last acknowledgement among those of the queue. */
   ackIndex: number | null;
 }
@@ -60,6 +67,8 @@ export class Book {
   /** Time of the last confirm and the last delivery of each queue. */
   readonly confirmedAtMs = new Map<string, number>();
   readonly deliveredAtMs = new Map<string, number>();
+  /** Names of the queues that order their messages by `keyOf`. */
+  readonly groupedQueues = new Set<string>();
   private readonly toldCounts = new Map<string, number>();
   private readonly answeredAtMs = new Map<string, number>();
   private longestMs = 0;
@@ -77,8 +86,8 @@ export class Book {
   /** By queue: the times of its acknowledgements. */
   private readonly ackTimes = new Map<string, number[]>();
   private readonly repetitions: Repetition[] = [];
-  /** By publisher and queue: the number of the latest message that was delivered for the first time. */
-  private readonly lastFirst = new Map<string, number>();
+  /** By publisher, queue and key: the highest number among the deliveries that must be in order. */
+  private readonly lastOrdered = new Map<string, number>();
 
   constructor(nowMs = (): number => performance.now()) {
     this.nowMs = nowMs;
@@ -89,7 +98,7 @@ export class Book {
     this.count('published');
     const publishedAtMs = this.nowMs();
     const entry = { queue, publisher, publishedAtMs, confirmedAtMs: null, firsts: 0, deliveries: 0, ackIndex: null };
-    return this.entries.push(entry) - 1;
+    return this.entries.push({ ...entry, isOwed: true }) - 1;
   }
 
   onConfirm(number: number): void {
@@ -125,14 +134,24 @@ export class Book {
     const name = (): string => nameOf(number, entry);
     if (entry.queue !== source) this.tell('unknown', source, `${name()} came from ${source}`);
     entry.deliveries++;
+    entry.isOwed = false;
     if (entry.deliveries > 1) this.count('delivered again');
     if (entry.ackIndex !== null) this.noteRepetition(name(), entry, entry.ackIndex);
-    if (isRedelivered) return;
-    if (++entry.firsts > 1) this.tell('delivered twice', source, name());
-    const key = `${entry.publisher} ${entry.queue}`;
-    const last = this.lastFirst.get(key) ?? -1;
+    if (!isRedelivered && ++entry.firsts > 1) this.tell('delivered twice', source, name());
+    const isGrouped = this.groupedQueues.has(source);
+    // A message blocks its group until it is acknowledged. `noteRepetition` judges a delivery after that.
+    if (isRedelivered && !(isGrouped && entry.ackIndex === null)) return;
+    const key = `${entry.publisher} ${entry.queue} ${isGrouped ? keyOf(number) : ''}`;
+    const last = this.lastOrdered.get(key) ?? -1;
     if (number < last) this.tell('out of order', source, `${name()} after message ${last}`);
-    else this.lastFirst.set(key, number);
+    else this.lastOrdered.set(key, number);
+  }
+
+  /** The consumer has requeued the message. */
+  onReturn(number: number): void {
+    this.count('returned');
+    const entry = this.entries[number];
+    if (entry !== undefined) entry.isOwed = true;
   }
 
   onAck(number: number): void {
@@ -172,7 +191,7 @@ export class Book {
     }
   }
 
-  /** Number of confirmed messages without a delivery. */
+  /** Number of confirmed messages that wait for a delivery. */
   get waiting(): number {
     return this.entries.reduce((sum, entry) => sum + Number(isWaiting(entry)), 0);
   }
@@ -224,8 +243,8 @@ export class Book {
   }
 }
 
-function isWaiting({ confirmedAtMs, deliveries }: Entry): boolean {
-  return confirmedAtMs !== null && deliveries === 0;
+function isWaiting({ confirmedAtMs, isOwed }: Entry): boolean {
+  return confirmedAtMs !== null && isOwed;
 }
 
 /** Includes the time of day of the publish, with which a reader finds the fault and the lines in the logs. */

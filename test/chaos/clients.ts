@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ChannelModel, type ConfirmChannel, type ConsumeMessage, connect } from 'amqplib';
 import { bodyOf, recordDelivery } from './bodies.ts';
-import type { Book } from './book.ts';
+import { type Book, keyOf } from './book.ts';
 
 const CONNECT_MS = 3000;
 const HEARTBEAT_SECONDS = 4;
@@ -18,6 +18,9 @@ const LOOK_MS = 20;
 const TTL_MS = 12 * 3_600_000;
 /** How long a stopping publisher waits for its confirms. A cluster without a majority never sends them. */
 const LAST_CONFIRMS_MS = 60_000;
+
+/** The consumer of a queue with retries returns one of this many messages. It returns half of those twice. */
+const RETURNED_ONE_IN = 10;
 
 const DELAY_MS_MAX = 12_000;
 /** Each type of exchange ignores the arguments of the others. */
@@ -154,7 +157,9 @@ export class Publisher extends Client {
       if (exchange === 'x-delayed-message') publisher = `${this.name}.${++this.lives}`; // their delays differ
       const number = this.book.onPublish(queue, publisher);
       const headers =
-        exchange === '' ? {} : { 'x-delay': (number * 7919) % DELAY_MS_MAX, 'x-deduplication-header': number };
+        exchange === ''
+          ? { key: keyOf(number) }
+          : { 'x-delay': (number * 7919) % DELAY_MS_MAX, 'x-deduplication-header': number };
       unconfirmed++;
       channel.publish(exchange, queue, bodyOf(number), { persistent: true, expiration: TTL_MS, headers }, (error) => {
         unconfirmed--;
@@ -197,6 +202,9 @@ export class StreamConsumer extends Client {
 }
 
 export class Consumer extends Client {
+  /** How often it has returned each message. */
+  private readonly returnCounts = new Map<number, number>();
+
   protected async use(channel: ConfirmChannel, isOpen: () => boolean): Promise<void> {
     await channel.prefetch(PREFETCH);
     let isCancelled = false;
@@ -210,7 +218,21 @@ export class Consumer extends Client {
 
   private take(channel: ConfirmChannel, message: ConsumeMessage): void {
     const number = recordDelivery(this.book, this.plan.name, message.content, message.fields.redelivered);
+    const returnCount = this.returnCounts.get(number) ?? 0;
+    if (returnCount < this.returnsOf(number)) {
+      // Only a reject counts as a failure.
+      if (returnCount === 0) channel.reject(message, true);
+      else channel.nack(message);
+      this.returnCounts.set(number, returnCount + 1);
+      this.book.onReturn(number);
+      return;
+    }
     channel.ack(message);
     this.book.onAck(number);
+  }
+
+  private returnsOf(number: number): number {
+    if (!('x-delayed-retry-type' in this.plan.arguments) || number % RETURNED_ONE_IN !== 0) return 0;
+    return number % (2 * RETURNED_ONE_IN) === 0 ? 2 : 1;
   }
 }

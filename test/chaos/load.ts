@@ -3,7 +3,7 @@
  * whether all queues work, and at the end whether all confirmed messages are delivered.
  */
 import { bodyOf } from './bodies.ts';
-import { Book } from './book.ts';
+import { Book, keyOf } from './book.ts';
 import { Consumer, Publisher, type QueuePlan, StreamConsumer, withChannel } from './clients.ts';
 import { inTime, patiently } from './patiently.ts';
 import { SERVING_MS_MAX, untilDelivered, untilServing } from './progress.ts';
@@ -20,6 +20,18 @@ const QUEUES: readonly QueuePlan[] = [
   { name: 'quorum.1', arguments: { 'x-queue-type': 'quorum' } },
   { name: 'quorum.2', arguments: { 'x-queue-type': 'quorum' } },
 ];
+
+const RETRIES = { 'x-delayed-retry-type': 'all', 'x-delayed-retry-min': 200 };
+const GROUPS = { ...RETRIES, 'x-message-group-by': 'header:key' };
+
+/** Their consumers return some messages. */
+const WORK_QUEUES: readonly QueuePlan[] = [
+  { name: 'all.retries', arguments: RETRIES },
+  { name: 'all.groups', arguments: GROUPS },
+  { name: 'quorum.groups', arguments: { 'x-queue-type': 'quorum', ...GROUPS } },
+];
+/** Their share of the rate. Each message of a group waits for the previous ack, and a backlog must still shrink. */
+const WORK_RATE_SHARE = 0.4;
 
 const BEHIND_EXCHANGES: readonly QueuePlan[] = ['x-delayed-message', 'x-message-deduplication', 'x-lvc'].map(
   (exchangeType) => ({ name: `all.${exchangeType}`, arguments: {}, exchangeType }),
@@ -49,6 +61,8 @@ export interface LoadOptions {
   readonly consumesLast: boolean;
   /** Adds queues behind exchanges with state. */
   readonly hasExchanges?: boolean;
+  /** Adds queues with retries and groups, which older releases do not have. */
+  readonly hasWorkQueues?: boolean;
   /** Adds a stream. Its consumer must run from the start. */
   readonly hasStream?: boolean;
 }
@@ -69,12 +83,15 @@ export class Load {
       ...QUEUES,
       ...(options.hasExchanges === true ? BEHIND_EXCHANGES : []),
       ...(options.hasStream === true ? [streamPlan(perSecond)] : []),
+      ...(options.hasWorkQueues === true ? WORK_QUEUES : []),
     ];
+    for (const plan of this.plans) if ('x-message-group-by' in plan.arguments) this.book.groupedQueues.add(plan.name);
     this.publishers = this.plans.flatMap((plan, i) => {
       const taken = new Set<string>();
+      const share = WORK_QUEUES.includes(plan) ? WORK_RATE_SHARE : 1;
       return Array.from({ length: PUBLISHERS }, (_, j) => {
         const name = `publisher ${i + 1}.${j + 1}`;
-        return new Publisher(perSecond / PUBLISHERS, name, plan, urls, i + j, this.book, taken);
+        return new Publisher((perSecond * share) / PUBLISHERS, name, plan, urls, i + j, this.book, taken);
       });
     });
     if (!consumesLast) this.startConsumers();
@@ -120,7 +137,7 @@ export class Load {
     return withChannel(url, (channel) => {
       for (const { name } of this.plans) {
         const number = this.book.onPublish(name, publisher);
-        channel.sendToQueue(name, bodyOf(number), { persistent: true }, (error) => {
+        channel.sendToQueue(name, bodyOf(number), { persistent: true, headers: { key: keyOf(number) } }, (error) => {
           if (error === null) this.book.onConfirm(number);
         });
       }

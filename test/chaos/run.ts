@@ -139,6 +139,7 @@ class Run {
     for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
     const load = new Load({
       ...this.options,
+      hasWorkQueues: true,
       hasStream: !this.options.consumesLast,
       urls: nodes.map(({ url }) => url),
     });
