@@ -3,31 +3,22 @@
  * and lower bounds of times, so that a slow machine cannot fail them.
  */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Program } from '../clients-apt/program.ts';
-import { startWithChannel } from '../plugins/management/messages/support.ts';
-import { warrenctl } from '../support/broker/warrenctl.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
-import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
+import { commandsOf, page, ROUNDING_MS, startForPage } from './work-queues-page.ts';
 
-const sections = readFileSync(join(repositoryRoot, 'docs/getting-started/work-queues.md'), 'utf8').split(/^## /m);
-/** The clocks of the node and of the program are rounded. */
-const ROUNDING_MS = 15;
-
-/** Returns the arguments of each command in a section. */
-function commandsOf(title: string): string[][] {
-  const lines = sections.find((text) => text.startsWith(title))!.matchAll(/^ {4}\S+ ([^#\n]*)/gm);
-  return [...lines].map(([, line]) => [...line!.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word));
-}
+test('each policy with a delivery limit sends its dead letters to the queue of the introduction', () => {
+  const policies = [...page.matchAll(/'(\{.*"delivery-limit".*\})'/g)].map(([, json]) => JSON.parse(json!));
+  const targets = policies.map((policy) => `${policy['dead-letter-exchange']}/${policy['dead-letter-routing-key']}`);
+  assert.deepEqual(new Set(targets), new Set(['/dead']));
+});
 
 test('the page on work queues', async (context) => {
-  const dataDir = temporaryFolder('work-queues');
-  const { api, amqpUrl, node } = await startWithChannel(context, { dataDir, admin: true });
-  const address = ['--address', `127.0.0.1:${node.ports.admin}`, '--cookie-file', join(dataDir, '.erlang.cookie')];
-  const control = (words: readonly string[]) => warrenctl([...address, ...words]);
+  const { api, amqpUrl, control } = await startForPage(context);
+  await api.ok('GET', '/api/queues/%2F/dead');
   const start = (t: TestContext, [file, ...words]: readonly string[]) =>
     new Program(t, process.execPath, [join(repositoryRoot, file!), ...words], { environment: { AMQP_URL: amqpUrl } });
   const run = async (t: TestContext, title: string) => {
