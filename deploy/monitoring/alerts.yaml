@@ -112,6 +112,42 @@ groups:
           summary: Dead letters on {{ $labels.instance }} reach no queue.
           description: Run warrenctl list_queues name total_dead_letters_lost.
 
+      - alert: WarrenDeliveryLimitDrops
+        expr: increase(warren_queue_dropped_delivery_limit_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Queues on {{ $labels.instance }} drop messages at their delivery limit.
+          description: Run warrenctl list_queues name drops, and give these queues a dead-letter exchange.
+
+      - alert: WarrenRejectedMessagesDropped
+        expr: increase(warren_queue_dropped_rejected_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Queues on {{ $labels.instance }} drop messages that consumers reject.
+          description: Run warrenctl list_queues name drops, and then warrenctl explain queue NAME.
+
+      # Somebody has asked for the following drops. Do not route the severity info to a pager.
+      - alert: WarrenMessagesExpired
+        expr: increase(warren_queue_dropped_expired_total[5m]) > 0 or increase(warren_queue_dropped_queue_expired_total[5m]) > 0
+        labels: { severity: info }
+        annotations:
+          summary: Messages on {{ $labels.instance }} expire, or their queues do.
+          description: The log names the queues.
+
+      - alert: WarrenLengthLimitDrops
+        expr: increase(warren_queue_dropped_maxlen_total[5m]) > 0 or increase(warren_queue_dropped_refused_total[5m]) > 0
+        labels: { severity: info }
+        annotations:
+          summary: Full queues on {{ $labels.instance }} drop or refuse messages.
+          description: Run warrenctl list_queues name drops.
+
+      - alert: WarrenMessagesRemoved
+        expr: increase(warren_queue_dropped_purged_total[5m]) > 0 or increase(warren_queue_dropped_removed_total[5m]) > 0 or increase(warren_queue_dropped_queue_deleted_total[5m]) > 0
+        labels: { severity: info }
+        annotations:
+          summary: Messages on {{ $labels.instance }} were purged, removed, or deleted with their queue.
+          description: The log names the queues.
+
       - alert: WarrenTaskNotRunning
         expr: sum without (state) (warren_tasks{state!="running"}) > 0
         for: 5m

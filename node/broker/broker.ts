@@ -42,6 +42,7 @@ import { InternalQueues } from './internal-queues.ts';
 import { LedQueues } from './led/led-queues.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
+import { DropLog } from './meters/drop-log.ts';
 import { PeerAlarms } from './peer-alarms.ts';
 import { Policies, type PolicySource } from './policies.ts';
 import { AsideBudget } from './queue/aside-budget.ts';
@@ -151,6 +152,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.turn = turn;
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;
+    this.meters.dropLog = new DropLog(clock, deadlines, parts.onNote);
     const peerAlarms = new PeerAlarms(parts.onNote);
     this.peerAlarms = peerAlarms;
     const bestEffort = new BestEffortWriter({ clock, turn, deadlines, peerAlarms }, parts.onNote);
@@ -183,7 +185,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       store: parts.store,
       streams: parts.streams,
       positions: null,
-      deadLetters: new DeadLetterPublisher(feeding, topology, router, parts.onNote),
+      deadLetters: new DeadLetterPublisher(feeding, topology, router, this.meters),
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),

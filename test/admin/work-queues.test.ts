@@ -142,7 +142,7 @@ test('a preview says what the keys of work queues will do', async (context) => {
   const { preview } = await startWithQueue(context, { 'delivery-limit': 3 });
   const honoured = (fate: string) =>
     `Begins to honour delivery-limit, although it is a classic queue: it ${fate} a message that is returned more than 3 times.`;
-  const groups = 'Delivers 1 message at a time for each value of routing-key.';
+  const groups = 'Delivers 1 message at a time for each value of routing-key to consumers that acknowledge.';
   for (const [definition, ...expected] of [
     [
       { 'delivery-limit': 2 },
@@ -167,6 +167,9 @@ test('a preview says what the keys of work queues will do', async (context) => {
   const { effects } = await preview({ 'delivery-limit': 3, ...RETRY });
   assert.deepEqual(
     effects.map(({ severity, code }) => [severity, code]),
-    [['warning', 'delivery-limit']],
+    [
+      ['warning', 'no-dead-letters'],
+      ['warning', 'delivery-limit'],
+    ],
   );
 });

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { parse } from 'yaml';
+import { DROP_NAMES } from '../../node/broker/meters/drops.ts';
 import { doWork, getOne, startMetricsNode } from '../plugins/prometheus/support/metrics-node.ts';
 import { urlOf } from '../plugins/prometheus/support/scrape.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
@@ -38,6 +39,7 @@ const hours = [
   ['warren_throttled_publishers', '0x55 1x4', '1x60', 'reason="flow"'],
   ['rabbitmq_global_messages_unroutable_dropped_total', '5x60', '0+1x60'],
   ['warren_queue_dead_letters_lost_total', '5x60', '0+1x60'],
+  ...DROP_NAMES.map((name) => [`warren_queue_dropped_${name}_total`, '5x60', '0+1x60'] as const),
   ['rabbitmq_auth_attempts_failed_total', '0+1x60', '0+60x60'],
   ['warren_tasks', '2x60', '1x60', 'state="running"'],
   ['warren_tasks', '0x57 1x2', '1x60', 'state="failed"'],

@@ -21,6 +21,7 @@ import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
+import { missingDeadLetters } from '../objects/work-warnings.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
@@ -209,6 +210,11 @@ export class DefinitionOperations {
   private *warningsOf(items: readonly DefinitionItem[]): Steps<readonly string[]> {
     const warnings: string[] = [];
     for (const { command } of items) {
+      if (command.type === 'put-policy') {
+        const { name, vhost, definition } = command.policy;
+        for (const text of missingDeadLetters(definition))
+          warnings.push(`policy '${name}' in vhost '${vhost}': ${text}`);
+      }
       if (command.type !== 'put-parameter' || command.parameter.vhost === '') continue;
       const { component, vhost, name } = command.parameter;
       const problem = this.problemOf(command.parameter)?.replaceAll('\n', '; ');

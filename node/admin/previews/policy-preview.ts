@@ -11,8 +11,10 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
 import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
 import { alternateExchangeOf } from '../../broker/policies.ts';
+import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
+import { missingDeadLetters, type NamedConsumer, unaffectedConsumers } from '../objects/work-warnings.ts';
 import { noEffectTexts } from '../vhosts/ineffective-keys.ts';
 import {
   type Comparison,
@@ -72,12 +74,18 @@ const TOTALS: readonly (readonly [Effect['severity'], code: string, Total])[] = 
   ['warning', 'endless-group', (all) => `${countedByKind(all)} will have message groups without a delivery limit.`],
   ['warning', 'unmirrored', (all) => `${countedByKind(all)} will not be mirrored any more.`],
   ['warning', 'no-effect', (all) => `Some keys have no effect on ${countedByKind(all)}.`],
+  ['warning', 'unaffected-consumers', (all) => `Some keys have no effect on consumers of ${countedByKind(all)}.`],
   ['warning', 'too-complex', (all) => `The pattern takes too many steps for ${count(all.length, 'name')}.`],
   ['note', 'overruled', (all) => `Another policy wins for ${count(all.length, 'matching object')}.`],
 ];
 
 export async function comparePolicies(key: PolicyKey, comparison: Comparison): Promise<Outcome> {
-  return outcomeOf(await compareObjects(key.vhost, matcher(key, comparison), comparison), comparison);
+  const outcome = await outcomeOf(await compareObjects(key.vhost, matcher(key, comparison), comparison), comparison);
+  const policy = comparison.after.get(key.isOperator ? 'operatorPolicies' : 'policies', rowKey(key.vhost, key.name));
+  const lossy = missingDeadLetters(policy?.definition ?? {}).map((it) =>
+    effect('warning', 'no-dead-letters', `${it}.`),
+  );
+  return { ...outcome, effects: [...lossy, ...outcome.effects] };
 }
 
 /** Previews the policies of an import together. Lists only the objects that change. */
@@ -111,12 +119,17 @@ async function compareObjects(
       matched.map(({ queue }) => queue),
       CONTENT_COLUMNS,
     );
+    const consumed = matched.filter((_, index) => Number(contents[index]!['consumers']) > 0).map(({ queue }) => queue);
+    const consumers = await consumersByQueue(consumed, survey);
     for (const [index, { queue, match }] of matched.entries()) {
       const policy = {
         before: withBehaviour(match.before, queue, before),
         after: withBehaviour(match.after, queue, after),
       };
       const effects = [...match.effects, ...noEffects(queue, match.after, before)];
+      const [settings, isSet] = [effectiveSettings(queue, policy.after), (key: string) => key in match.after];
+      const unaffected = unaffectedConsumers(queue, settings, isSet, consumers.get(queue.name) ?? []);
+      if (unaffected !== null) effects.push(effect('warning', 'unaffected-consumers', unaffected));
       objects.push(combined({ ...match, effects }, queueOutcome(queue, policy, contents[index]!, hasExchange)));
       await slices.pause();
     }
@@ -133,6 +146,18 @@ async function compareObjects(
     objects.push(combined(match, { changes, effects: [], dropped_messages: 0 }));
   }
   return objects;
+}
+
+async function consumersByQueue(
+  queues: readonly QueueDefinition[],
+  survey: Comparison['survey'],
+): Promise<ReadonlyMap<string, readonly NamedConsumer[]>> {
+  const byQueue = new Map(queues.map(({ name }): [string, NamedConsumer[]] => [name, []]));
+  for (const row of await survey.consumers(queues, ['queue_name', 'consumer_tag', 'connection', 'ack_required'])) {
+    const [consumerTag, connection] = [String(row['consumer_tag']), String(row['connection'] ?? 'unknown')];
+    byQueue.get(String(row['queue_name']))?.push({ consumerTag, connection, isAutoAck: row['ack_required'] === false });
+  }
+  return byQueue;
 }
 
 function noEffects(queue: QueueDefinition, policy: Settings, view: MetadataView): Effect[] {

@@ -61,7 +61,7 @@ export function workEffects(
     add(
       'note',
       'groups',
-      `Delivers ${count(groups.concurrency, 'message')} at a time for each value of ${keyOf(groups)}.`,
+      `Delivers ${count(groups.concurrency, 'message')} at a time for each value of ${keyOf(groups)} to consumers that acknowledge.`,
     );
   } else if (isChanged('groups')) {
     add('warning', 'ungrouped', 'Messages with the same key can be processed at the same time.');

@@ -20,6 +20,7 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { exchangeProblem, queueProblem } from '../../broker/definition-problems.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
+import { DROP_NAMES, DROPS } from '../../broker/meters/drops.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
 import {
   type ConsumerStatus,
@@ -219,6 +220,8 @@ export const queueColumns: ColumnSet<QueueRow> = {
     total_dropped: total((counters) => counters.dropped),
     total_dead_lettered: total((counters) => counters.deadLettered),
     total_dead_letters_lost: total((counters) => counters.deadLettersLost),
+    total_recovered: total((counters) => counters.recovered),
+    drops: ({ queue }) => queue && Object.fromEntries(DROP_NAMES.map((it) => [it, queue.counters[DROPS[it].counter]])),
   },
 };
 

@@ -13,6 +13,7 @@ import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
+import { missingDeadLetters } from '../objects/work-warnings.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import { ineffectiveKeys } from './ineffective-keys.ts';
 
@@ -56,11 +57,12 @@ export class PolicyOperations {
     if (reply.type === 'not-found') throw noVhost(vhost);
   }
 
-  /** Returns sentences about the keys of a policy that have no effect. */
+  /** Returns sentences about the keys of a policy that have no effect, or that lose messages. */
   async warningsOf(vhost: string, name: string, isOperator: boolean): Promise<readonly string[]> {
     const { view } = this.metadata;
     const policy = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(vhost, name));
-    return policy === null ? [] : ineffectiveKeys(policy, isOperator, view);
+    if (policy === null) return [];
+    return [...(await ineffectiveKeys(policy, isOperator, view)), ...missingDeadLetters(policy.definition)];
   }
 
   /** @throws AdminRefusal no-vhost, no-parameter */

@@ -14,26 +14,32 @@
 
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { decodeProperties, rewriteProperties } from '../../../proto/amqp091/properties.ts';
-import { resourceText } from '../../../proto/base/resource-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { Router } from '../exchange/router.ts';
+import type { BrokerMeters } from '../meters/broker-meters.ts';
+import type { DropCause } from '../meters/drops.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
 import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
 import { type PublisherSink, PublishResult } from '../session.ts';
 import type { Topology } from '../topology.ts';
+import { withCount } from './carried-count.ts';
 import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
 import { PatientLetters } from './patient-letters.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
-/** Number of logged warnings that are remembered, so that each is logged only once. */
-const TOLD_MAX = 1000;
 
-const REFUSED = 'a queue that they go to refuses them: it is full, or its node is down';
-const BLOCKED = 'their own queue has refused them, and an alarm blocks a queue that they go to';
-const NOT_ROUTED = 'the type of an exchange that they go through is missing on this node, or has failed';
+const lost = (why: string): DropCause => ({ text: `dead letters: ${why}`, isIntended: false });
+const NO_EXCHANGE = lost('their exchange does not exist');
+const NO_QUEUE = lost('their exchange has no queue for them');
+const LONG_KEY = lost('the routing key is longer than 255 bytes');
+const NO_ROOM = lost('their headers have no room for x-death');
+const CYCLE = lost('they go round in a circle');
+const REFUSED = lost('a queue that they go to refuses them: it is full, or its node is down');
+const BLOCKED = lost('their own queue has refused them, and an alarm blocks a queue that they go to');
+const NOT_ROUTED = lost('the type of an exchange that they go through is missing on this node, or has failed');
 
 interface DeadMessage {
   readonly queue: Queue;
@@ -43,6 +49,7 @@ interface DeadMessage {
   readonly isSecond: boolean;
   readonly sink: DeadLetterSink | null;
   readonly token: number;
+  readonly deliveryCount: number;
 }
 
 interface DeadCopy {
@@ -71,17 +78,10 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   private readonly sources = new Set<DeadLetterSink>();
   private isWorking = false;
   private lastToken = 0;
-  private readonly onNote: (text: string) => void;
-  private readonly told = new Set<string>();
+  private readonly meters: BrokerMeters;
 
-  /** @param onNote logs a text for operators */
-  constructor(
-    context: QueueWriterContext,
-    topology: Topology,
-    router: Router,
-    onNote: (text: string) => void = () => {},
-  ) {
-    this.onNote = onNote;
+  constructor(context: QueueWriterContext, topology: Topology, router: Router, meters: BrokerMeters) {
+    this.meters = meters;
     this.clock = context.clock;
     this.peerAlarms = context.peerAlarms;
     this.topology = topology;
@@ -101,8 +101,9 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     isSecond: boolean,
     sink: DeadLetterSink | null,
     token: number,
+    deliveryCount = 0,
   ): void {
-    this.line.push({ queue, message, reason, isSecond, sink, token });
+    this.line.push({ queue, message, reason, isSecond, sink, token, deliveryCount });
     if (this.isWorking) return;
     this.isWorking = true;
     for (let dead = this.line.shift(); dead !== null; dead = this.line.shift()) this.send(dead);
@@ -149,16 +150,9 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     else sink.onDeadLettered(dead.token);
   }
 
-  /** Counts a lost dead letter, and logs the reason once per queue. */
-  private lose(queue: Queue, why: string | null): 'done' {
+  private lose(queue: Queue, cause: DropCause): 'done' {
     queue.counters.deadLettersLost++;
-    if (why === null) return 'done';
-    const { name, vhost } = queue.definition;
-    const text = `dead letters of ${resourceText('queue', name, vhost)} are dropped: ${why}`;
-    if (this.told.has(text)) return 'done';
-    if (this.told.size >= TOLD_MAX) this.told.clear();
-    this.told.add(text);
-    this.onNote(text);
+    this.meters.dropLog?.add(queue.definition, cause, 1);
     return 'done';
   }
 
@@ -171,17 +165,18 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     const settings = this.topology.queuesById.get(dead.queue.id)?.queue.settings ?? null;
     const vhost = this.topology.vhosts.get(definition.vhost);
     if (settings === null || settings.deadLetterExchange === null || vhost === undefined)
-      return this.lose(dead.queue, null);
+      return this.lose(dead.queue, NO_EXCHANGE);
     const exchange = vhost.exchanges.get(settings.deadLetterExchange);
     const address = deadAddress(settings.deadLetterExchange, settings.deadLetterRoutingKey, dead.message);
-    if (exchange === undefined) return this.lose(dead.queue, null);
-    if (address === null) return this.lose(dead.queue, 'the routing key is longer than 255 bytes');
+    if (exchange === undefined) return this.lose(dead.queue, NO_EXCHANGE);
+    if (address === null) return this.lose(dead.queue, LONG_KEY);
     const copy = this.deadCopy(dead, address, settings.deadLetterRoutingKey === null);
-    if (copy === null) return this.lose(dead.queue, 'their headers have no room for x-death');
+    if (copy === null) return this.lose(dead.queue, NO_ROOM);
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
     const { sink } = dead;
     if (matches.fault !== null && settings.isDeadLetterKept && sink !== null) {
-      const retry = (): void => this.publish(dead.queue, dead.message, dead.reason, dead.isSecond, sink, dead.token);
+      const retry = (): void =>
+        this.publish(dead.queue, dead.message, dead.reason, dead.isSecond, sink, dead.token, dead.deliveryCount);
       this.patient.postpone({ letter: { sink, token: dead.token }, message: dead.message, retry });
       return 'patient';
     }
@@ -194,7 +189,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     for (const reply of matches.replies) reply.deliver(copy.message);
     if (destinations.length === 0) {
       if (matches.replies.length > 0 || matches.fault !== null) return 'done';
-      return this.lose(dead.queue, matches.queues.length > 0 ? 'they go round in a circle' : null);
+      return this.lose(dead.queue, matches.queues.length > 0 ? CYCLE : NO_QUEUE);
     }
     if (settings.isDeadLetterKept && sink !== null) {
       return this.patient.send(destinations, copy.message, sink, dead.token) ? 'patient' : 'done';
@@ -220,7 +215,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       timeSeconds: Math.floor(this.clock.wallMs() / 1000),
       expiration: properties.expiration,
     };
-    const former = properties.headers ?? [];
+    const former = withCount(properties.headers ?? [], dead.deliveryCount, message);
     // Members of an earlier release cannot read `Message.deaths`. While the cluster has such members, all entries of
     // x-death are checked.
     const isCounted = this.topology.countsDeaths;

@@ -13,6 +13,8 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { DeathReason } from '../queue/context.ts';
 import { type Queue, QueueCounters } from '../queue/queue.ts';
 import { addCounters, sumsOf } from './counter-sums.ts';
+import type { DropLog } from './drop-log.ts';
+import { DROPS, type DropName } from './drops.ts';
 import type { MessageObserver } from './message-observer.ts';
 
 /** The label of clients whose identity names no protocol. */
@@ -34,6 +36,8 @@ export class BrokerMeters {
   };
   /** Null unless spans are exported. */
   observer: MessageObserver | null = null;
+  /** Null for the meters of an internal queue. */
+  dropLog: DropLog | null = null;
 
   /** Returns the meters that a queue updates. The meters of an internal queue are not reported. */
   ofQueue(queue: QueueDefinition): QueueTypeMeters {
@@ -97,7 +101,17 @@ export class QueueTypeMeters {
    */
   onDeath(queue: Queue, message: Message | null, waitedMs: number, reason: DeathReason, isDeadLettered: boolean): void {
     (isDeadLettered ? this.deadLettered : this.discarded)[reason]++;
+    if (isDeadLettered) queue.counters.deadLettered++;
+    else this.onDrop(queue, reason, 1);
     if (message !== null) this.broker.observer?.onDeath(queue.definition, message, waitedMs, reason);
+  }
+
+  /** Counts and logs messages that have left a queue without an acknowledgement or a dead letter. */
+  onDrop(queue: Queue, name: DropName, count: number): void {
+    if (count === 0) return;
+    const cause = DROPS[name];
+    queue.counters[cause.counter] += count;
+    this.broker.dropLog?.add(queue.definition, cause, count);
   }
 
   onQueueEnd(queue: Queue): void {

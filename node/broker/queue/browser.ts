@@ -9,7 +9,7 @@
  */
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents } from './contents.ts';
+import type { Contents, ContentsOwner } from './contents.ts';
 import { byPosition } from './ordered-ring.ts';
 import type { ReadyLane } from './ready-lane.ts';
 
@@ -67,12 +67,12 @@ export interface LogRequest {
 
 export class Browser {
   private readonly contents: Contents;
-  private readonly queue: { wake(): void };
+  private readonly queue: ContentsOwner;
   private readonly requests: (BrowseRequest | LogRequest)[] = [];
   /** `yielding` lasts for one turn after a read. The lane can then start a read for its consumers. */
   private state: 'idle' | 'reading' | 'yielding' = 'idle';
 
-  constructor(contents: Contents, queue: { wake(): void }) {
+  constructor(contents: Contents, queue: ContentsOwner) {
     this.contents = contents;
     this.queue = queue;
   }
@@ -196,6 +196,7 @@ export class Browser {
     if (ready.length > 0) lane.remove(ready);
     contents.removeAside(items.filter(isAside));
     for (const item of ready) contents.finish(item);
+    contents.meters.onDrop(this.queue, 'removed', items.length);
   }
 
   private laneAfter({ lane }: ReadyLane): Place | null {

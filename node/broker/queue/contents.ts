@@ -14,6 +14,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { partEntryCount } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
+import { inheritCount } from '../dead-letter/carried-count.ts';
 import type { QueueTypeMeters } from '../meters/broker-meters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
@@ -112,6 +113,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (lanes.length > 0) this.lanes.restsUntilMs = context.firstReads.plan(context.clock.monotonicMs());
     for (const lane of lanes) {
       this.lanes.recover(lane, nextPosition - 1);
+      queue.counters.recovered += lane.count;
       this.persistentCount += lane.persistentCount ?? lane.count;
       this.persistentBytes += lane.persistentBytes ?? lane.bodyBytes;
     }
@@ -198,6 +200,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     const { epoch, timeMs } = this;
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
+    if (message.deaths > 0 && this.countsReturns) inheritCount(item, message, this.settings);
     const isKept = this.take(item);
     if (isPersistent) {
       this.persistentCount++;
@@ -306,7 +309,6 @@ export class Contents implements QueueLogListener, DyingOwner {
       return;
     }
     this.groups?.onDeath(item);
-    this.queue.counters.deadLettered++;
     if (item.storeState === StoreState.pending) this.positions?.writeKept(); // a dead letter waits for the commit
     this.dying.bury(item, reason, annotations);
   }
@@ -388,6 +390,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.persistentCount -= onDisk.persistentCount;
     this.persistentBytes -= onDisk.persistentBytes;
     for (let i = 0; i < inMemory.length; i++) this.finish(inMemory[i]!);
+    this.meters.onDrop(this.queue, 'purged', onDisk.count + inMemory.length);
     return onDisk.count + inMemory.length;
   }
 

@@ -33,6 +33,7 @@ export interface DeadLetters {
    * `onDeadLettered(token)`, which may be called inside this call.
    * @param isSecond the message may have been dead-lettered from this queue before
    * @param sink null if the queue needs no answer
+   * @param deliveryCount the count that the dead letter takes to its next queue
    */
   publish(
     queue: Queue,
@@ -41,6 +42,7 @@ export interface DeadLetters {
     isSecond: boolean,
     sink: DeadLetterSink | null,
     token: number,
+    deliveryCount?: number,
   ): void;
   /** False while too many dead letters are in flight. Sources should then wait. */
   readonly isOpen: boolean;

@@ -13,6 +13,8 @@ import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
+import { countAtDeath } from '../dead-letter/carried-count.ts';
+import type { QueueSettings } from './arguments.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from './context.ts';
 import type { LookAhead } from './look-ahead.ts';
 import { type Queue, WAITING_ANNOTATIONS_BYTES_MAX } from './queue.ts';
@@ -25,6 +27,7 @@ export const DYING_BYTES_MAX = 8 * 1024 * 1024;
 /** Callbacks to the queue. `onBuried` is called when all targets have a message. */
 export interface DyingOwner {
   readonly lookAhead: LookAhead | null;
+  readonly settings: QueueSettings;
   onBuried(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
   /** Called when the content of a message passed to `revive` has been read. */
@@ -261,8 +264,9 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   }
 
   private publish(item: QueuedMessage, reason: DeathReason): void {
+    const count = countAtDeath(item, reason, this.owner.settings);
     // If it is repeated, a previous leader may have dead-lettered it, and failed before it settled the message.
-    this.deadLetters.publish(this.queue, this.takeContent(item), reason, item.isRepeated, this, item.position);
+    this.deadLetters.publish(this.queue, this.takeContent(item), reason, item.isRepeated, this, item.position, count);
   }
 }
 

@@ -99,10 +99,9 @@ export class Eviction {
   refuse(message: Message, repeats: Repeats | null): PublishOutcome {
     this.queue.counters.dropped++;
     if (deadLettersRefused(this.contents.settings) && repeats?.wasRefused(message) !== true) {
-      this.queue.counters.deadLettered++;
       this.contents.meters.onDeath(this.queue, message, 0, 'maxlen', true);
       this.deadLetters.publish(this.queue, message, 'maxlen', message.isRepeated, null, 0);
-    }
+    } else this.contents.meters.onDrop(this.queue, 'refused', 1);
     return PublishOutcome.rejected;
   }
 

@@ -25,6 +25,7 @@ export class Lifetime {
   private lastUsedMs = 0;
   private isInUse = false;
   private isAsked = false;
+  private isAskedAsExpired = false;
   /** Whether a client has declared the queue since its automatic deletion was proposed. */
   private isDeclaredAgain = false;
   /** Number of requested deletions that have not ended. */
@@ -42,6 +43,11 @@ export class Lifetime {
   /** True while the queue is being deleted. Requests wait for the result. */
   get isEnding(): boolean {
     return this.underWay > 0 || this.owner.hasEnded(this.queue.definition.owner);
+  }
+
+  /** The name under which the messages of the deleted queue are counted. */
+  get dropName(): 'queue_expired' | 'queue_deleted' {
+    return this.isAsked && this.isAskedAsExpired ? 'queue_expired' : 'queue_deleted';
   }
 
   /** Runs `answer` now, or when a running deletion has ended, but after 5 s at the latest. */
@@ -149,6 +155,7 @@ export class Lifetime {
       return;
     }
     this.isAsked = true;
+    this.isAskedAsExpired = reason === 'expired';
     this.isDeclaredAgain = false;
     this.requestDelete(reason, (failure) => {
       if (failure === null) return;

@@ -153,6 +153,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   onDeleted(): void {
     if (this.isDeleted) return;
     this.isDeleted = true;
+    this.contents.meters.onDrop(this, this.lifetime.dropName, this.contents.waitingCount + this.unsettled.count);
     this.contents.meters.onQueueEnd(this);
     this.upkeep.stop();
     this.browser?.end();

@@ -204,7 +204,20 @@ export class QueueCounters {
   deadLettered = 0;
   /** Dead letters that were dropped because of a missing exchange or queue, a cycle or a limit. */
   deadLettersLost = 0;
+  /** Messages that a length limit has removed or refused. Like `expired`, this includes dead letters. */
   dropped = 0;
+  /** See `DROPS`. */
+  droppedAtLimit = 0;
+  droppedRejected = 0;
+  droppedExpired = 0;
+  droppedHead = 0;
+  droppedRefused = 0;
+  droppedPurged = 0;
+  droppedRemoved = 0;
+  droppedUnused = 0;
+  droppedDeleted = 0;
+  /** Messages that the queue had when its leader started. */
+  recovered = 0;
   diskReads = 0;
   diskWrites = 0;
   /** Time until the first delivery. Null unless metrics have asked for the percentiles of this queue. */

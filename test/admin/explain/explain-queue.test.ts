@@ -310,7 +310,7 @@ const situations: readonly (readonly [
     {
       numbers: numbers({
         ready: 0,
-        totals: { published: 0, acknowledged: 0, expired: 0, dropped: 0, deadLettered: 0, deadLettersLost: 0 },
+        totals: { published: 0, acknowledged: 0, expired: 0, deadLettered: 0, deadLettersLost: 0 },
       }),
     },
     'note',

@@ -33,7 +33,10 @@ test('a loop of requeues is a finding until its message leaves the queue', async
       const held = await requeue(channel, type, 20);
       const { sentence = '', advice = '', label } = (await loopOf(type)) ?? {};
       assert.match(sentence, /20 times so far, last by consumer 'worker' of connection 127/);
-      assert.match(advice, /add \{"delayed-retry-type":"all",.*"delivery-limit":10\} to the policy/);
+      assert.match(
+        advice,
+        /add \{"delayed-retry-type":"all",.*"delivery-limit":10,"dead-letter-exchange".*\} to the policy/,
+      );
       const { condition } = await api.ok('GET', `/api/queues/%2F/${type}?columns=condition`);
       assert.deepEqual([label, condition], ['Requeue loop', 'requeue loop']);
       channel.ack(held);

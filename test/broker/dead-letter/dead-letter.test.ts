@@ -134,7 +134,7 @@ test('behaviour 135: a message is dropped if its dead-letter exchange is unset, 
   assert.deepEqual(yard.answered, [1, 2, 3, 4]);
 });
 
-test('dropped dead letters are counted, and a cycle or an exceeded limit is logged once per queue', async () => {
+test('dropped dead letters are counted, and each reason is logged', async () => {
   const yard = new Graveyard();
   const lonely = await yard.queue('lonely', 'missing');
   const circle = await yard.queue('circle', '', 'circle');
@@ -144,9 +144,11 @@ test('dropped dead letters are counted, and a cycle or an exceeded limit is logg
     [lonely, circle, long].map((queue) => queue.counters.deadLettersLost),
     [1, 2, 1],
   );
-  assert.deepEqual(yard.world.notes, [
-    "dead letters of queue 'circle' in vhost '/' are dropped: they go round in a circle",
-    "dead letters of queue 'long' in vhost '/' are dropped: the routing key is longer than 255 bytes",
+  yard.pass(1000);
+  assert.deepEqual(yard.world.notes.toSorted(), [
+    "dropped 1 message (dead letters: the routing key is longer than 255 bytes): queue 'long' in vhost '/'",
+    "dropped 1 message (dead letters: their exchange does not exist): queue 'lonely' in vhost '/'",
+    "dropped 2 messages (dead letters: they go round in a circle): queue 'circle' in vhost '/'",
   ]);
 });
 
@@ -158,9 +160,10 @@ test('dead letters to an exchange of an unknown type are dropped, and the operat
   });
   yard.die(await yard.queue('source', 'later'), dying(), 'expired');
   assert.deepEqual(yard.answered, [1]);
+  yard.pass(1000);
   assert.deepEqual(yard.world.notes, [
     "cannot route message through exchange 'later' in vhost '/': exchange type 'x-unknown' not found",
-    "dead letters of queue 'source' in vhost '/' are dropped: the type of an exchange that they go through is missing on this node, or has failed",
+    "dropped 1 message (dead letters: the type of an exchange that they go through is missing on this node, or has failed): queue 'source' in vhost '/'",
   ]);
 });
 
@@ -212,6 +215,7 @@ test("a dead letter is dropped if its target refuses it, and retried if the targ
   const target = await yard.queue('target');
   target.outcomes = [rejected];
   yard.die(source, dying());
+  yard.pass(1000);
   assert.deepEqual([yard.answered, source.counters.deadLettersLost, yard.world.notes.length], [[1], 1, 1]);
   target.outcomes = [moved, accepted];
   yard.die(source, dying({ body: 'again' }));

@@ -87,12 +87,13 @@ export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<s
 }
 
 /**
- * Returns true if the queue needs no examination: it is empty and no stream, has lost no dead letters, and exactly its
+ * Returns true if the queue needs no examination: it is empty and no stream, has lost no messages, and exactly its
  * running replicas are in sync. This test is cheap, and most queues pass it.
  */
 function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
   const { type, replication } = queue.definition;
-  if (type === 'stream' || lengthOf(queue) + queue.counters.deadLettersLost > 0) return false;
+  const { deadLettersLost, droppedAtLimit, droppedRejected } = queue.counters;
+  if (type === 'stream' || lengthOf(queue) + deadLettersLost + droppedAtLimit + droppedRejected > 0) return false;
   // A quorum queue does not count a requeued message until its new position is committed.
   if (queue.counters.redeliver > 0 && queue.status().requeueLoop !== undefined) return false;
   return (

@@ -7,6 +7,7 @@ import { covers } from '../../../../cluster/metadata/policy-match.ts';
 import { keyAgainstStreams } from '../../../../cluster/metadata/policy-rules.ts';
 import { count, names } from '../../../base/words.ts';
 import { hiddenMembers } from '../../hidden-values.ts';
+import { missingDeadLetters } from '../../objects/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 
 /** A list of objects, shortened to the first names and the total number. */
@@ -39,7 +40,16 @@ export interface PolicyState {
 
 export function explainPolicy(state: PolicyState): (Finding | null)[] {
   const ineffective = state.ineffective.map((sentence) => warning('no-effect', `${sentence}.`));
-  return [invalid(state), applies(state), ...ineffective, ...overruled(state), excluded(state), merged(state)];
+  const lossy = missingDeadLetters(state.policy.definition).map((text) => warning('no-dead-letters', `${text}.`));
+  return [
+    invalid(state),
+    applies(state),
+    ...ineffective,
+    ...lossy,
+    ...overruled(state),
+    excluded(state),
+    merged(state),
+  ];
 }
 
 function kindOf({ isOperator, policy }: PolicyState): string {

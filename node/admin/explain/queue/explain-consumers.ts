@@ -5,6 +5,7 @@
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import { SLOW_MS } from '../../objects/queue-condition.ts';
+import { unaffectedConsumers } from '../../objects/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
 import { sessionOffline } from './explain-session.ts';
@@ -20,6 +21,7 @@ const UNLIMITED_MAX = 10_000;
 
 const START_CONSUMER = 'Start the application that consumes from this queue, and check its log for errors.';
 const RETRY_POLICY = { 'delayed-retry-type': 'all', 'delayed-retry-min': 1000, 'delivery-limit': 10 };
+const DEAD_LETTERS = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'failed' };
 
 type Rule = (queue: QueueState, active: readonly ConsumerState[]) => Finding | null;
 
@@ -31,6 +33,7 @@ export function explainConsumers(queue: QueueState): (Finding | null)[] {
 
 const rules: readonly Rule[] = [
   requeueLoop,
+  unaffected,
   noConsumers,
   blocked,
   noCredit,
@@ -42,13 +45,25 @@ const rules: readonly Rule[] = [
   delivering,
 ];
 
+function unaffected(queue: QueueState): Finding | null {
+  const isSet = (key: string): boolean => `x-${key}` in queue.origins;
+  const text = unaffectedConsumers(queue, queue.settings, isSet, queue.consumers);
+  if (text === null) return null;
+  const advice = isSubscriptionQueue(queue)
+    ? 'Consume with AMQP or STOMP from a queue that is bound to the topic.'
+    : 'Let the application acknowledge each message after its work. NestJS needs noAck: false.';
+  return warning('unaffected-consumers', text, [], advice);
+}
+
 function requeueLoop({ numbers, settings }: QueueState): Finding | null {
   if (numbers?.requeueLoop === undefined) return null;
   const { count: times, agoMs, consumer } = numbers.requeueLoop;
   const by = consumer === null ? '' : `, last by consumer '${consumer.tag}' of connection ${consumer.connection}`;
+  const isKept = settings.deadLetterExchange !== null;
+  const keys = JSON.stringify(isKept ? RETRY_POLICY : { ...RETRY_POLICY, ...DEAD_LETTERS });
   const limit =
     settings.retry === null
-      ? `Or retry it later, and only a few times: add ${JSON.stringify(RETRY_POLICY)} to the policy of the queue.`
+      ? `Or retry it later, and only a few times: add ${keys} to the policy of the queue${isKept ? '' : ", and declare the queue 'failed'"}.`
       : 'Or end its retries with the policy key delivery-limit.';
   const uncounted = settings.behaviour.countsOnlyFailures
     ? ' With quorum_queue_behaviour 4.3, that limit does not count basic.nack.'

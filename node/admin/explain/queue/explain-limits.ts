@@ -85,7 +85,7 @@ function expiry(queue: QueueState): Finding | null {
 }
 
 function deadLettering(queue: QueueState): (Finding | null)[] {
-  const { deadLetter, vhost, numbers, settings } = queue;
+  const { deadLetter, vhost, settings } = queue;
   if (deadLetter === null) return [];
   const { exchange, routingKey, exists, queues, cycle } = deadLetter;
   const evidence = [`set by ${originOf(queue, 'x-dead-letter-exchange')}`];
@@ -94,7 +94,6 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
     return [problem('dead-letter-exchange-missing', text, evidence, 'Declare the exchange and bind a queue to it.')];
   }
   const key = routingKey === null ? 'the routing key of the message' : `routing key '${routingKey}'`;
-  const lost = numbers?.totals?.deadLettersLost ?? 0;
   const kept = settings.isDeadLetterKept ? ' at-least-once' : '';
   return [
     queues !== null && queues.length === 0
@@ -107,7 +106,7 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
       : note(
           'dead-lettering',
           `Dead letters go${kept} to exchange '${exchange}' with ${key}${queues === null ? '' : `, and from there to ${names(queues)}`}.`,
-          lost > 0 ? [...evidence, `${lost} went to no queue so far`] : evidence,
+          evidence,
         ),
     cycle === null
       ? null

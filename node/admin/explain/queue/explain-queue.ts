@@ -6,10 +6,11 @@
 import { queueText } from '../../../../proto/base/resource-text.ts';
 import { count, names } from '../../../base/words.ts';
 import { explainAlarms } from '../explain-alarms.ts';
-import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
+import { type Explanation, explanationOf, type Finding, problem, warning } from '../finding.ts';
 import { synchronise } from '../fixes.ts';
 import { explainConsumers } from './explain-consumers.ts';
 import { describeReplica } from './explain-copies.ts';
+import { explainDrops, totals } from './explain-drops.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
 import { sessionDown } from './explain-session.ts';
@@ -27,7 +28,7 @@ export function explainQueue(queue: QueueState): Explanation {
     ...missingCopies,
     ...replicas(queue),
     ...(retention === undefined
-      ? [...explainWork(queue), ...explainConsumers(queue), ...explainLimits(queue)]
+      ? [...explainWork(queue), ...explainConsumers(queue), ...explainLimits(queue), ...explainDrops(queue)]
       : explainStream(queue, retention)),
     throttled(queue),
     explainAlarms(queue.alarms),
@@ -115,25 +116,4 @@ function throttled({ numbers }: QueueState): Finding | null {
   if (numbers?.state !== 'flow') return null;
   const text = 'Publishers of the queue are throttled: messages arrive faster than they are stored.';
   return warning('publishers-paused', text, [], 'Check the disk of the leader. Publishers continue by themselves.');
-}
-
-/** Reports what has happened to the messages of the queue, to answer "where is my message?". */
-function totals({ numbers }: QueueState): Finding | null {
-  const all = numbers?.totals ?? null;
-  if (numbers === null || all === null) return null;
-  const delayed = numbers.work?.delayed ?? 0;
-  const kept = `${numbers.ready} ready, ${numbers.unsettled} unacknowledged${delayed > 0 ? `, ${delayed} delayed` : ''}`;
-  if (all.published === 0 && numbers.ready + numbers.unsettled + delayed === 0) {
-    const text = 'No message has arrived in the queue since its leader started.';
-    return note('nothing-published', text, [], 'Check the way to the queue with explain route.');
-  }
-  const lost = all.dropped + all.expired + all.deadLettersLost;
-  const evidence = [
-    `${all.acknowledged} acknowledged`,
-    `${all.expired} expired`,
-    `${all.dropped} dropped by a length limit`,
-    `${all.deadLettered} dead-lettered, ${all.deadLettersLost} of them to no queue`,
-  ];
-  const text = `${count(all.published, 'message')} arrived since the leader started: ${kept}.`;
-  return note('totals', text, lost > 0 || all.deadLettered > 0 ? evidence : evidence.slice(0, 1));
 }

@@ -34,9 +34,10 @@ export const numberColumns = [
   'total_published',
   'total_acknowledged',
   'total_expired',
-  'total_dropped',
   'total_dead_lettered',
   'total_dead_letters_lost',
+  'total_recovered',
+  'drops',
   'first_offset',
   'disk_bytes',
   'requeue_loop',
@@ -136,15 +137,16 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 /** @param cells in the order of `numberColumns`. Columns that an older release does not know are null. */
 function numbersOf(cells: readonly Cell[]): QueueNumbers {
   const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
-  const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
+  const [acknowledged, expired, deadLettered, deadLettersLost, recovered = 0] = rest.map(numberOf);
+  const drops = cells[numberColumns.indexOf('drops')];
   const [firstOffset, diskBytes, loop, work] = cells.slice(numberColumns.indexOf('first_offset'));
   const totals = {
     published: numberOf(published),
     acknowledged: acknowledged ?? 0,
     expired: expired ?? 0,
-    dropped: dropped ?? 0,
     deadLettered: deadLettered ?? 0,
     deadLettersLost: deadLettersLost ?? 0,
+    ...(isObject(drops) && { recovered, drops }),
   };
   return {
     ready: numberOf(ready),

@@ -2,6 +2,7 @@
  * The state of a queue as the rules of `explain queue` need it: plain values from the metadata, from the
  * queue's leader and from the nodes of the cluster.
  */
+import type { DropName } from '../../../broker/meters/drops.ts';
 import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
 import type { Finding } from '../finding-types.ts';
@@ -46,9 +47,11 @@ export interface QueueNumbers {
     readonly published: number;
     readonly acknowledged: number;
     readonly expired: number;
-    readonly dropped: number;
     readonly deadLettered: number;
     readonly deadLettersLost: number;
+    /** These two are absent if the release of the leader does not count them. */
+    readonly recovered?: number;
+    readonly drops?: Readonly<Partial<Record<DropName, number>>>;
   } | null;
 }
 

@@ -1,5 +1,6 @@
 /** The metrics of a queue. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
 import type { ReplicasStatus } from '../../../../cluster/replicas/replicas-status.ts';
+import { DROP_NAMES, DROPS } from '../../../broker/meters/drops.ts';
 import { messageBytesOf, messageCountOf, type QueueStatus, type WorkStatus } from '../../../broker/queue/queue.ts';
 import { type ObjectMetric, objectCounter, objectGauge } from '../object-metric.ts';
 import type { QueueRow } from '../rows.ts';
@@ -84,6 +85,9 @@ export const queueMetrics: readonly QueueMetric[] = [
   ofCounter('rabbitmq_queue_disk_reads_total', 'Messages that the queue read from disk', 'diskReads'),
   ofCounter('rabbitmq_queue_disk_writes_total', 'Messages that the queue passed to the store', 'diskWrites'),
   ofCounter('warren_queue_dead_letters_lost_total', 'Dead letters that reached no queue', 'deadLettersLost'),
+  ...DROP_NAMES.map((name) =>
+    ofCounter(`warren_queue_dropped_${name}_total`, `Messages dropped: ${DROPS[name].text}`, DROPS[name].counter),
+  ),
 ];
 
 /** Members of a group that wait for their turn are not behind. */

@@ -19,7 +19,14 @@ const key = (
 
 /** Each of these is also a queue argument, with `x-`. */
 export const WORK_KEYS: readonly PolicyKey[] = [
-  key('queues', 'delivery-limit', 'Delivery limit', 'number', 'redeliveries; -1 for none', true),
+  key(
+    'queues',
+    'delivery-limit',
+    'Delivery limit',
+    'number',
+    'redeliveries; -1 for none. Add a dead-letter exchange',
+    true,
+  ),
   key('queues', 'delayed-retry-type', 'Retry type', 'string', 'all, failed, returned, disabled', true),
   key('queues', 'delayed-retry-min', 'Retry min delay', 'number', 'milliseconds', true),
   key('queues', 'delayed-retry-max', 'Retry max delay', 'number', 'milliseconds', true),

@@ -1,0 +1,50 @@
+/** Warnings about the keys of work queues, for `set_policy`, its dry run, imports and `explain`. Pure. */
+import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import { count } from '../../base/words.ts';
+import type { QueueSettings } from '../../broker/queue/arguments.ts';
+
+const NAMED_MAX = 3;
+const NOT_FOR_MQTT = ['delayed-retry-type', 'message-group-by', 'max-unacked', 'delivery-rate'];
+
+export interface NamedConsumer {
+  readonly consumerTag: string;
+  readonly connection: string;
+  readonly isAutoAck: boolean;
+}
+
+/** Returns one sentence, without a full stop, if a policy limits deliveries but has no place for dead letters. */
+export function missingDeadLetters(policy: Readonly<Record<string, unknown>>): string[] {
+  if (!(Number(policy['delivery-limit']) >= 0) || policy['dead-letter-exchange'] !== undefined) return [];
+  return [
+    'delivery-limit without dead-letter-exchange deletes the messages over the limit, unless their queue gets that exchange from an argument or another policy',
+  ];
+}
+
+/**
+ * Names the consumers on which keys of a queue have no effect. Null if there are none.
+ * @param isSet tells whether a policy or an argument has the key
+ */
+export function unaffectedConsumers(
+  queue: { readonly name: string },
+  { retry, groups, maxUnacked, deliveryLimit }: QueueSettings,
+  isSet: (key: string) => boolean,
+  consumers: readonly NamedConsumer[],
+): string | null {
+  const isMqtt = isSubscriptionQueue(queue);
+  const inForce = {
+    'delayed-retry-type': retry,
+    'message-group-by': groups,
+    'max-unacked': maxUnacked,
+    'delivery-limit': deliveryLimit,
+  };
+  const needAcks = Object.entries(inForce).flatMap(([key, value]) => (value === null ? [] : key));
+  const keys = (isMqtt ? NOT_FOR_MQTT : needAcks).filter(isSet);
+  const all = consumers.filter(({ isAutoAck }) => isMqtt || isAutoAck);
+  if (keys.length === 0 || all.length === 0) return null;
+  const named = all.slice(0, NAMED_MAX).map((it) => `'${it.consumerTag}' of connection ${it.connection}`);
+  if (all.length > NAMED_MAX) named.push(`and ${all.length - NAMED_MAX} more`);
+  const whom = isMqtt
+    ? count(all.length, 'MQTT consumer')
+    : `${count(all.length, 'consumer')} without acknowledgements`;
+  return `${keys.join(', ')} ${keys.length === 1 ? 'has' : 'have'} no effect on ${whom}: ${named.join(', ')}.`;
+}

@@ -1,0 +1,157 @@
+/** The traces of dropped messages, the warnings that precede them, and the delivery count of a dead letter. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import type { Preview } from '../../node/admin/previews/preview.ts';
+import { fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
+import { getOne } from '../plugins/prometheus/support/metrics-node.ts';
+import { scrape } from '../plugins/prometheus/support/scrape.ts';
+import { eventually } from '../support/wait-for.ts';
+import { findingsOf, outline } from './explain/support.ts';
+
+const RETRY = { 'delayed-retry-type': 'all', 'delayed-retry-min': 1 };
+
+async function start(context: TestContext) {
+  const config = { 'prometheus.tcp.port': 0, 'prometheus.tcp.ip': '127.0.0.1' };
+  const started = await startWithChannel(context, { config });
+  const { api, channel, node } = started;
+  const setPolicy = (name: string, definition: object) =>
+    api.ok('PUT', `/api/policies/%2F/${name}`, { pattern: `^${name}$`, definition });
+  return {
+    ...started,
+    setPolicy,
+    declare: async (name: string, definition: object, type = 'quorum') => {
+      if (Object.keys(definition).length > 0) await setPolicy(name, definition);
+      await channel.assertQueue(name, { arguments: { 'x-queue-type': type } });
+    },
+    take: async (queue: string) => {
+      await eventually(true, async () => (await channel.checkQueue(queue)).messageCount > 0);
+      return getOne(channel, queue);
+    },
+    finding: async (queue: string, code: string) =>
+      (await findingsOf(api, `queue/%2F/${queue}`)).find((it) => it.code === code),
+    metric: async (name: string, path = '/metrics') =>
+      (await scrape(node, path)).sum(`warren_queue_dropped_${name}_total`),
+    preview: (definition: object, pattern = 'q'): Promise<Preview> =>
+      api.ok('GET', `/api/preview/policies/%2F/p?pattern=${pattern}&definition=${JSON.stringify(definition)}`),
+  };
+}
+
+test('each drop has a counter, a metric and a finding, and the totals add up', async (context) => {
+  const { api, channel, declare, take, finding, metric } = await start(context);
+  const nack = (requeue: boolean) => async (queue: string) => {
+    for (let i = 0; i < 3; i++) channel.nack(await take(queue), false, requeue);
+  };
+  const wait = async () => {};
+  for (const [name, definition, act, severity] of [
+    ['delivery_limit', { 'delivery-limit': 0 }, nack(true), 'warning'],
+    ['rejected', RETRY, nack(false), 'warning'],
+    ['expired', { 'message-ttl': 1 }, wait, 'note'],
+    ['maxlen', { 'max-length': 0 }, wait, 'note'],
+    ['refused', { 'max-length': 0, overflow: 'reject-publish' }, wait, 'note'],
+    ['purged', {}, (queue: string) => channel.purgeQueue(queue), 'note'],
+  ] as const) {
+    await context.test(name, async () => {
+      await declare(name, definition, name === 'delivery_limit' ? 'quorum' : 'classic');
+      for (let i = 0; i < 3; i++) await new Promise((done) => channel.sendToQueue(name, Buffer.alloc(1), {}, done));
+      await act(name);
+      await eventually([[name, 3]], async () => {
+        const { drops } = await api.ok('GET', `/api/queues/%2F/${name}?columns=drops`);
+        return Object.entries(drops).filter(([, total]) => total !== 0);
+      });
+      assert.deepEqual([await metric(name), await metric(name, '/metrics/per-object')], [3, 3]);
+      assert.equal((await finding(name, `dropped-${name.replace('_', '-')}`))?.severity, severity);
+      const totals = (await finding(name, 'totals'))!;
+      assert.equal(totals.sentence, '3 messages arrived since the leader started: 0 ready, 0 unacknowledged.');
+      assert.match(totals.evidence.join(), /^0 acknowledged,3 dropped: [^,]+$/);
+    });
+  }
+  assert.match((await finding('rejected', 'dropped-rejected'))!.advice, /delayed-retry-rejected/);
+  assert.deepEqual((await outline(api)).filter((line) => line.startsWith('dropped')).sort(), [
+    'dropped-delivery-limit delivery_limit',
+    'dropped-rejected rejected',
+  ]);
+});
+
+test('a dead letter is no drop, unless it reaches no queue', async (context) => {
+  const { channel, declare, take, finding, metric } = await start(context);
+  await declare('q', { 'dead-letter-exchange': 'amq.direct' });
+  await fill(channel, 'q', numbers(2));
+  channel.reject(await take('q'), false);
+  const evidence = ['0 acknowledged', '1 dead-lettered, 1 of them to no queue'];
+  await eventually(evidence, async () => (await finding('q', 'totals'))?.evidence);
+  assert.deepEqual([await metric('rejected'), (await finding('q', 'dead-letters-lost'))?.severity], [0, 'warning']);
+});
+
+test('the messages of a deleted or expired queue are counted for the node', async (context) => {
+  const { channel, declare, setPolicy, take, metric } = await start(context);
+  for (const name of ['deleted', 'unused']) {
+    await declare(name, {});
+    await fill(channel, name, numbers(name.length));
+  }
+  await take('deleted');
+  await channel.deleteQueue('deleted');
+  await setPolicy('unused', { expires: 1 });
+  await eventually([7, 6], async () => [await metric('queue_deleted'), await metric('queue_expired')]);
+});
+
+test('a delivery limit without dead letters gets a warning in the dry run, in an import and from explain', async (context) => {
+  const { api, setPolicy, preview } = await start(context);
+  for (const [definition, isLossy] of [
+    [{ 'delivery-limit': 0 }, true],
+    [{ 'delivery-limit': -1 }, false],
+    [{ 'delivery-limit': 3, 'dead-letter-exchange': '' }, false],
+  ] as const) {
+    const policies = [{ vhost: '/', name: 'p', pattern: 'q', 'apply-to': 'queues', priority: 0, definition }];
+    const answers = [
+      await preview(definition),
+      await api.ok('POST', '/api/definitions?dry_run=true', { policies }),
+      await setPolicy('p', definition).then(() => findingsOf(api, 'policy/%2F/p')),
+    ];
+    const warned = answers.map((it) => JSON.stringify(it).includes('delivery-limit without dead-letter-exchange'));
+    assert.deepEqual(warned, [isLossy, isLossy, isLossy]);
+  }
+});
+
+test('the dry run and explain name the consumers on which a key has no effect', async (context) => {
+  const { channel, declare, finding, preview } = await start(context);
+  const keys = { 'message-group-by': 'routing-key', 'delivery-rate': 5 };
+  for (const [queue, expected] of [
+    ['q', /^message-group-by has no effect on 1 consumer without acknowledgements: 'q-true' of connection [^,]+$/],
+    ['mqtt-subscription-aqos1', /^message-group-by, delivery-rate have no effect on 2 MQTT consumers: 'mqtt/],
+  ] as const) {
+    await declare(queue, {}, 'classic');
+    for (const noAck of [false, true])
+      await channel.consume(queue, () => {}, { noAck, consumerTag: `${queue}-${noAck}` });
+    assert.equal(await finding(queue, 'unaffected-consumers'), undefined);
+    const { effects } = (await preview(keys, `^${queue}`)).objects[0]!;
+    assert.match(effects.find(({ code }) => code === 'unaffected-consumers')?.sentence ?? '', expected);
+    await declare(queue, keys, 'classic');
+    assert.match((await finding(queue, 'unaffected-consumers'))?.sentence ?? '', expected);
+  }
+});
+
+for (const [behaviour, target, shown] of [
+  ['4.3', {}, 3],
+  ['3.13', {}, 3],
+  ['3.13', { 'delivery-limit': 2 }, 0],
+] as const) {
+  test(`with behaviour ${behaviour}, a dead letter has the count ${shown} in a queue with ${JSON.stringify(target)}`, async (context) => {
+    const { api, channel, declare, take } = await start(context);
+    await api.ok('PUT', '/api/global-parameters/quorum_queue_behaviour', { value: behaviour });
+    const toDead = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead' };
+    await declare('dead', target);
+    await declare('q', { ...RETRY, ...toDead, 'delivery-limit': 2 });
+    await fill(channel, 'q', numbers(1));
+    for (let i = 0; i < 3; i++) channel.reject(await take('q'), true);
+    const { properties } = await take('dead');
+    assert.equal(properties.headers?.['x-delivery-count'], shown);
+
+    // A publisher that copies the headers makes a new message, also if that one is dead-lettered.
+    await declare('wait', { ...toDead, 'message-ttl': 0 }, 'classic');
+    for (const queue of ['dead', 'wait']) {
+      const headers = { 'x-death-delivery-count': properties.headers?.['x-death-delivery-count'] };
+      channel.sendToQueue(queue, Buffer.alloc(1), { headers });
+      assert.equal((await take('dead')).properties.headers?.['x-delivery-count'] ?? 0, 0);
+    }
+  });
+}
