@@ -14,7 +14,7 @@ import type { LinkedBroker } from '../../plugin-host/links/broker.ts';
 import { typedTable } from '../../plugin-host/links/changes.ts';
 import type { LinkChannel } from '../../plugin-host/links/channel.ts';
 import type { Flow } from '../../plugin-host/links/flow.ts';
-import { causeOf, type Problem, type Survey, type Verdict, Watch } from './evidence.ts';
+import { causeOf, ENDED, type Problem, type Survey, type Verdict, Watch } from './evidence.ts';
 
 /** The interval of the counts: while messages move, and of all queues. */
 const BUSY_MS = 50;
@@ -157,6 +157,7 @@ export class Backlogs {
     const verdict = this.watch.verdictOf(queue, changedAtMs);
     const isMissing = this.watch.sightingOf(queue) === null;
     backlog.isServed = !isMissing && this.isRunning(backlog);
+    if (this.watch.sightingOf(queue)?.state === ENDED) return verdict;
     if (flow !== null || ready > 0) return this.isRunning(backlog) ? { kind: 'early' } : verdict;
     if (this.silence !== null)
       return { kind: 'unknown', cause: causeOf(this.silence.reason), reason: this.silence.reason };

@@ -12,6 +12,9 @@ import { keyOf, type QueueName } from './plan.ts';
 /** A figure that lags is younger than this. RabbitMQ's `quorum_tick_interval` is 5 s. */
 export const LAG_MS = 6000;
 
+/** The state of a transient auto-delete queue that has died with its node. RabbitMQ 3.13 can list it for ever. */
+export const ENDED = 'ended';
+
 /** What a broker has reported about one queue. */
 export interface Sighting extends QueueName {
   /** `running`, or why it is not. */
@@ -71,6 +74,7 @@ export function verdictOf({ sighting, downNodes, quietMs, steadyMs }: Evidence):
     };
   }
   const { state, node, isLagging, messages, ready, unacknowledged } = sighting;
+  if (state === ENDED) return { kind: steadyMs >= LAG_MS ? 'empty' : 'early' };
   if (state !== 'running') {
     const reason = state === 'minority' ? 'it has no majority' : `it is ${state}${node === '' ? '' : ` on ${node}`}`;
     return { kind: 'unknown', cause: 'down', reason };

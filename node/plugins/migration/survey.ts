@@ -1,18 +1,20 @@
 /** Asks a broker for the state and the length of its queues. evidence.ts explains the choice of the requests. */
 import type { ServedNode } from '../../plugin-host/built-in.ts';
-import type { Sighting, Survey } from './evidence.ts';
+import { ENDED, type Sighting, type Survey } from './evidence.ts';
 import { isWill, typeOf } from './items.ts';
 import { keyOf } from './plan.ts';
 import { pathOf, type Source, type SourceQueue } from './source.ts';
 import { listed } from './usage.ts';
 
-const STATES = 'disable_stats=true&columns=vhost,name,type,arguments,exclusive,state,node,leader,members,online';
+const STATES =
+  'disable_stats=true&columns=vhost,name,type,arguments,durable,auto_delete,exclusive,state,node,leader,members,online';
 const TOTALS =
   'disable_stats=true&enable_queue_totals=true&columns=vhost,name,messages,messages_ready,messages_unacknowledged,messages_delayed';
 /** The states of a queue that serves its clients. */
 const SERVING = /^(running|live|idle|flow|paused|unsynchronised|.?syncing.*)$/;
 
 export interface ListedQueue extends SourceQueue {
+  readonly durable?: boolean;
   readonly node?: string;
   readonly leader?: string | null;
   readonly members?: readonly string[];
@@ -60,6 +62,8 @@ export function sightingOf(queue: ListedQueue, totals: SourceQueue | undefined):
   const [ready, unacknowledged] = [numberOf(totals?.messages_ready), numberOf(totals?.messages_unacknowledged)];
   const parts = ready + unacknowledged + numberOf(totals?.messages_delayed);
   const messages = typeof totals?.messages === 'number' ? Math.max(totals.messages, parts) : null;
+  if (queue.auto_delete === true && queue.durable === false && (state !== 'running' || messages === null))
+    state = ENDED;
   const node = leader || queue.node || '';
   return { vhost, name, state, node, isStream: typeOf(queue) === 'stream', isLagging, messages, ready, unacknowledged };
 }

@@ -9,6 +9,7 @@ import { Tally } from '../../../node/plugins/migration/tally.ts';
 
 const name = { vhost: '/', name: 'q' };
 const classic = { ...name, type: 'classic', state: 'running', node: 'a' };
+const replies = { ...classic, auto_delete: true, durable: false };
 const members = ['a', 'b', 'c'];
 const quorum = { ...classic, type: 'quorum', leader: 'a', members, online: members };
 const totals = (messages: number, messages_ready = 0, messages_unacknowledged = 0) => ({
@@ -34,6 +35,16 @@ for (const [title, queue, counts, changes, expected] of [
   ['a queue that only the definitions have', name, undefined, {}, 'unknown down'],
   ['a mirrored queue that was promoted between two requests', classic, undefined, {}, 'unknown uncounted'],
   ['a queue without figures', classic, name, {}, 'unknown uncounted'],
+  ['a reply queue with messages', replies, totals(5, 5), {}, 'filled 5 uncopied'],
+  ['a reply queue that may be promoted', { ...replies, state: 'down' }, undefined, { steadyMs: 0 }, 'early'],
+  ['a reply queue that has died with its node', replies, undefined, {}, 'empty'],
+  [
+    'a durable auto-delete queue on a dead node',
+    { ...replies, durable: true, state: 'down' },
+    ZERO,
+    {},
+    'unknown down',
+  ],
   ['an empty quorum queue', quorum, ZERO, {}, 'empty'],
   ['a quorum queue without one follower', { ...quorum, online: ['a', 'c'] }, ZERO, {}, 'empty'],
   ['a quorum queue with a new leader', quorum, ZERO, { steadyMs: LAG_MS - 1 }, 'early'],
