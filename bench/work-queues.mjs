@@ -5,21 +5,21 @@ import { connect } from 'amqplib';
 import { clusterKinds } from './support/clusters.mjs';
 import { markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
-import { readMemory, withPeakMemory } from './support/memory.mjs';
+import { readMemory } from './support/memory.mjs';
 import * as option from './support/option-table.mjs';
 import { printReport } from './support/suite.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 /** V8 needs this long under load to compile a node. */
 const WARMUP_SECONDS = 8;
-const scenarios = { groups, rate, retries, 'hot-key': hotKey };
+const scenarios = { groups, rate, retries, delayed, 'hot-key': hotKey };
 const options = option.read('node bench/work-queues.mjs [options]', {
   only: option.someOf(Object.keys(scenarios)),
   rounds: option.rounds(3, 'runs with and without groups'),
   seconds: option.seconds(4),
   retries: option.whole(100_000, 'messages that wait for their retry'),
   failures: option.whole(5000, 'messages that fail per second'),
-  backlog: option.whole(10_000_000, 'messages of one key; a tenth of them is measured first'),
+  backlog: option.whole(1_000_000, 'delayed messages, or messages of one key, before the healthy jobs'),
 });
 
 const workshop = new Workshop();
@@ -27,6 +27,9 @@ const generator = new LoadGenerator(workshop, 'amqpbench');
 const rows = [];
 for (const name of options.only) {
   const cluster = new clusterKinds.warren(workshop, 3);
+  // The memory alarm and the heap of a container with 2 GiB.
+  cluster.settings = ['vm_memory_high_watermark.absolute=819MiB'];
+  cluster.variables = { NODE_OPTIONS: '--max-old-space-size=1024' };
   try {
     await cluster.start();
     rows.push(...(await scenarios[name](cluster)));
@@ -120,22 +123,95 @@ async function retries(cluster) {
   ];
 }
 
-/** One worker holds the only slot, and a second one makes the queue look ahead. */
+/** All messages fail once, and wait for a day. */
+async function delayed(cluster) {
+  const policy = { 'delayed-retry-type': 'all', 'delayed-retry-min': 86_400_000 };
+  return behindBacklog(cluster, 'delayed messages', policy, {}, (channel, message) => {
+    const { deliveryTag } = message.fields;
+    if (deliveryTag % 500 === 0 || deliveryTag >= options.backlog) channel.nack(message, true);
+  });
+}
+
+/** The worker keeps the first message, which blocks all others. */
 async function hotKey(cluster) {
-  const rows = [];
-  const backlog = options.backlog;
-  for (const count of [backlog / 10, backlog].map(Math.ceil)) {
-    const fill = ['--size', 16, '--confirm', 5000, '--preload', count, '--no-drain'];
-    const channel = await channelOf(cluster);
-    await load(cluster, 'hot', ['x-message-group-by=routing-key'], fill);
-    const beforeMb = anonMb(cluster.pids[0]);
-    const { peak } = await withPeakMemory(cluster.pids[0], async () => {
-      for (let i = 0; i < 2; i++) await channel.consume('hot0', () => {});
-      await sleep(1000 * options.seconds);
-    });
-    await channel.deleteQueue('hot0');
-    const result = `${number(beforeMb)} MB, ${number(peak.anonKib / 1024)} MB`;
-    rows.push([`${number(count)} messages of one key: the leader's RssAnon after the fill, and with workers`, result]);
-  }
-  return rows;
+  const [policy, changed] = ['routing-key', 'header:customer'].map((key) => ({ 'message-group-by': key }));
+  return behindBacklog(cluster, 'messages of one key', policy, changed, () => {});
+}
+
+/**
+ * Sends healthy jobs behind a backlog that cannot run: at first, after a failover, and after a restart of the two other nodes.
+ * Then it changes the policy, and purges the queue.
+ */
+async function behindBacklog(cluster, title, policy, changed, onStuck) {
+  const setPolicy = (keys) => cluster.setPolicy('jobs', '^jobs0$', JSON.stringify({ 'max-length': 1e9, ...keys }));
+  await setPolicy(policy);
+  await load(cluster, 'jobs', [], ['--size', 16, '--confirm', 5000, '--preload', options.backlog, '--no-drain']);
+  const worst = { mb: 0, pauseMs: 0, alarms: 0 };
+  const watch = setInterval(() => cluster.pids.forEach((_, index) => void observe(cluster, index, worst)), 500);
+  const seconds = [await passHealthy(cluster, 0, onStuck)];
+  await cluster.control(1, 'peek_messages', 'jobs0', '--count', '100');
+  process.kill(cluster.pids[0], 'SIGKILL');
+  seconds.push(await passHealthy(cluster, 1, onStuck));
+  await cluster.startAgain();
+  await cluster.control(1, 'sync_queue', 'jobs0');
+  for (const pid of cluster.pids.slice(1)) process.kill(pid, 'SIGKILL');
+  await sleep(1000);
+  await cluster.startAgain();
+  seconds.push(await passHealthy(cluster, 0, onStuck));
+  const listed = await cluster.control(0, 'list_queues', '--no-table-headers', 'messages_delayed', 'messages_blocked');
+  const waiting = listed
+    .trim()
+    .split(/\s+/)
+    .reduce((sum, count) => sum + Number(count), 0);
+  await setPolicy(changed);
+  await sleep(5000);
+  await cluster.control(0, 'purge_queue', 'jobs0');
+  clearInterval(watch);
+  await Promise.all(cluster.pids.map((_, index) => observe(cluster, index, worst)));
+  return [
+    [
+      `100 healthy jobs behind ${number(options.backlog)} ${title}: at first, after a failover, after a restart`,
+      seconds.map((each) => `${number(each)} s`).join(', '),
+    ],
+    ['messages that still wait after the restart', number(waiting)],
+    [
+      'highest memory of a node, longest pause, memory alarms',
+      `${number(worst.mb)} MB, below ${worst.pauseMs} ms, ${worst.alarms}`,
+    ],
+  ];
+}
+
+/** Returns the seconds until a worker has received 100 new jobs with keys of their own. */
+async function passHealthy(cluster, index, onStuck) {
+  const startMs = performance.now();
+  const model = await connect(`amqp://127.0.0.1:${cluster.ports[index]}`);
+  model.on('error', () => {}); // its node is killed
+  const channel = await model.createConfirmChannel();
+  await channel.bindQueue('jobs0', 'amq.fanout', '');
+  for (let i = 0; i < 100; i++) channel.publish('amq.fanout', `healthy${i}`, Buffer.alloc(16), { persistent: true });
+  await channel.waitForConfirms();
+  await channel.prefetch(2000);
+  let left = 100;
+  const { consumerTag } = await channel.consume('jobs0', (message) => {
+    if (message.fields.exchange !== 'amq.fanout') return onStuck(channel, message);
+    channel.ack(message);
+    left--;
+  });
+  while (left > 0) await sleep(20);
+  const seconds = (performance.now() - startMs) / 1000;
+  await channel.cancel(consumerTag);
+  await model.close();
+  return seconds;
+}
+
+/** Adds the figures of a node to `worst`. */
+async function observe({ nodes, pids }, index, worst) {
+  worst.mb = Math.max(worst.mb, anonMb(pids[index]) || 0);
+  const answer = fetch(`http://127.0.0.1:${nodes[index].ports.prometheus}/metrics`).then((each) => each.text());
+  const text = await answer.catch(() => ''); // the node was killed
+  if (/^rabbitmq_alarms_memory_used_watermark\S* 1/m.test(text)) worst.alarms++;
+  const buckets = [...text.matchAll(/^warren_event_loop_delay_seconds_bucket.*le="(.+?)".* (\d+)$/gm)];
+  const highest = buckets.find((bucket) => bucket[2] === buckets.at(-1)[2]);
+  if (highest !== undefined)
+    worst.pauseMs = Math.max(worst.pauseMs, 1000 * Number(highest[1].replace('Inf', 'Infinity')));
 }

@@ -25,7 +25,7 @@ const CHECK_INTERVAL_MS = 250;
  * Two thresholds, as fractions of the heap limit. Above the first, V8 collects garbage constantly. Soon after the
  * second, it runs out of memory.
  */
-const HEAP_SHARE_MAX = 0.8;
+export const HEAP_SHARE_MAX = 0.8;
 const HEAP_SHARE_CRITICAL = 0.9;
 /**
  * An alarm is cleared when the value is below its limit by this fraction. Small limits need a larger fraction, to allow

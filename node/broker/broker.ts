@@ -98,8 +98,10 @@ export interface BrokerParts {
   /** Absent: none. */
   readonly nodeLimits?: NodeLimits;
   readonly limits: QueueMemoryLimits;
-  /** The limit of `DeliveryBudget`. Half as many messages may be set aside. Absent: none. */
+  /** The limit of `DeliveryBudget`. Absent: none. */
   readonly unsettledMax?: number;
+  /** The node's limit in `AsideBudget`. Absent: the highest. */
+  readonly asideMax?: number;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
   readonly nodeTimeoutMs: number;
@@ -192,7 +194,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       hashSeed,
       streamReads: new ReadBudget({ clock, deadlines, connections: this.connections }),
       deliveries: new DeliveryBudget(parts.unsettledMax),
-      asideBudget: new AsideBudget((parts.unsettledMax ?? Number.POSITIVE_INFINITY) / 2),
+      asideBudget: new AsideBudget(parts.asideMax),
       meters: this.meters,
       limits: parts.limits,
     };

@@ -12,7 +12,7 @@ import { openAccess } from '../access/open-access.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
 import { HeapLimit } from '../alarms/heap-limit.ts';
-import { memoryLimits } from '../alarms/memory-monitor.ts';
+import { HEAP_SHARE_MAX, memoryLimits } from '../alarms/memory-monitor.ts';
 import { MetadataWarnings } from '../alarms/metadata-warnings.ts';
 import { NodeAlarms } from '../alarms/node-alarms.ts';
 import { watchPeerAlarms } from '../alarms/peer-alarm-watch.ts';
@@ -26,6 +26,7 @@ import type { Stops } from '../base/stops.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { Broker } from '../broker/broker.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
+import { asideMaxOf } from '../broker/queue/aside-budget.ts';
 import { unsettledMaxOf } from '../broker/queue/delivery-budget.ts';
 import { createQueue, type QueueFactory } from '../broker/queue/registry.ts';
 import type { Basics } from '../config/basics.ts';
@@ -97,6 +98,7 @@ export async function loadBroker(
     stamp: stampOf(values, name, () => clock.wallMs()),
     limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
     unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),
+    asideMax: asideMaxOf(Math.min(limitBytes, HEAP_SHARE_MAX * new HeapLimit().bytes(0))),
     defaultQueueType: values.defaultQueueType,
     isRedeclarationRelaxed: values.isRedeclarationRelaxed,
     channelsMax: values.nodeChannelsMax,

@@ -7,9 +7,9 @@ import { RETURN_ROW_LENGTH, type ReturnRow, returnRowAt } from '../../proto/entr
 export const RETURN_PAGE_POSITIONS = 64;
 /**
  * Maximum number of rows. It is well above the number of messages that a queue may set aside. The returns of further
- * messages are counted only in the memory of the queue.
+ * messages are counted only in the memory of the queue. Release 0.12.0 ignores the rows beyond 250,000 in the same way.
  */
-export const RETURN_ROWS_MAX = 250_000;
+export const RETURN_ROWS_MAX = 2_000_000;
 
 export class ReturnTable {
   size = 0;
@@ -34,7 +34,8 @@ export class ReturnTable {
     if (isNew && this.size >= RETURN_ROWS_MAX) return;
     if (isNew) this.size++;
     if (rows.length === 0) this.pages.set(page, rows);
-    rows.splice(at, isNew ? 0 : RETURN_ROW_LENGTH, ...row);
+    if (at === rows.length) rows.push(row[0], row[1], row[2], row[3]);
+    else rows.splice(at, isNew ? 0 : RETURN_ROW_LENGTH, ...row);
     this.changed(page);
   }
 
@@ -93,6 +94,7 @@ function pageOf(position: number): number {
 
 /** Returns the index of the first row at or after `position`. */
 function indexOf(rows: readonly number[], position: number): number {
+  if (rows.length > 0 && rows[rows.length - RETURN_ROW_LENGTH]! < position) return rows.length;
   let at = 0;
   while (at < rows.length && rows[at]! < position) at += RETURN_ROW_LENGTH;
   return at;

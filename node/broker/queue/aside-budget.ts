@@ -1,27 +1,76 @@
 /**
  * Limits the messages that are set aside in one queue, and in all queues that a node leads. Each of them takes heap
  * memory, even if its content is on disk.
+ *
+ *   [ for any queue                                    | reserve ]  and a few messages of each queue's own
+ *
+ * A queue that is stuck fills the first part. In the reserve, a queue may have only a fraction of what is still free,
+ * so each further stuck queue leaves most of it to the others.
  */
 
-/** The limit of one queue. It also bounds the table of returns that a leader sends in a diff sync (rule 24). */
-const QUEUE_COUNT_MAX = 100_000;
-const NODE_COUNT_MAX = 1_000_000;
+/** Heap memory of a blocked message without its content. A delayed one needs less, unless it has a group of its own. */
+const MESSAGE_BYTES = 400;
+/** The memory that a working node needs without such messages, and the part of the rest that they may take. */
+const BASE_BYTES = 128 * 2 ** 20;
+const MEMORY_SHARE = 0.72;
+/** The lower bound applies if the memory limit is tiny. The upper one keeps garbage collections short. */
+const NODE_COUNT_MIN = 50_000;
+const NODE_COUNT_MAX = 3_000_000;
+/** The limit of one queue. The table of returns must have room for this many rows (`RETURN_ROWS_MAX`). */
+const QUEUE_COUNT_MAX = 1_500_000;
+/** Every queue may have this many, whatever the others do. They take far less than its memory window. */
+const OWN_COUNT = 100;
+const RESERVE_SHARE = 1 / 8;
+/** In the reserve, a queue must leave this many times its own count free. */
+const FREE_FACTOR = 8;
+
+/** Why a queue is at a limit. */
+export type AsideLimit = {
+  /** The queue with the most such messages, if that is another one. The name is null if it is in another vhost. */
+  readonly culprit: { readonly name: string | null; readonly count: number } | null;
+};
+
+export interface AsideUser {
+  readonly count: number;
+  readonly queue: { readonly definition: { readonly vhost: string; readonly name: string }; wake(): void };
+}
+
+/** Returns the limit of a node that raises its memory alarm at this size. */
+export function asideMaxOf(alarmBytes: number): number {
+  const count = Math.floor(((alarmBytes - BASE_BYTES) * MEMORY_SHARE) / MESSAGE_BYTES);
+  return Math.max(NODE_COUNT_MIN, Math.min(count, NODE_COUNT_MAX));
+}
 
 export class AsideBudget {
+  /** The queues that have messages set aside. */
+  readonly users = new Set<AsideUser>();
   private readonly nodeMax: number;
   private readonly queueMax: number;
-  private readonly waiters = new Set<{ wake(): void }>();
+  private readonly ownCount: number;
+  private readonly waiters = new Set<AsideUser>();
   private count = 0;
+  private resumeBelow = 0;
 
-  /** @param nodeMax the limit that the node's memory allows */
-  constructor(nodeMax = NODE_COUNT_MAX, queueMax = QUEUE_COUNT_MAX) {
-    this.nodeMax = Math.min(nodeMax, NODE_COUNT_MAX);
+  constructor(nodeMax = NODE_COUNT_MAX, queueMax = QUEUE_COUNT_MAX, ownCount = OWN_COUNT) {
+    this.nodeMax = nodeMax;
     this.queueMax = queueMax;
+    this.ownCount = ownCount;
   }
 
-  /** Returns whether a queue with this many messages is at a limit. One that has none is not held up by the others. */
-  isFull(queueCount: number, factor = 1): boolean {
-    return queueCount >= this.queueMax * factor || (queueCount > 0 && this.count >= this.nodeMax * factor);
+  /** Returns whether a queue with this many messages is at a limit. */
+  isFull(queueCount: number): boolean {
+    return queueCount >= this.queueMax || this.count >= this.levelOf(queueCount);
+  }
+
+  /** Returns whether it is far beyond a limit, as when this node takes over the queues of another one. */
+  isOverfull(queueCount: number): boolean {
+    return queueCount >= 2 * this.queueMax || this.count >= this.levelOf(queueCount / 2) + this.nodeMax * RESERVE_SHARE;
+  }
+
+  /** Returns the count of the node that stops a queue with this many messages. */
+  private levelOf(queueCount: number): number {
+    if (queueCount < this.ownCount) return Number.POSITIVE_INFINITY;
+    return this.nodeMax - Math.min(queueCount * FREE_FACTOR, this.nodeMax * RESERVE_SHARE);
   }
 
   take(): void {
@@ -30,13 +79,25 @@ export class AsideBudget {
 
   release(count: number): void {
     this.count -= count;
-    if (this.waiters.size === 0 || this.count >= this.nodeMax) return;
-    for (const waiter of this.waiters) waiter.wake();
+    if (this.count >= this.resumeBelow) return;
+    for (const { queue } of this.waiters) queue.wake();
     this.waiters.clear();
+    this.resumeBelow = 0;
   }
 
-  /** Wakes the queue once when the node has room again. Does nothing if it has room. */
-  wait(queue: { wake(): void }): void {
-    if (this.count >= this.nodeMax) this.waiters.add(queue);
+  /** Wakes a queue once when the node has room for it again. Does nothing if it has room. */
+  wait(user: AsideUser): void {
+    const level = this.levelOf(user.count);
+    if (this.count < level) return;
+    this.waiters.add(user);
+    this.resumeBelow = Math.max(this.resumeBelow, level);
+  }
+
+  /** Returns the queue that has taken the room of a full one. Null if that queue is the cause itself. Cold path. */
+  culpritFor(user: AsideUser): AsideUser | null {
+    if (user.count >= this.queueMax) return null;
+    let largest = user;
+    for (const other of this.users) if (other.count > largest.count) largest = other;
+    return largest === user ? null : largest;
   }
 }

@@ -8,7 +8,7 @@
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents } from './contents.ts';
-import { type Link, PositionList } from './position-list.ts';
+import { Link, PositionList } from './position-list.ts';
 import type { ReadyLane } from './ready-lane.ts';
 
 /** A group reads ahead within this many positions, because one read returns about that many messages. */
@@ -50,11 +50,16 @@ export class Line extends PositionList {
   }
 }
 
-interface Waiting {
+/** A message in the list of its lane. */
+class Waiting extends Link {
   readonly line: Line;
   /** Null while the message is offered. */
-  inLine: Link | null;
-  readonly inLane: Link;
+  inLine: Link | null = null;
+
+  constructor(item: QueuedMessage, line: Line) {
+    super(item);
+    this.line = line;
+  }
 }
 
 export class Blocked {
@@ -64,9 +69,15 @@ export class Blocked {
   private readonly byPosition = new Map<number, Waiting>();
   /** The blocked and offered messages of all groups. */
   private readonly byLane = new Map<number, PositionList>();
+  /** The parts of `count`, by lane. */
+  private counts: number[] = [];
 
   constructor(contents: Contents) {
     this.contents = contents;
+  }
+
+  countIn(lane: number): number {
+    return this.counts[lane] ?? 0;
   }
 
   groupOf({ position }: QueuedMessage): Group | null {
@@ -77,7 +88,7 @@ export class Blocked {
   add(item: QueuedMessage, group: Group): void {
     const waiting = this.byPosition.get(item.position) ?? this.enter(item, group);
     this.tally(waiting, -1);
-    waiting.inLine = waiting.line.insert(item);
+    waiting.inLine = waiting.line.insert(new Link(item));
     this.tally(waiting, 1);
     item.dueAtMs = 0;
     this.contents.setAside.add(item);
@@ -92,7 +103,7 @@ export class Blocked {
       group.lines = [...(group.lines ?? []), line];
     }
     if (!this.byLane.has(item.lane)) this.byLane.set(item.lane, new PositionList());
-    const waiting = { line, inLine: null, inLane: this.byLane.get(item.lane)!.insert(item) };
+    const waiting = this.byLane.get(item.lane)!.insert(new Waiting(item, line));
     this.byPosition.set(item.position, waiting);
     this.tally(waiting, 1);
     return waiting;
@@ -105,6 +116,7 @@ export class Blocked {
     } else {
       line.group.blockedCount += by;
       this.count += by;
+      this.counts[line.lane] = this.countIn(line.lane) + by;
     }
   }
 
@@ -128,7 +140,7 @@ export class Blocked {
     this.tally(waiting, -1);
     if (waiting.inLine !== null) waiting.line.remove(waiting.inLine);
     const inLane = this.byLane.get(item.lane)!;
-    inLane.remove(waiting.inLane);
+    inLane.remove(waiting);
     if (inLane.first === null) this.byLane.delete(item.lane);
     return waiting.line.group;
   }
@@ -137,6 +149,7 @@ export class Blocked {
     this.byPosition.clear();
     this.byLane.clear();
     this.count = 0;
+    this.counts = [];
   }
 
   /** Requests the content of the next messages of a line. A message without content would stop its whole lane. */

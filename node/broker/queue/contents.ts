@@ -18,6 +18,7 @@ import { inheritCount } from '../dead-letter/carried-count.ts';
 import type { QueueTypeMeters } from '../meters/broker-meters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
+import type { LogRequest } from './browser.ts';
 import type { DeathReason, QueueContext } from './context.ts';
 import { Delayed } from './delayed.ts';
 import type { Departures } from './departures.ts';
@@ -28,6 +29,7 @@ import { Groups } from './groups.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 import type { LookAhead } from './look-ahead.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
+import type { Purged } from './purge.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 import { laneOf, ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
@@ -42,6 +44,7 @@ export interface ContentsOwner extends Queue {
   wake(): void;
   /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */
   dispatch(): boolean;
+  browse(request: LogRequest): void;
   /** Called when all persistent messages up to this position are on disk. */
   onStored(position: number): void;
 }
@@ -55,11 +58,12 @@ export class Contents implements QueueLogListener, DyingOwner {
   readonly meters: QueueTypeMeters;
   readonly returns: ReturnRule;
   readonly returner: Returner;
-  /** These four are null until they are needed. */
+  /** These are null until they are needed. */
   groups: Groups | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
   departures: Departures | null = null;
+  purged: Purged | null = null;
   /** Null unless the queue is replicated. The dispatcher sets it. */
   lookAhead: LookAhead | null = null;
   settings: QueueSettings;
@@ -316,7 +320,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Sets a message aside until its `dueAtMs`. It has no content if it was returned after leaving memory. */
   delay(item: QueuedMessage): void {
     this.groups?.occupy(item);
-    this.delayed ??= new Delayed(this.setAside, this.lanes);
+    this.delayed ??= new Delayed(this.setAside, this.lanes, this.log);
     this.delayed.add(item, this.timeMs);
   }
 
@@ -329,7 +333,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Removes messages that are set aside, for an operator. */
   removeAside(items: readonly QueuedMessage[]): void {
     for (const item of items) this.setAside.take(item);
-    if (items.some(({ dueAtMs }) => dueAtMs !== 0)) this.delayed?.forgetRemoved();
+    this.delayed?.forget(items.filter(({ dueAtMs }) => dueAtMs !== 0));
     for (const item of items) this.finish(item);
   }
 
@@ -381,20 +385,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue.wake();
   }
 
-  /** Removes all ready and delayed messages, and returns their number. */
-  purge(): number {
-    this.returner.loopDetector = null;
-    this.groups?.onPurge();
-    const inMemory = this.takeAllAside();
-    const onDisk = this.lanes.purge(this.log, inMemory);
-    this.persistentCount -= onDisk.persistentCount;
-    this.persistentBytes -= onDisk.persistentBytes;
-    for (let i = 0; i < inMemory.length; i++) this.finish(inMemory[i]!);
-    this.meters.onDrop(this.queue, 'purged', onDisk.count + inMemory.length);
-    return onDisk.count + inMemory.length;
-  }
-
-  private takeAllAside(): QueuedMessage[] {
+  takeAllAside(): QueuedMessage[] {
     this.delayed = null;
     return this.aside?.takeAll() ?? [];
   }
@@ -406,6 +397,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.eviction.expire();
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();
     this.dying.nextTurn();
+    this.purged?.step();
     this.groups?.endTurn();
   }
 
@@ -454,7 +446,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.dying.clear();
     this.lanes.clear();
     this.takeAllAside();
-    this.groups = null;
+    this.groups = this.purged = null;
     this.persistentCount = 0;
     this.persistentBytes = 0;
   }

@@ -186,7 +186,6 @@ export class Eviction {
   /** True if a message may become deliverable without a settle: after a read, a commit, or in a later turn. */
   get expectsReady(): boolean {
     const { groups } = this.contents;
-    if (groups?.isDraining === true) return false;
     return (this.lanes.count > 0 && !this.isHeldAside) || groups?.expectsOffer === true;
   }
 

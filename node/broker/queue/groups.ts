@@ -9,14 +9,15 @@
  * Source: replication rules 51 and 52.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import { Blocked, Group } from './blocked.ts';
 import type { Contents, ContentsOwner } from './contents.ts';
 import { isUncommitted } from './dying.ts';
 import { GroupKey, NO_KEY } from './group-key.ts';
-import { byPosition } from './ordered-ring.ts';
 import type { WorkStatus } from './queue.ts';
+import { Regrouping } from './regrouping.ts';
 import type { Unsettled } from './unsettled.ts';
 import type { GroupSettings } from './work-settings.ts';
 
@@ -26,11 +27,10 @@ const MOVES_PER_TURN_MAX = 2048;
 /**
  * The steps after a change of the key. Only an open queue delivers.
  * - unblocking: the blocked messages return to their lanes
- * - draining: the deliveries of the former key are settled or returned
- * - undelaying: the delayed messages return to their lanes, where they take a slot before they are delayed again
+ * - regrouping: the held and the delayed messages take their slots
  * - committing: earlier settles are committed. A new leader begins here, because it may know uncommitted ones
  */
-type Step = 'unblocking' | 'draining' | 'undelaying' | 'committing' | 'open';
+type Step = 'unblocking' | 'regrouping' | 'committing' | 'open';
 
 export class Groups implements LogBarrier {
   readonly blocked: Blocked;
@@ -42,6 +42,7 @@ export class Groups implements LogBarrier {
   private key: GroupKey;
   private concurrency: number;
   private step: Step;
+  private regrouping: Regrouping | null = null;
   private readonly byHash = new Map<number, Group>();
   /** By the position of the message that has the slot. */
   private readonly slots = new Map<number, Group>();
@@ -50,6 +51,8 @@ export class Groups implements LogBarrier {
   /** The slots that each barrier frees, by its token. */
   private readonly committing = new Map<number, readonly Group[]>();
   private lastToken = 0;
+  /** The barrier that ends the step `committing`. 0 until it is requested. */
+  private openingToken = 0;
   private isPatient = false;
   /** Groups that may have both a free slot and a blocked message. */
   private listed = new RingQueue<Group>();
@@ -63,13 +66,15 @@ export class Groups implements LogBarrier {
     this.key = new GroupKey(settings, seed);
     this.concurrency = settings.concurrency;
     this.blocked = new Blocked(contents);
-    this.step = isInUse ? 'unblocking' : 'undelaying';
+    this.step = isInUse ? 'unblocking' : 'committing';
   }
 
   /** @param settings null ends the groups, when the blocked messages have returned to their lanes */
   configure(settings: GroupSettings | null, former: GroupSettings | null): void {
     if (settings === null || former === null || !this.key.isDefinedBy(settings)) {
       this.step = 'unblocking';
+      this.regrouping = null;
+      this.openingToken = 0;
       this.byHash.clear();
       this.slots.clear();
       this.committing.clear();
@@ -105,7 +110,7 @@ export class Groups implements LogBarrier {
 
   private admit(item: QueuedMessage): boolean {
     // A returned message competes for its slot again. It loses only if the group has too many.
-    const group = this.vacate(item) ?? this.blocked.groupOf(item) ?? this.groupOf(item);
+    const group = this.vacate(item) ?? this.blocked.groupOf(item) ?? this.groupOf(item.message!);
     if (group === null) return true;
     const first = group.lineOf(item.lane)?.first ?? null;
     if (group.takenCount < this.concurrency && (first === null || first.item.position > item.position)) {
@@ -118,9 +123,9 @@ export class Groups implements LogBarrier {
     return false;
   }
 
-  /** Returns the group of a message with content, and creates it at first use. Null if the message has no key. */
-  private groupOf(item: QueuedMessage): Group | null {
-    const hash = this.key.hashOf(item.message!);
+  /** Returns the group of a message, and creates it at first use. Null if the message has no key. */
+  private groupOf(content: Message): Group | null {
+    const hash = this.key.hashOf(content);
     if (hash === NO_KEY) return null;
     let group = this.byHash.get(hash);
     if (group === undefined) {
@@ -147,16 +152,16 @@ export class Groups implements LogBarrier {
     return group;
   }
 
-  /** Gives a slot to a claimed or delayed message, even if none is free. Call it while the content is in memory. */
-  occupy(item: QueuedMessage): void {
-    if (this.step === 'unblocking' || this.isDraining || this.slots.has(item.position)) return;
-    const group = this.blocked.groupOf(item) ?? (item.message === null ? null : this.groupOf(item));
+  /** Gives a slot to a held or delayed message, even if none is free. That needs its content. */
+  occupy(item: QueuedMessage, content = item.message): void {
+    if (this.step === 'unblocking' || this.slots.has(item.position)) return;
+    const group = this.blocked.groupOf(item) ?? (content === null ? null : this.groupOf(content));
     if (group !== null) this.assign(item, group);
   }
 
-  /** True while nothing is delivered until the consumers have settled the deliveries of the former key. */
-  get isDraining(): boolean {
-    return this.step === 'draining';
+  /** True while nothing is delivered because the key has changed. This ends without any settle. */
+  get isRegrouping(): boolean {
+    return this.step === 'unblocking' || this.step === 'regrouping';
   }
 
   /** True if a blocked message is about to return to its lane, without a further settle. */
@@ -171,6 +176,7 @@ export class Groups implements LogBarrier {
 
   /** Called when a message is settled in the log. */
   onFinished(item: QueuedMessage): void {
+    this.regrouping?.finished.add(item.position);
     const group = this.slots.get(item.position);
     if (group === undefined) this.onDeath(item);
     else {
@@ -206,7 +212,7 @@ export class Groups implements LogBarrier {
     const groups = this.committing.get(token);
     if (groups === undefined) return;
     this.committing.delete(token);
-    if (this.step === 'committing') this.step = 'open';
+    if (token === this.openingToken) this.step = 'open';
     for (const group of groups) {
       group.takenCount--;
       this.review(group);
@@ -241,29 +247,44 @@ export class Groups implements LogBarrier {
 
   // Turns
 
-  /**
-   * Offers the free slots, or continues a change of the key.
-   * @param heldCount the deliveries that are not settled
-   */
-  beginTurn(heldCount: number): void {
+  /** Offers the free slots, or continues a change of the key. */
+  beginTurn(unsettled: Unsettled, isReturning: boolean): void {
     this.movesLeft = MOVES_PER_TURN_MAX;
-    const { blocked, contents } = this;
     if (this.step === 'open') this.offerSlots();
-    for (; this.step === 'unblocking' && this.movesLeft > 0; this.movesLeft--) {
-      const item = blocked.any();
-      if (item === null) this.step = 'draining';
-      else {
-        blocked.offer(item);
-        blocked.forget(item);
-      }
+    if (this.step === 'unblocking' && this.unblock()) {
+      if (this.contents.settings.groups === null) this.contents.groups = null;
+      // Messages that are returning, or are about to be copied, cannot be listed. They wake the queue.
+      else if (!isReturning && this.contents.dying.revivingCount === 0) this.regroup(unsettled);
     }
-    if (this.isDraining && contents.settings.groups === null) contents.groups = null;
-    else if (this.isDraining && heldCount + contents.dying.revivingCount === 0) this.step = 'undelaying';
-    if (this.step !== 'undelaying') return;
-    for (const item of contents.delayed?.takeAll().sort(byPosition) ?? []) contents.lanes.requeue(item);
-    if (contents.delayed !== null) contents.eviction.hasDeadlines = true;
-    this.step = 'committing';
+    if (this.regrouping?.step() === true) {
+      this.regrouping = null;
+      this.step = 'committing';
+    }
+    if (this.step !== 'committing' || this.openingToken !== 0) return;
+    this.openingToken = this.lastToken + 1;
     this.commit(false);
+  }
+
+  /** Returns true when no message is blocked any more. */
+  private unblock(): boolean {
+    for (; this.movesLeft > 0; this.movesLeft--) {
+      const item = this.blocked.any();
+      if (item === null) return true;
+      this.blocked.offer(item);
+      this.blocked.forget(item);
+    }
+    return false;
+  }
+
+  private regroup(unsettled: Unsettled): void {
+    const { contents } = this;
+    const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);
+    const items = [...(contents.aside?.values() ?? []), ...held, ...contents.dying.values()];
+    const regrouping: Regrouping = new Regrouping(contents, this.queue, items, (item, content) => {
+      if (this.regrouping === regrouping) this.occupy(item, content); // the key may change again during a read
+    });
+    this.regrouping = regrouping;
+    this.step = 'regrouping';
   }
 
   /** Requests one commit for the removals of this turn. It may be delayed as usual unless a message waits for it. */

@@ -29,6 +29,7 @@ import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
 import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
+import { purge } from './purge.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
@@ -385,7 +386,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     contents.timeMs = this.context.messageTime.nowMs();
     if (this.returning.isBusy) this.returnSome(RETURNS_PER_TURN_MAX);
     if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
-    contents.groups?.beginTurn(this.unsettled.count);
+    contents.groups?.beginTurn(this.unsettled, this.returning.isBusy);
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
     contents.endTurn();
@@ -441,12 +442,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    const purged = { type: 'purged', count: this.contents.purge() } as const;
-    this.wake();
-    const onQueueReply: QueueReplySink['onQueueReply'] = (_queue, _token, reply) =>
-      sink.onQueueReply(this, token, reply.type === 'stored' ? purged : reply);
-    if (this.definition.replication === null) sink.onQueueReply(this, token, purged);
-    else this.barrier({ onQueueReply }, token); // only a commit shows that no other node leads
+    purge(this, sink, token, (ask) => this.askAgain(sink, token, ask));
   }
 
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {

@@ -54,7 +54,7 @@ export class MessageHeap {
     return items;
   }
 
-  /** Removes the messages for which `isKept` returns false. */
+  /** Removes the messages for which `isKept` returns false, and restores the order of the others. */
   keep(isKept: (item: QueuedMessage) => boolean): void {
     this.items = this.items.filter(isKept);
     for (let index = (this.items.length >> 1) - 1; index >= 0; index--) this.sink(this.items[index]!, index);

@@ -22,6 +22,17 @@ export function listFrom(ring: Ring, position: number, countMax: number): Queued
   return Array.from({ length: Math.min(countMax, ring.length - start) }, (_, i) => ring.at(start + i));
 }
 
+/** Returns the first `countMax` messages at or after `from`, without sorting all of them. */
+export function firstOf(items: Iterable<QueuedMessage>, from: number, countMax: number): QueuedMessage[] {
+  const found: QueuedMessage[] = [];
+  let until = Number.POSITIVE_INFINITY;
+  for (const item of items) {
+    if (item.position < from || item.position >= until) continue;
+    if (found.push(item) > 2 * countMax) until = found.sort(byPosition).splice(countMax)[0]!.position;
+  }
+  return found.sort(byPosition).slice(0, countMax);
+}
+
 /** Removes those of `items` that are in the ring, and returns them. @param items in order of position */
 export function removeFrom(ring: Ring, items: readonly QueuedMessage[]): QueuedMessage[] {
   const found = items.filter((item) => listFrom(ring, item.position, 1)[0] === item);

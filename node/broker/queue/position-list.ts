@@ -1,7 +1,7 @@
 /**
  * A linked list of messages in order of position, from which any message can be removed in constant time.
  *
- * An insertion is fast at the end and near the front, where new and returned messages belong.
+ * An insertion is fast near the end and near the front, where new and returned messages belong.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
@@ -19,13 +19,21 @@ export class PositionList {
   first: Link | null = null;
   private last: Link | null = null;
 
-  insert(item: QueuedMessage): Link {
-    const link = new Link(item);
-    let next = this.last !== null && this.last.item.position > item.position ? this.first : null;
-    while (next !== null && next.item.position < item.position) next = next.next;
+  insert<Inserted extends Link>(link: Inserted): Inserted {
+    const next = this.after(link.item.position);
     this.join(next === null ? this.last : next.previous, link);
     this.join(link, next);
     return link;
+  }
+
+  /** Returns the first link after a position. The search begins at the nearer end. */
+  private after(position: number): Link | null {
+    const { first, last } = this;
+    if (last === null || last.item.position < position) return null;
+    let next = 2 * position < first!.item.position + last.item.position ? first! : last;
+    while (next.item.position < position) next = next.next!;
+    while (next.previous !== null && next.previous.item.position > position) next = next.previous;
+    return next;
   }
 
   remove(link: Link): void {

@@ -10,6 +10,7 @@
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { firstOf } from './ordered-ring.ts';
 
 /**
  * The maximum number of entries in one Map. It is below the number of messages between two minor garbage collections.
@@ -86,6 +87,18 @@ export class PositionMap {
   *values(): Generator<QueuedMessage> {
     yield* this.first.values();
     for (const shard of this.shards.values()) yield* shard.values();
+  }
+
+  /** Returns the first `countMax` wanted messages at or after `from`. It reads only the shards that it needs. */
+  list(from: number, countMax: number, isWanted: (item: QueuedMessage) => boolean): QueuedMessage[] {
+    const found: QueuedMessage[] = [];
+    for (const number of Float64Array.from(this.shards.keys()).sort()) {
+      if (found.length >= countMax) break;
+      if ((number + 1) * SHARD_SPAN <= from) continue;
+      for (const item of this.shards.get(number)!.values())
+        if (item.position >= from && isWanted(item)) found.push(item);
+    }
+    return firstOf(found.concat([...this.first.values()].filter(isWanted)), from, countMax);
   }
 
   /** Returns the time of the oldest delivery, or 0 if there is none. */

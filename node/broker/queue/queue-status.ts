@@ -66,7 +66,8 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
 function workOf({ contents, unsettled, dispatcher: { gate } }: QueueParts, toUnixMs: number): WorkStatus | null {
   const { settings, aside, delayed, groups, eviction } = contents;
   if (settings.retry === null && aside === null && groups === null && gate === null) return null;
-  const heldBy = groups?.isDraining === true ? 'regrouping' : eviction.isHeldAside ? 'set-aside' : null;
+  const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isHeldAside ? 'set-aside' : null;
+  const asideLimit = aside?.limitStatus();
   const span = delayed?.span ?? null;
   return {
     ...NO_WORK,
@@ -75,6 +76,7 @@ function workOf({ contents, unsettled, dispatcher: { gate } }: QueueParts, toUni
     nextDelayedAtMs: span && span.firstMs + toUnixMs,
     lastDelayedAtMs: span && span.lastMs + toUnixMs,
     ...groups?.status(unsettled),
+    ...(asideLimit && { asideLimit }),
     heldBy: gate?.heldBy(contents.lanes.count > 0) ?? heldBy,
   };
 }

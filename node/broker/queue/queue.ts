@@ -24,6 +24,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../refusal.ts';
 import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from '../stream/stream.ts';
+import type { AsideLimit } from './aside-budget.ts';
 import type { Behaviour } from './behaviour.ts';
 
 export type { CreditQuestion, Modification };
@@ -270,6 +271,7 @@ export type WorkStatus = {
   readonly hotGroup: HotGroup | null;
   /** What stops or slows the deliveries of the whole queue. */
   readonly heldBy: 'paused' | 'rate' | 'max-unacked' | 'set-aside' | 'regrouping' | null;
+  readonly asideLimit?: AsideLimit;
 };
 
 /** The group with the most blocked messages. */

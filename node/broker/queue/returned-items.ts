@@ -7,7 +7,7 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { MessageHeap } from './message-heap.ts';
-import { byPosition, listFrom, removeFrom } from './ordered-ring.ts';
+import { byPosition, firstOf, listFrom, removeFrom } from './ordered-ring.ts';
 
 /** Maximum number of runs. Taking a message compares the heads of all of them. */
 export const RUNS_MAX = 16;
@@ -73,7 +73,7 @@ export class ReturnedItems {
   /** Returns the first `countMax` messages at or after `from`. */
   list(from: number, countMax: number): QueuedMessage[] {
     const inRuns = this.runs.flatMap(({ items }) => listFrom(items, from, countMax));
-    const inHeap = this.heap.values().filter(({ position }) => position >= from);
+    const inHeap = firstOf(this.heap.values(), from, countMax);
     return inRuns.concat(inHeap).sort(byPosition).slice(0, countMax);
   }
 

@@ -10,7 +10,6 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents, ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
-import { byPosition } from './ordered-ring.ts';
 import { FAILURE, type Modification, type RequeueLoop, type SubscribeRequest } from './queue.ts';
 import { isRejectRetried, type ReturnCause, retryDelayMs } from './returns.ts';
 
@@ -128,13 +127,8 @@ export class Returner {
 
   /** Makes all delayed messages ready, because retries were disabled. */
   releaseAll(): void {
-    const { delayed, lanes, log } = this.contents;
     this.ignoresStored = true;
-    for (const item of delayed?.takeAll().sort(byPosition) ?? []) {
-      item.dueAtMs = 0;
-      log.requeue(item);
-      lanes.requeue(item);
-    }
+    this.contents.delayed?.releaseAll(this.context.messageTime.nowMs());
   }
 
   /** Returns the loop of requeues in this queue. Null if there is none, or if delays or a delivery limit tame it. */

@@ -6,8 +6,10 @@
  *
  *   add -> content stays, or is freed once it is on disk -> fetch -> content is read -> take
  */
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
+import type { AsideLimit, AsideUser } from './aside-budget.ts';
 import type { ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import { byPosition } from './ordered-ring.ts';
@@ -22,12 +24,12 @@ const FULL_SHARE = 2;
 const READ_SPAN_MAX = 1024;
 const READ_BYTES_MAX = 1024 * 1024;
 
-export class SetAside {
+export class SetAside implements AsideUser {
   /** The size of the bodies. */
   bytes = 0;
   memoryCount = 0;
   memoryBytes = 0;
-  private readonly queue: ContentsOwner;
+  readonly queue: ContentsOwner;
   private readonly lanes: ReadyLanes;
   private readonly log: QueueLog;
   private readonly context: QueueContext;
@@ -60,17 +62,28 @@ export class SetAside {
     return asideBudget.isFull(this.count) || this.memoryBytes > limits.windowBytesMax * FULL_SHARE;
   }
 
-  /** At twice the limit, even delayed messages from the log stay in their lanes. */
+  /** Far beyond the limit, even delayed messages from the log stay in their lanes. */
   get isOverfull(): boolean {
-    return this.context.asideBudget.isFull(this.count, 2);
+    return this.context.asideBudget.isOverfull(this.count);
+  }
+
+  /** Null unless the queue is at a limit of `AsideBudget`. Cold path. */
+  limitStatus(): AsideLimit | null {
+    const { asideBudget } = this.context;
+    if (!asideBudget.isFull(this.count)) return null;
+    const culprit = asideBudget.culpritFor(this);
+    if (culprit === null) return { culprit };
+    const { name, vhost } = culprit.queue.definition;
+    return { culprit: { name: vhost === this.queue.definition.vhost ? name : null, count: culprit.count } };
   }
 
   has(item: QueuedMessage): boolean {
     return this.items.get(item.position) === item;
   }
 
-  /** Adds a message that has left its lane. Its content may be freed immediately. */
+  /** Adds a message that has left its lane. Its content may be freed immediately; if not, call `Message.own`. */
   add(item: QueuedMessage): void {
+    if (this.count === 0) this.context.asideBudget.users.add(this);
     this.items.add(item);
     this.bytes += item.bodyBytes;
     this.context.asideBudget.take();
@@ -85,7 +98,7 @@ export class SetAside {
     this.items.delete(item.position);
     this.bytes -= item.bodyBytes;
     this.countContent(item, -1);
-    this.context.asideBudget.release(1);
+    this.release(1);
   }
 
   /** Removes and returns all messages, in no particular order. */
@@ -96,8 +109,13 @@ export class SetAside {
     this.wanted = [];
     this.sweep = [];
     this.bytes = this.memoryCount = this.memoryBytes = 0;
-    this.context.asideBudget.release(all.length);
+    this.release(all.length);
     return all;
+  }
+
+  private release(count: number): void {
+    if (this.count === 0) this.context.asideBudget.users.delete(this);
+    this.context.asideBudget.release(count);
   }
 
   /** Iterates in no particular order. Nothing may be added or removed meanwhile. */
@@ -107,23 +125,17 @@ export class SetAside {
 
   /** Returns the first `countMax` messages of a lane at or after `from`. */
   list(lane: number, from: number, countMax: number): QueuedMessage[] {
-    const found: QueuedMessage[] = [];
-    let until = Number.POSITIVE_INFINITY;
-    for (const item of this.items.values()) {
-      if (item.lane !== lane || item.position < from || item.position >= until) continue;
-      if (found.push(item) > 2 * countMax) until = found.sort(byPosition).splice(countMax)[0]!.position;
-    }
-    return found.sort(byPosition).slice(0, countMax);
+    return this.items.list(from, countMax, (item) => item.lane === lane);
+  }
+
+  /** Returns the `MessageTime` at which the message with the lowest position arrived, or 0 if there is none. */
+  oldestArrivalMs(): number {
+    return this.items.list(0, 1, () => true)[0]?.arrivedAtMs ?? 0;
   }
 
   /** Reads the content of a message that is needed soon, unless memory is short. */
   fetch(item: QueuedMessage): void {
     if (item.message === null) this.wanted.push(item);
-  }
-
-  /** Copies the contents out of the socket chunks in which they arrived. */
-  own(): void {
-    if (this.memoryCount > 0) for (const item of this.items.values()) item.message?.own();
   }
 
   /** Frees and reads contents. Call it at the end of a turn, before the lanes read. */
@@ -205,10 +217,16 @@ export class SetAside {
     const { asideBudget, owner } = this.context;
     if (this.count * 2 < this.warnedCount) this.warnedCount = 0;
     if (!asideBudget.isFull(this.count)) return;
-    asideBudget.wait(this.queue);
+    asideBudget.wait(this);
     if (this.warnedCount > 0) return;
     this.warnedCount = this.count;
-    const text = `has ${this.count} delayed or blocked messages, and it or its node is at the limit for such messages`;
+    const culprit = asideBudget.culpritFor(this);
+    const { name, vhost } = (culprit ?? this).queue.definition;
+    const cause =
+      culprit === null
+        ? 'is the limit'
+        : `is its share while ${resourceText('queue', name, vhost)} has ${culprit.count}`;
+    const text = `has ${this.count} delayed or blocked messages, which ${cause}`;
     owner.note(this.queue, `${text}; new messages are not delivered until there are fewer`);
   }
 

@@ -122,7 +122,6 @@ export class Upkeep {
       return;
     }
     unsettled.own(this.sweepUntil, OWNED_PER_SLICE_MAX);
-    contents.aside?.own();
     this.ownedBelow = this.sweepUntil;
     this.sweepMs = NEVER;
   }

@@ -36,6 +36,24 @@ const situations: readonly (readonly [what: string, Partial<QueueState>, finding
   ],
   ['a busy group', { ...hot, ...holding(10) }, 'note group-blocked', /90 of them in group 'k'/],
   ['a stuck group', { ...hot, ...holding(90_000) }, `warning group-blocked,${SLOW}`, /close-connection/],
+  [
+    'the share beside a stuck queue',
+    work({ heldBy: 'set-aside', asideLimit: { culprit: { name: 'mail', count: 9000 } } }),
+    'warning set-aside-share',
+    /queue 'mail' has filled/,
+  ],
+  [
+    'the share beside a queue of another vhost',
+    work({ heldBy: 'set-aside', asideLimit: { culprit: { name: null, count: 9000 } } }),
+    'warning set-aside-share',
+    /a queue of another vhost has filled/,
+  ],
+  [
+    'a queue at the limit that delivers its retries',
+    work({ asideLimit: { culprit: null }, delayed: 9000 }),
+    'warning set-aside-limit,note retry-waiting,note delivering',
+    /this queue has reached the limit/,
+  ],
   ['a changed key', work({ heldBy: 'regrouping' }), 'note regrouping', /has changed/],
   [
     'too many retries',

@@ -212,27 +212,55 @@ test('drop-head takes the oldest message, blocked or not, and a purge takes all'
   assert.equal(scene.answer('a1').got(), 'a5');
 });
 
-test('a new or changed key applies to the backlog when the current deliveries are settled or delayed', () => {
+test('after a new or changed key, held and delayed messages block only their own groups', () => {
   const scene = new Scene(RETRY).consume({ prefetch: 2 });
-  scene.send('a1 b1 a2 b2 b3', { appId: 'all' });
+  scene.send('a1 b1 a2 b2 c1', { appId: 'all' });
   assert.equal(scene.got(), 'a1 b1');
-  assert.equal(
-    scene
-      .setPolicy({ ...RETRY, ...BY_KEY })
-      .answer('a1', requeue)
-      .got(),
-    '',
-  );
+  scene.setPolicy({ ...RETRY, ...BY_KEY }).answer('a1', requeue);
   assert.equal(scene.queue.status().work?.heldBy, 'regrouping');
+  assert.equal(scene.got(), 'c1');
   assert.equal(scene.answer('b1').got(), 'b2');
-  scene.send('c1', { appId: 'all' });
+  scene.send('d1', { appId: 'all' });
   assert.equal(scene.setPolicy({ ...RETRY, 'message-group-by': 'group-id' }).got(), '');
-  assert.equal(scene.answer('b2').got(), '');
+  assert.equal(scene.answer('b2').answer('c1').got(), '');
   scene.advance(100);
   assert.equal(scene.got(), 'a1');
   assert.equal(scene.setPolicy(null).got(), 'a2');
-  assert.equal(scene.answer('a1').answer('a2').got(), 'b3 c1');
+  assert.equal(scene.answer('a1').answer('a2').got(), 'd1');
   assert.equal((scene.queue as LocalQueue).contents.groups, null);
+});
+
+for (const deliveryMode of [1, 2]) {
+  test(`delivery mode ${deliveryMode}: a new key is read from disk for held and delayed messages without content`, () => {
+    const scene = new Scene(RETRY, { limits: { windowBytesMax: 20_000 } });
+    const names = Array.from({ length: 3000 }, (_, i) => `${'abcd'[Math.floor(i / 750)]}${i}`);
+    scene.send(names.join(' '), { deliveryMode });
+    scene.settle();
+    assert.equal(scene.consume().got(), names.join(' '));
+    for (const name of names.slice(750, 1500)) scene.answer(name, requeue);
+    scene.settle();
+    assert.ok(scene.queue.status().inMemory < 500);
+    scene.setPolicy({ ...RETRY, ...BY_KEY }).turn();
+    for (const name of names.slice(2250)) scene.answer(name); // while the keys are being read
+    scene.send('a9000 b9000 c9000 d9000 e9000');
+    assert.equal(scene.got(), 'd9000 e9000');
+    for (const name of names.slice(1500, 2249)) scene.answer(name);
+    assert.equal(scene.got(), '');
+    assert.equal(scene.answer('c2249').got(), 'c9000');
+  });
+}
+
+test('a large purge takes several turns, and is answered when all messages are settled', () => {
+  const scene = new Scene().consume();
+  scene.send(Array.from({ length: 20_001 }, (_, i) => `a${i}`).join(' '));
+  assert.equal(scene.got(), 'a0');
+  scene.queue.purge(scene.replies, 999);
+  assert.deepEqual([scene.queue.status().ready, scene.replies.replies.get(999)], [0, undefined]);
+  scene.send('b1');
+  assert.equal(scene.got(), 'b1');
+  assert.deepEqual(scene.replies.replies.get(999), { type: 'purged', count: 20_000 });
+  scene.restart();
+  assert.deepEqual(scene.drain(), ['a0', 'b1']);
 });
 
 test('a hot key is set aside up to the limit, without its contents, which are read ahead in batches', () => {

@@ -1,11 +1,12 @@
 /** Returns in place and delayed retries on one leader. The tests control the clock and the commits. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
+import { AsideBudget, asideMaxOf } from '../../../node/broker/queue/aside-budget.ts';
 import type { Place, Slice } from '../../../node/broker/queue/browser.ts';
 import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { FAILURE, type Modification, PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import { type BenchOptions, bodyOf, type MessageOptions, TestBench } from '../../support/queues/test-bench.ts';
 
 const QUORUM = { type: 'quorum' } as const;
@@ -315,7 +316,7 @@ test('at the limit of a queue, first deliveries stop with one warning, while ret
 });
 
 test('at the limit of a node, a queue continues when another one has expired', () => {
-  const asideBudget = new AsideBudget(3);
+  const asideBudget = new AsideBudget(3, 100, 1);
   const expiring = new Scene({ asideBudget, policy: { ...HOURLY, expires: 1000 } }, [...'abc']);
   expiring.nack(3);
   const scene = new Scene({ asideBudget }, [...'abc']);
@@ -328,6 +329,58 @@ test('at the limit of a node, a queue continues when another one has expired', (
   expiring.queue.onDeleted();
   scene.settle();
   assert.deepEqual(consumer.bodies, [...'bc']);
+});
+
+test('stuck queues leave a share to the others, the sum stays bounded, and the largest one is named', () => {
+  const asideBudget = new AsideBudget(800, 10_000, 3);
+  const fill = (name: string, vhost = '/'): Scene => {
+    const scene = new Scene({ asideBudget, definition: { name, vhost } }, numbers(800));
+    while (scene.queue.status().work?.heldBy !== 'set-aside') scene.nack();
+    return scene;
+  };
+  const scenes = [fill('stuck'), fill('near'), fill('far', 'other'), ...numbers(40).map((name) => fill(name))];
+  const counts = scenes.map(({ queue }) => queue.status().work!.delayed);
+  assert.deepEqual([counts.slice(0, 4), counts.at(-1)], [[700, 12, 10, 9], 3]);
+  assert.ok(counts.reduce((sum, count) => sum + count) <= 800 + 3 * scenes.length);
+  assert.deepEqual(
+    scenes.slice(0, 3).map(({ queue }) => queue.status().work?.asideLimit?.culprit),
+    [null, { name: 'stuck', count: 700 }, { name: null, count: 700 }],
+  );
+  assert.match(scenes[2]!.owner.notes[0]!, /has 10 delayed .* its share while queue 'stuck' in vhost '.' has 700/);
+});
+
+test('a queue on a node with 2 GiB may set more than a million messages aside', () => {
+  const budget = new AsideBudget(asideMaxOf(0.4 * 2 ** 31));
+  let count = 0;
+  for (; !budget.isFull(count); count++) budget.take();
+  assert.ok(count > 1_100_000 && count < 1_200_000, `${count}`);
+  assert.deepEqual([budget.isFull(15_000), asideMaxOf(0), asideMaxOf(2 ** 40)], [false, 50_000, 3_000_000]);
+});
+
+test('disabling retries releases many messages in slices, in order, and for good', () => {
+  const scene = new Scene({ policy: HOURLY }, numbers(5000));
+  scene.nack(5000);
+  scene.queue.onDefinition(scene.queue.definition, null);
+  assert.equal(scene.queue.status().work?.delayed, 904);
+  scene.settle();
+  assert.equal(scene.queue.status().work?.delayed, 0);
+  scene.restart();
+  assert.deepEqual(scene.drain(), numbers(5000));
+});
+
+test('delayed messages that an operator has removed never become due', () => {
+  const scene = new Scene({}, numbers(100));
+  scene.nack(100);
+  const shouldRemove = (_: unknown, message: Message): boolean => ['0', '1', '50', '99'].includes(bodyOf(message));
+  const from = { lane: 0, position: 0 };
+  (scene.queue as LocalQueue).browse({ from, until: 1000, countMax: 1000, shouldRemove, done() {} });
+  scene.settle();
+  assert.equal(scene.queue.status().work?.delayed, 96);
+  scene.pass(HOUR_MS);
+  assert.deepEqual(
+    scene.drain(),
+    numbers(99).filter((name) => !['0', '1', '50'].includes(name)),
+  );
 });
 
 test('delayed copies beyond twice the limit stay in their lane, and come neither early nor late', () => {

@@ -40,21 +40,32 @@ function paused({ vhost, name, isPaused, numbers, settings }: QueueState): Findi
 }
 
 function setAside({ numbers }: QueueState): Finding | null {
-  if (numbers?.work?.heldBy !== 'set-aside') return null;
-  const { delayed, blocked } = numbers.work;
-  const text =
-    'No further message gets its first delivery: the queue or its node has reached the limit of delayed and blocked messages.';
+  const work = numbers?.work;
+  if (!work || (work.heldBy !== 'set-aside' && !work.asideLimit)) return null;
+  const { delayed, blocked } = work;
+  const evidence = [`${delayed} delayed, ${blocked} blocked`];
+  const stop = 'No further message gets its first delivery';
+  const culprit = work.asideLimit?.culprit;
+  if (culprit) {
+    const other = culprit.name === null ? 'a queue of another vhost' : `queue '${culprit.name}'`;
+    const text = `${stop}: ${other} has filled the node's memory for delayed and blocked messages, and this queue has used its share.`;
+    const advice =
+      culprit.name === null ? "The log of this queue's node names the other queue." : 'Use explain for that queue.';
+    return warning('set-aside-share', text, [...evidence, `${culprit.count} in the other queue`], advice);
+  }
+  const text = `${stop}: this queue has reached the limit of delayed and blocked messages. Other queues of its node may have only a small share left.`;
   const cause =
     delayed >= blocked
       ? 'Find out why the messages fail.'
       : 'Speed up the largest group, or choose a key with more values.';
   const advice = `${cause} Deliveries continue when these messages leave; more consumers do not help.`;
-  return warning('set-aside-limit', text, [`${delayed} delayed, ${blocked} blocked`], advice);
+  return warning('set-aside-limit', text, evidence, advice);
 }
 
 function regrouping({ numbers }: QueueState): Finding | null {
   if (numbers?.work?.heldBy !== 'regrouping') return null;
-  const text = 'The key of the message groups has changed. Deliveries continue when the earlier ones are settled.';
+  const text =
+    'The key of the message groups has changed. Deliveries continue when the held and delayed messages have been read.';
   return note('regrouping', text, [`${numbers.unsettled} unacknowledged`]);
 }
 
