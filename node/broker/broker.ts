@@ -122,6 +122,7 @@ const ROWS_PER_SLICE = 2000;
 
 export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly clock: Clock;
+  readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
   readonly peerAlarms: PeerAlarms;
@@ -151,6 +152,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const { clock, turn, metadata, nodeId, incarnation, random } = parts;
     this.parts = parts;
     this.clock = clock;
+    this.messageTime = parts.messageTime;
     this.turn = turn;
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;

@@ -19,6 +19,7 @@ import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster } from './support/local-cluster.ts';
 
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
+const RETRY = { 'x-delayed-retry-type': 'all', 'x-delayed-retry-min': 3_600_000 };
 
 test('messages in a cluster', async (context) => {
   const [first, second, third] = await new LocalCluster(context).start();
@@ -56,12 +57,21 @@ test('messages in a cluster', async (context) => {
     const printed = await control(second, 'move_messages', 'small', '--body', 'a', '--to-exchange', '');
     assert.match(printed, /^finished\t1\t0\t1\t1$/m);
     const shown = await control(second, 'peek_messages', 'small', '--exchange', '');
-    assert.ok(/\tb.+\n.*\ta\n$/.test(shown) && !shown.includes('\x1b'), shown);
+    assert.ok(/\tb.+\n.*\ta\t0\t\tfalse\n$/.test(shown) && !shown.includes('\x1b'), shown);
     const get = { count: 5, ackmode: 'ack_requeue_true', encoding: 'auto' };
     await api.ok('POST', '/api/queues/%2F/small/get', get);
     await eventually(2, async () => (await peekAll(otherApi, 'small')).length); // the leader has requeued both
     const [again] = await otherApi.ok('POST', '/api/queues/%2F/small/get', get);
     assert.deepEqual([again.redelivered, again.properties.headers?.['x-delivery-count']], [true, undefined]);
+  });
+
+  await context.test('another node shows and ends the delays of a queue', async () => {
+    await onFirst.assertQueue('jobs', { arguments: { ...QUORUM.arguments, ...RETRY } });
+    await fill(onFirst, 'jobs', numbers(500));
+    const { consumerTag } = await onFirst.consume('jobs', (message) => message && onFirst.nack(message));
+    await eventually(500, async () => (await peekAll(api, 'jobs')).filter(({ due_at }) => due_at > Date.now()).length);
+    await onFirst.cancel(consumerTag);
+    assert.deepEqual(await api.ok('POST', '/api/queues/%2F/jobs/retry-delayed'), { released: 500 });
   });
 
   await context.test(
@@ -86,6 +96,11 @@ test('messages in a cluster', async (context) => {
     },
   );
 
+  await context.test('the next leader delivers the messages whose delays were ended', async () => {
+    assert.match(await control(second, 'retry_delayed', 'jobs'), /released\D+0\b/);
+    assert.deepEqual(await drainTexts(channel, 'jobs'), numbers(500));
+  });
+
   await context.test('another node lists and cancels a transfer', async () => {
     await fill(channel, 'left', numbers(500));
     const started = await api.ok('POST', `${messagesPath('left')}/delete`, { count: 500, rate: 1 });
@@ -96,6 +111,7 @@ test('messages in a cluster', async (context) => {
 
   await context.test('a queue whose only node is down is unavailable as source and as target', async () => {
     assert.equal(await statusOf('single'), '503');
+    assert.equal((await api.request('POST', '/api/queues/%2F/single/retry-delayed')).status, 503);
     assert.equal((await transfer(api, 'move', 'small', { target: { queue: 'single' } })).state, 'failed');
     assert.equal((await peekAll(api, 'small')).length, 2);
   });

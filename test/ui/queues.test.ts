@@ -131,6 +131,14 @@ test('the page says why messages wait, and pauses and resumes the queue', async 
   await button('Purge…').first().click();
   await dialog.getByText('4 ready messages and 1 delayed message will be lost').waitFor();
   await page.keyboard.press('Escape');
+
+  await open('#/queues/%2F/jobs/messages');
+  await row('Retry at').waitFor();
+  assert.equal(await row('Its group').count(), 4);
+  await button('Retry now…').click();
+  await button('Retry now', dialog).click();
+  await page.getByText('Released 1 message').waitFor();
+  await eventually(2, async () => (await api.ok('GET', '/api/queues/%2F/jobs/messages')).items[0]?.delivery_count);
 });
 
 test('the synchronisation of mirrors can be cancelled and started', async () => {

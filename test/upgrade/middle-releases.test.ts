@@ -219,7 +219,7 @@ test('streams are refused with the reason until every node is upgraded', async (
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
   for (const change of changes) await change();
   await publish(await declare(), 'log', ['a']);
-  assert.match(await last.control('peek_messages', 'log'), /\ta\n$/);
+  assert.match(await last.control('peek_messages', 'log'), /\ta\t0\t\t\n$/);
 });
 
 for (const release of ['level3', 'level4'] as const) {

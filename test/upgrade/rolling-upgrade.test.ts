@@ -79,6 +79,23 @@ test('a cluster is upgraded from the first release: every queue serves, and noth
   await finish();
 });
 
+test('a leader of the previous release is listed and read, and a retry of its messages names the remedy', async (context) => {
+  const [old, upgraded] = await startOldCluster(context, 2, oldRelease(PREVIOUS_RELEASE));
+  assert.ok(old !== undefined && upgraded !== undefined);
+  await upgraded.stop();
+  await upgraded.start(null);
+  const api = new ApiClient(upgraded.ready.ports.management);
+  const { channel } = await amqpClient(old.place.amqp, '/');
+  await channel.assertQueue('q');
+  await publish(channel, 'q', ['1']);
+  await eventually(1, async () => (await api.request('GET', '/api/queues/%2F/q')).json.messages);
+  const [item] = (await api.ok('GET', '/api/queues/%2F/q/messages')).items;
+  assert.deepEqual([item.payload, 'due_at' in item, 'blocked' in item], ['1', false, false]);
+  const { status, json } = await api.request('POST', '/api/queues/%2F/q/retry-delayed');
+  assert.equal(status, 503);
+  assert.match(json.reason, /another node leads needs the feature flag retry_delayed: upgrade all nodes/);
+});
+
 test('objects on a member of the first release are listed without rates, and the member is named', {
   skip: !isLongRun && 'the sample does not build the first release',
 }, async (context) => {

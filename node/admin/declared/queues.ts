@@ -1,11 +1,31 @@
-/** Operations on queues that RabbitMQ does not have. Their names are those of LavinMQ. */
+/** Operations on queues that rabbitmqctl does not have. Their names come from LavinMQ and RabbitMQ 4.3. */
 
 import { resourceText } from '../../../proto/base/resource-text.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { Refusal } from '../../broker/refusal.ts';
 import { type CoreOperation, change, TEXT, VHOST } from './declaration.ts';
 
 export const queueOperations: readonly CoreOperation[] = [
   pausing('pause_queue', 'Pausing', 'Stops the deliveries of a queue. It still accepts messages and acknowledgements'),
   pausing('resume_queue', 'Resuming', 'Continues the deliveries of a paused queue'),
+  change({
+    name: 'retry_delayed',
+    group: 'Queues',
+    summary: 'Makes all messages of a queue that wait for a retry due now',
+    tag: 'management',
+    fields: { vhost: VHOST, queue: TEXT },
+    banner: ({ vhost, queue }) => `Retrying the delayed messages of ${resourceText('queue', queue, vhost)} ...`,
+    run: async ({ vhost, queue }, { messages }, call) => {
+      await call?.checkPermission('configure', 'queue', queue);
+      try {
+        return { released: await (await messages()).retryDelayed({ user: null, vhost }, queue) };
+      } catch (error) {
+        if (!(error instanceof Refusal)) throw error;
+        const kind = error.kind === 'not-found' ? 'no-queue' : error.kind === 'unavailable' ? error.kind : 'invalid';
+        throw new AdminRefusal(kind, error.message);
+      }
+    },
+  }),
 ];
 
 function pausing(name: 'pause_queue' | 'resume_queue', verb: string, summary: string): CoreOperation {

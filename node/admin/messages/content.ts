@@ -82,6 +82,8 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
     routing_key: message.routingKey,
     redelivered: message.isRedelivered,
     delivery_count: message.deliveryCount,
+    ...(message.dueAtMs !== undefined && { due_at: message.dueAtMs && Math.ceil(message.dueAtMs) }),
+    ...(message.isBlocked !== undefined && { blocked: message.isBlocked }),
     arrived_at: Math.floor(message.arrivedAtMs),
     properties: propertiesJson(properties),
     ...binaryHeadersJson(properties),

@@ -1,9 +1,10 @@
 /**
- * The leader's side of peeks and transfers: filters one slice of a queue, returns part of a large body, or removes
- * messages. Questions come from `SourceQueue`, on this node or as JSON from another one.
+ * The leader's side of peeks and transfers: filters one slice of a queue, returns part of a large body, removes
+ * messages, or ends their delays. Questions come from `SourceQueue`, on this node or as JSON from another one.
  *
  * Every question can be repeated safely. The answer null means that the caller should look up the leader and retry.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Slices } from '../../base/slices.ts';
@@ -26,6 +27,8 @@ export const CHUNK_BYTES = 1024 * 1024;
  */
 const CACHED_COUNT_MAX = 2;
 const CACHED_MS = 5000;
+/** Longest wait for a running retry before the answer says so. It is well below the time-out of questions. */
+const RUNNING_MS = 1000;
 
 export interface ScanQuestion {
   readonly from: Place;
@@ -50,18 +53,24 @@ export interface ScanAnswer {
 export type LeaderQuestion =
   | ({ readonly type: 'scan' } & ScanQuestion)
   | { readonly type: 'chunk'; readonly id: string; readonly start: number; readonly isJoined?: boolean }
-  | { readonly type: 'remove'; readonly ids: readonly string[] };
+  | { readonly type: 'remove'; readonly ids: readonly string[] }
+  /** A question with a known `id` waits for the same retry. */
+  | { readonly type: 'retry'; readonly id: string };
 
 export interface LeaderAnswers {
   readonly scan: ScanAnswer;
   /** Null if the message is not ready any more. */
   readonly chunk: { readonly base64: string | null };
   readonly remove: { readonly count: number };
+  /** Null while the retry is running. */
+  readonly retry: { readonly count: number | null };
 }
 
 export class LeaderReads {
   private readonly topology: Topology;
   private readonly cached = new Map<string, { readonly message: Message; readonly timer: NodeJS.Timeout }>();
+  /** The results of running and recent retries, by id. */
+  private readonly retries = new Map<string, Promise<{ readonly count: number } | 'lost'>>();
 
   constructor(topology: Topology) {
     this.topology = topology;
@@ -72,7 +81,17 @@ export class LeaderReads {
     if (queue === null || queue.isOpening) return null;
     if (question.type === 'scan') return scan(queue, question);
     if (question.type === 'chunk') return this.chunk(queue, question);
+    if (question.type === 'retry') return this.retry(queue, question.id);
     return question.type === 'remove' ? remove(queue, question.ids) : null;
+  }
+
+  private async retry(queue: LocalQueue, id: string): Promise<LeaderAnswers['retry'] | null> {
+    const forget = (): void => void setTimeout(() => this.retries.delete(id), ANSWER_MS).unref();
+    if (!this.retries.has(id)) this.retries.set(id, retryDelayed(queue).finally(forget));
+    const result = await within(RUNNING_MS, this.retries.get(id)!);
+    if (result !== 'lost') return result ?? { count: null };
+    this.retries.delete(id);
+    return null;
   }
 
   private async chunk(
@@ -121,7 +140,7 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     examinedCount++;
     if (ids?.has(idOf(browsed.item)) === false || !(await matchesFilter(browsed.message, selection))) continue;
     if (skippedCount < skipCount) skippedCount++;
-    else messages.push(peeked(browsed, question));
+    else messages.push(peeked(queue, browsed, question));
   }
   return { messages, examinedCount, skippedCount, until, next: firstFrom(queue, places, next) };
 }
@@ -136,15 +155,46 @@ async function remove(queue: LocalQueue, ids: readonly string[]): Promise<Leader
     if (slice === null) return null;
     from = firstFrom(queue, places, slice.next);
   }
+  return (await isStored(queue)) ? { count: ids.length - left.size } : null;
+}
+
+/** Makes all delayed messages ready, and resolves when that is stored. */
+async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number } | 'lost'> {
+  const { lanes, returner } = queue.contents;
+  let count = 0;
+  const release: BrowseRequest['shouldRemove'] = (item) => {
+    if (returner.release(item)) count++;
+    return false;
+  };
+  // The lanes come first, because their delayed messages may be set aside meanwhile.
+  for (const { lane, firstPosition } of lanes.all()) {
+    const until = returner.delayedBelow(lane);
+    for (let from: Place | null = { lane, position: firstPosition }; from?.lane === lane && from.position < until; ) {
+      const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX, isLanesOnly: true }, release);
+      if (slice === null) return 'lost';
+      from = slice.next;
+    }
+  }
+  if (queue.isDeleted) return 'lost';
+  count += queue.delayedCount;
+  returner.releaseAll();
+  queue.wake();
+  while (queue.contents.delayed?.isReleasing === true) await pause(RETRY_MS);
+  returner.ignoresStored = false;
+  return (await isStored(queue)) ? { count } : 'lost';
+}
+
+/** Waits until all changes of the queue are stored. Returns false if it has lost its leadership, or takes too long. */
+async function isStored(queue: LocalQueue): Promise<boolean> {
   const stored = new Promise<QueueReply>((resolve) => {
     queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0);
   });
   // Limit the wait, because a queue that loses its leadership does not answer.
   for (let waitedMs = 0; waitedMs < ANSWER_MS && !queue.isDeleted; waitedMs += RETRY_MS) {
     const reply = await within(RETRY_MS, stored);
-    if (reply !== null) return reply.type === 'stored' ? { count: ids.length - left.size } : null;
+    if (reply !== null) return reply.type === 'stored';
   }
-  return null;
+  return false;
 }
 
 function orderOf({ contents: { lanes } }: LocalQueue): (a: Place, b: Place) => number {
@@ -160,13 +210,14 @@ function firstFrom(queue: LocalQueue, places: readonly Place[] | null, from: Pla
 
 function browse(
   queue: LocalQueue,
-  range: Pick<BrowseRequest, 'from' | 'until' | 'countMax'>,
+  range: Pick<BrowseRequest, 'from' | 'until' | 'countMax' | 'isLanesOnly'>,
   shouldRemove: BrowseRequest['shouldRemove'] = () => false,
 ): Promise<Slice | null> {
   return within(ANSWER_MS, new Promise<Slice | null>((done) => queue.browse({ ...range, shouldRemove, done })));
 }
 
 function peeked(
+  { contents: { returner, groups, aside } }: LocalQueue,
   { item, message, isRedelivered }: BrowsedMessage,
   { bodyBytesMax, isJoined }: ScanQuestion,
 ): PeekedMessage {
@@ -174,6 +225,8 @@ function peeked(
     id: idOf(item),
     isRedelivered,
     deliveryCount: item.deliveryCount,
+    dueAtMs: returner.isDelayed(item) ? item.dueAtMs : null,
+    isBlocked: aside?.has(item) === true && (groups?.blocked.groupOf(item) ?? null) !== null,
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,
     ...peekedContent(isJoined === true ? withJoinedData(message) : message, bodyBytesMax),

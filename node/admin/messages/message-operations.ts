@@ -80,6 +80,9 @@ export interface PeekedMessage {
   readonly routingKey: string;
   readonly isRedelivered: boolean;
   readonly deliveryCount: number;
+  /** Null unless the message waits for its retry. A stream and a leader of an older release omit both fields. */
+  readonly dueAtMs?: number | null;
+  readonly isBlocked?: boolean;
   /** True if the delivery mode is persistent, or if the message is in a quorum queue. */
   readonly isPersistent: boolean;
   readonly arrivedAtMs: number;

@@ -11,6 +11,8 @@ import { noRights, whenDecided } from '../../access/access.ts';
 import { isLoginOf } from '../../access/user-names.ts';
 import { within } from '../../base/within.ts';
 import type { Broker } from '../../broker/broker.ts';
+import { notFound } from '../../broker/declare/names.ts';
+import type { Queue } from '../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import type { Identity, Session } from '../../broker/session.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
@@ -142,6 +144,25 @@ export class MessageService {
     );
   }
 
+  /** Makes the delayed messages of a queue ready, and returns their number. Needs the configure permission. */
+  async retryDelayed(actor: Actor, name: string): Promise<number> {
+    const session = await this.sessionOf(actor);
+    const find = (): Queue => {
+      const queue = session.queueForDeleting(name);
+      if (queue === null) throw notFound('queue', name, actor.vhost);
+      if (isStream(queue)) throw preconditionFailed(`'${name}' is a stream: it has no delayed messages`);
+      const copy = this.parts.broker.copiedVhosts.get(actor.vhost);
+      if (copy !== undefined) throw unavailable(copy.reason);
+      return queue;
+    };
+    const source = await whenDecided(() => new SourceQueue(session, name, this.askLeader, find));
+    const id = randomUUID();
+    for (;;) {
+      const { count } = await source.ask({ type: 'retry', id });
+      if (count !== null) return count;
+    }
+  }
+
   /** Starts a transfer on this node, and waits up to a second for its end. */
   async startTransfer(actor: Actor, request: TransferRequest): Promise<TransferStatus> {
     checkTransfer(request);
@@ -250,8 +271,10 @@ export class MessageService {
 
   private readonly askLeader: AskLeader = (nodeId, queueId, question) => {
     if (this.isStopped) throw unavailable('the node is stopping');
-    if (nodeId !== this.parts.nodeId && !hasFeature(this.parts.view, 'remote_peek')) {
-      throw unavailable(`reading a queue that another node leads ${needsFeature('remote_peek')}`);
+    const feature = question.type === 'retry' ? 'retry_delayed' : 'remote_peek';
+    if (nodeId !== this.parts.nodeId && !hasFeature(this.parts.view, feature)) {
+      const action = question.type === 'retry' ? 'retrying the messages of' : 'reading';
+      throw unavailable(`${action} a queue that another node leads ${needsFeature(feature)}`);
     }
     return this.ask(nodeId, { of: 'queue', queueId, question });
   };

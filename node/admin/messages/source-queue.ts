@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { whenDecided } from '../../access/access.ts';
 import { notFound } from '../../broker/declare/names.ts';
 import type { Place } from '../../broker/queue/browser.ts';
+import type { Queue } from '../../broker/queue/queue.ts';
 import { preconditionFailed } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import { isStream } from '../../broker/stream/stream.ts';
@@ -23,12 +24,14 @@ export class SourceQueue {
   private readonly name: string;
   private readonly id: number;
   private readonly askLeader: AskLeader;
+  private readonly find: () => Queue;
 
-  /** @throws Refusal, Undecided */
-  constructor(session: Session, name: string, askLeader: AskLeader) {
+  /** @param find looks the queue up and checks the permission @throws Refusal, Undecided */
+  constructor(session: Session, name: string, askLeader: AskLeader, find = () => session.queueForReading(name)) {
     this.session = session;
     this.name = name;
-    const queue = session.queueForReading(name);
+    this.find = find;
+    const queue = find();
     if (isStream(queue)) {
       const remedy = 'Only retention removes its messages, and a shovel copies them';
       throw preconditionFailed(`'${name}' is a stream: expected a classic or quorum queue. ${remedy}`);
@@ -40,7 +43,7 @@ export class SourceQueue {
   async ask<Question extends LeaderQuestion>(question: Question): Promise<LeaderAnswers[Question['type']]> {
     const untilMs = performance.now() + ANSWER_MS;
     for (;;) {
-      const queue = await whenDecided(() => this.session.queueForReading(this.name));
+      const queue = await whenDecided(this.find);
       if (queue.id !== this.id) throw notFound('queue', this.name, this.session.identity.vhost);
       const answer = await this.askLeader(queue.definition.leader, this.id, question);
       if (answer !== null) return answer as LeaderAnswers[Question['type']]; // made by `LeaderReads.answer`

@@ -20,8 +20,10 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { exchangeProblem, queueProblem } from '../../broker/definition-problems.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
+import { ledQueueOf } from '../../broker/internal-queues.ts';
 import { DROP_NAMES, DROPS } from '../../broker/meters/drops.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
+import { countsByPriority, returnedCount } from '../../broker/queue/backlog-figures.ts';
 import {
   type ConsumerStatus,
   messageBytesOf,
@@ -31,6 +33,7 @@ import {
   type QueueStatus,
   type WorkStatus,
 } from '../../broker/queue/queue.ts';
+import type { QueueParts } from '../../broker/queue/queue-status.ts';
 import { unknownStatus } from '../../broker/queue/queue-status.ts';
 import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { hiddenMembers } from '../hidden-values.ts';
@@ -57,6 +60,11 @@ export interface ExchangeRow {
 
 const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
   row.status === null ? null : read(row.status);
+
+const ofQuorumQueue = (read: (queue: QueueParts) => Cell) => (row: QueueRow) => {
+  const queue = row.definition.type === 'quorum' ? ledQueueOf(row.queue) : null;
+  return queue === null ? null : read(queue);
+};
 
 /** Returns a column with a number of messages. Without a serving leader, all messages of this node's replica count as ready. */
 const length = (read: (status: QueueStatus) => number) => (row: QueueRow) => {
@@ -164,6 +172,8 @@ export const queueColumns: ColumnSet<QueueRow> = {
     messages: length(messageCountOf),
     messages_delayed: count(({ work }) => work?.delayed ?? 0),
     messages_blocked: count(({ work }) => work?.blocked ?? 0),
+    messages_ready_returned: ofQuorumQueue(returnedCount),
+    messages_by_priority: ofQuorumQueue(countsByPriority),
     messages_ready_ram: count((status) => Math.min(status.inMemory, status.ready)),
     messages_unacknowledged_ram: count((status) =>
       Math.max(0, Math.min(status.inMemory - status.ready, status.unsettled)),

@@ -42,6 +42,8 @@ export interface BrowseRequest {
   /** Messages at or after this position are left out. */
   readonly until: number;
   readonly countMax: number;
+  /** True to leave out the messages that are set aside. */
+  readonly isLanesOnly?: boolean;
   /** Chooses the messages of the slice that are removed from the queue. */
   shouldRemove(item: QueuedMessage, message: Message): boolean;
   /**
@@ -114,8 +116,9 @@ export class Browser {
   }
 
   /** Like `ReadyLane.list`, but includes the lane's messages that are set aside. */
-  private list(lane: ReadyLane, from: number, countMax: number): QueuedMessage[] {
-    const aside = this.contents.aside?.list(lane.lane, from, countMax) ?? [];
+  private list(request: BrowseRequest, lane: ReadyLane, from: number): QueuedMessage[] {
+    const countMax = request.countMax + 1;
+    const aside = request.isLanesOnly === true ? [] : (this.contents.aside?.list(lane.lane, from, countMax) ?? []);
     return lane.list(from, countMax).concat(aside).sort(byPosition).slice(0, countMax);
   }
 
@@ -129,7 +132,7 @@ export class Browser {
       return;
     }
     const from = lane.lane === request.from.lane ? request.from.position : 0;
-    const items = this.list(lane, from, request.countMax + 1);
+    const items = this.list(request, lane, from);
     const range = lane.firstRangeOnDisk(from, items);
     if (range === null || range.from >= request.until || items.some(({ position }) => position < range.from)) {
       this.complete(request, lane, items, new Map(), range?.from ?? request.until);
@@ -150,7 +153,7 @@ export class Browser {
     this.state = 'yielding';
     const inGap = read.filter(({ position }) => lane.isInGap(position));
     for (const item of inGap) lane.restoreFlags(item);
-    const items = [...this.list(lane, from, request.countMax + 1), ...inGap].sort(byPosition);
+    const items = [...this.list(request, lane, from), ...inGap].sort(byPosition);
     this.complete(request, lane, items, new Map(read.map((item) => [item.position, item.message])), until);
   }
 

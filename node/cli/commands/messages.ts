@@ -22,6 +22,9 @@ const MESSAGE_COLUMNS = [
   'payload_bytes',
   'payload_encoding',
   'payload',
+  'delivery_count',
+  'due_at',
+  'blocked',
 ];
 const COUNT_COLUMNS = ['matched', 'unroutable', 'published', 'removed'];
 const TRANSFER_COLUMNS = ['id', 'node', 'user', 'queue', 'action', 'state', 'reason'];
@@ -86,7 +89,8 @@ async function peek({ link, args, options, table, print, isJson }: CommandContex
 }
 
 function cellsOf(message: Fields): string[] {
-  const values = MESSAGE_COLUMNS.map((name) => message[name]);
+  const dueAt = typeof message['due_at'] === 'number' ? new Date(message['due_at']).toISOString() : '';
+  const values = MESSAGE_COLUMNS.map((name) => (name === 'due_at' ? dueAt : (message[name] ?? '')));
   return values.map((value) => (typeof value === 'string' ? value : JSON.stringify(value)));
 }
 

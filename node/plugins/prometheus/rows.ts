@@ -9,7 +9,9 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import type { ChannelStatus, ClientConnection } from '../../broker/front-end.ts';
+import { ledQueueOf } from '../../broker/internal-queues.ts';
 import { DEFAULT_PROTOCOL } from '../../broker/meters/broker-meters.ts';
+import { oldestMessageMs } from '../../broker/queue/backlog-figures.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
 import type { Labels } from '../../plugin-api/metric.ts';
@@ -45,13 +47,13 @@ export interface ExchangeRow extends Row {
 /** Reads each status at most once, and only if a metric needs it. */
 export class QueueRow implements Row {
   readonly queue: LiveQueue;
-  private readonly peers: MetricSources['peers'];
+  private readonly sources: MetricSources;
   private knownStatus: QueueStatus | null = null;
   private knownReplicas: ReplicasStatus | null = null;
 
-  constructor(queue: LiveQueue, peers: MetricSources['peers']) {
+  constructor(queue: LiveQueue, sources: MetricSources) {
     this.queue = queue;
-    this.peers = peers;
+    this.sources = sources;
   }
 
   get labels(): Labels {
@@ -63,9 +65,16 @@ export class QueueRow implements Row {
     return this.knownStatus;
   }
 
+  /** The age of the oldest message. Null for a stream, and while it is unknown. */
+  get oldestSeconds(): number | null {
+    const queue = ledQueueOf(this.queue);
+    const ageMs = queue === null ? null : oldestMessageMs(queue, this.sources.broker.messageTime.nowMs());
+    return ageMs === null ? null : ageMs / 1000;
+  }
+
   /** Null if the queue has no record of replicas. */
   get replicas(): ReplicasStatus | null {
-    this.knownReplicas ??= this.peers?.replicas.status(this.queue.definition) ?? null;
+    this.knownReplicas ??= this.sources.peers?.replicas.status(this.queue.definition) ?? null;
     return this.knownReplicas;
   }
 }
@@ -79,7 +88,7 @@ export function* queueRows(sources: MetricSources, selection: Selection): Genera
   for (const queue of clusterQueues(sources)) {
     const { vhost, name } = queue.definition;
     const isListed = queue.isLed && selects(selection.vhosts, vhost) && selects(selection.queues, name);
-    yield isListed && !sources.broker.copiedVhosts.has(vhost) ? new QueueRow(queue, sources.peers) : null;
+    yield isListed && !sources.broker.copiedVhosts.has(vhost) ? new QueueRow(queue, sources) : null;
   }
 }
 

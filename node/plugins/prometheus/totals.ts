@@ -143,7 +143,7 @@ export class TotalsReader {
 
   private *addQueues(totals: Totals): Generator<void> {
     for (const queue of clusterQueues(this.sources)) {
-      if (queue.isLed) this.addQueue(totals, new QueueRow(queue, this.sources.peers));
+      if (queue.isLed) this.addQueue(totals, new QueueRow(queue, this.sources));
       else if (!this.isReachable(queue.definition.leader)) totals.unavailableQueueCount++;
       yield;
     }

@@ -85,6 +85,8 @@ const STATISTICS_KEYS: readonly QueueKey[] = [
     'memory',
     'messages_persistent',
     'messages_ram',
+    'messages_by_priority',
+    'messages_ready_returned',
     'messages_ready_ram',
     'messages_unacknowledged_ram',
     'message_bytes',

@@ -57,6 +57,12 @@ export const queueCoarseMetrics: readonly QueueMetric[] = [
   ofStatus('messages', 'Ready, unacknowledged and delayed messages', messageCountOf),
   ofWork('messages_delayed', 'Messages that wait for their retry', ({ delayed }) => delayed),
   ofWork('messages_blocked', 'Ready messages that wait for a slot of their group', ({ blocked }) => blocked),
+  objectGauge(
+    'warren_queue_oldest_message_age_seconds',
+    'Age of the oldest message',
+    (row) => row.oldestSeconds,
+    'max',
+  ),
   ofWork('paused', 'Paused queues', ({ heldBy }) => heldBy === 'paused'),
   ofWork('limited', 'Queues whose messages wait for delivery-rate or max-unacked', isLimited),
   ofWork('held_back', 'Queues at the limit of delayed and blocked messages', ({ heldBy }) => heldBy === 'set-aside'),

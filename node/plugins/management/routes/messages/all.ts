@@ -3,6 +3,13 @@ import type { Route } from '../../../../http/route.ts';
 import { getRoute } from './get.ts';
 import { peekRoutes } from './peek.ts';
 import { publishRoutes } from './publish.ts';
+import { retryRoute } from './retry.ts';
 import { transferRoutes } from './transfers.ts';
 
-export const messageRoutes: readonly Route[] = [...publishRoutes, getRoute, ...peekRoutes, ...transferRoutes];
+export const messageRoutes: readonly Route[] = [
+  ...publishRoutes,
+  getRoute,
+  ...peekRoutes,
+  retryRoute,
+  ...transferRoutes,
+];

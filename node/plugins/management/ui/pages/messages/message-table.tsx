@@ -18,6 +18,17 @@ interface MessageTableProps extends QueueProps {
 
 const OFFSET: Column<PeekedMessage> = { title: 'Offset', cell: (message) => message.offset };
 const HISTORY: Column<PeekedMessage> = { title: 'History', priority: 3, cell: historyOf };
+/** These two are shown only if a message of the page has a value. */
+const WAIT: Column<PeekedMessage> = {
+  title: 'Waits for',
+  cell: ({ due_at, blocked }) => (due_at ? `Retry at ${formatTime(due_at)}` : blocked && 'Its group'),
+};
+const COUNT: Column<PeekedMessage> = {
+  title: 'Delivery count',
+  isNumber: true,
+  priority: 2,
+  cell: (message) => message.delivery_count,
+};
 const DETAILS: readonly Column<PeekedMessage>[] = [
   { title: 'Routing key', priority: 2, cell: (message) => <Name text={message.routing_key} /> },
   HISTORY,
@@ -37,6 +48,8 @@ export function MessageTable({ vhost, queue, messages, selection }: MessageTable
         </button>
       ),
     },
+    ...(messages.some(({ due_at, blocked }) => due_at || blocked) ? [WAIT] : []),
+    ...(messages.some(({ delivery_count }) => delivery_count > 0) ? [COUNT] : []),
     ...DETAILS.filter((column) => selection !== null || column !== HISTORY),
   ];
   const detail = (message: PeekedMessage) =>

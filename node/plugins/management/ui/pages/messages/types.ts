@@ -22,6 +22,8 @@ export interface PeekedMessage extends Message {
   readonly offset?: number;
   readonly arrived_at: number;
   readonly delivery_count: number;
+  readonly due_at?: number | null;
+  readonly blocked?: boolean;
 }
 
 export interface PeekPage {

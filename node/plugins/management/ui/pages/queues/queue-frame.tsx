@@ -12,6 +12,7 @@ import { PublishForm } from '../exchanges/publish-form.tsx';
 import { flagsOf } from './labels.tsx';
 import { PauseButton } from './pause.tsx';
 import { RemovalButtons } from './removal.tsx';
+import { RetryButton } from './retry.tsx';
 import type { QueueDetails, QueueName } from './types.ts';
 
 const FIELDS =
@@ -46,6 +47,7 @@ export function QueueFrame({ vhost, name, api, command, fields = [], query, chil
       <DialogButton text="Publish" title="Publish a message" isWide refusal={refusalOf('write', vhost, 'exchange', '')}>
         <PublishForm vhost={vhost} queue={name} />
       </DialogButton>
+      {Boolean(queue.data.messages_delayed) && <RetryButton vhost={vhost} name={name} />}
       {queue.data.type !== 'stream' && <PauseButton queue={queue.data} />}
       <RemovalButtons queues={[queue.data]} onDeleted={() => navigate('#/queues')} />
     </>

@@ -34,6 +34,7 @@ const FIELDS = [
   ...PARTS.map(([, suffix]) => `messages${suffix},message_bytes${suffix}`),
   'message_stats,messages_details,messages_ready_details,messages_unacknowledged_details',
   'messages_delayed_details,messages_blocked,message_groups,next_delayed_at,held_by',
+  'messages_by_priority,messages_ready_returned',
   'condition,oldest_ready_ms,idle_since,consumer_capacity,consumer_details,owner_pid_details',
   'arguments,effective_policy_definition,effective_settings',
   'first_offset,committed_offset,first_timestamp,segments,disk_bytes',
@@ -107,9 +108,12 @@ function streamFigures(queue: QueueDetails): readonly Fact[] {
 
 function queueFigures(queue: QueueDetails): readonly Fact[] {
   const owner = queue.owner_pid_details?.name;
+  const priorities = Object.entries(queue.messages_by_priority ?? {}).reverse();
   return [
     ['State', <QueueState queue={queue} />],
     ['Ready', <Count value={queue.messages_ready} />],
+    ['Returned', queue.messages_ready_returned ? formatCount(queue.messages_ready_returned) : null],
+    ['By priority', priorities.length > 1 && priorities.map(([key, n]) => `${key}: ${formatCount(n)}`).join('; ')],
     ['Blocked by their group', queue.messages_blocked ? formatCount(queue.messages_blocked) : null],
     ['Unacknowledged', <Count value={queue.messages_unacknowledged} />],
     ['Groups in progress', queue.message_groups ? formatCount(queue.message_groups) : null],

@@ -11,6 +11,7 @@ export type RateName = 'publish' | 'deliver_get' | 'redeliver' | 'ack';
 export type FigureName =
   | `${'messages' | 'message_bytes'}${'' | '_ready' | '_unacknowledged' | '_delayed' | '_ram' | '_persistent' | '_paged_out'}`
   | 'messages_blocked'
+  | 'messages_ready_returned'
   | 'message_groups'
   | 'next_delayed_at'
   | 'consumers'
@@ -42,6 +43,7 @@ export interface Queue extends QueueName, Readonly<Partial<Record<FigureName, nu
 export interface QueueDetails extends Queue {
   readonly consumer_details?: readonly Consumer[];
   readonly owner_pid_details?: { readonly name: string };
+  readonly messages_by_priority?: Readonly<Record<string, number>>;
   readonly idle_since?: string;
   readonly effective_policy_definition?: Readonly<Record<string, unknown>>;
   readonly effective_settings?: readonly Setting[];

@@ -1,0 +1,38 @@
+/**
+ * Figures about the messages of a queue that only some readers need, and that are therefore not part of its status.
+ * Their cost does not depend on the number of waiting messages. Cold path.
+ */
+import type { QueueParts } from './queue-status.ts';
+
+/**
+ * Returns the age of the oldest ready, delayed, blocked or unsettled message. It is 0 for an empty queue, and null until
+ * a recovered queue has read from disk. A message that was requeued at the tail counts when it is first in its lane.
+ */
+export function oldestMessageMs({ contents, unsettled }: QueueParts, messageTimeMs: number): number | null {
+  let oldestMs = Math.min(messageTimeMs, contents.aside?.oldestArrivalMs() || messageTimeMs);
+  for (const lane of contents.lanes.all()) {
+    const { gap, requeued } = lane;
+    const first = lane.peekHead() ?? (gap.count > 0 ? gap : null);
+    if (first?.arrivedAtMs === null) return null;
+    oldestMs = Math.min(oldestMs, first?.arrivedAtMs ?? oldestMs, requeued.peek()?.arrivedAtMs ?? oldestMs);
+  }
+  for (const { items } of unsettled.all()) {
+    for (const { arrivedAtMs } of items.values()) if (arrivedAtMs < oldestMs) oldestMs = arrivedAtMs;
+  }
+  return Math.round(messageTimeMs - oldestMs);
+}
+
+/** Counts the ready messages that are back at their former positions. */
+export function returnedCount({ contents }: QueueParts): number {
+  return contents.lanes.all().reduce((sum, { requeued }) => sum + requeued.length, 0);
+}
+
+/** Counts the other ready messages of each priority that has some, as RabbitMQ 4.3 does. */
+export function countsByPriority({ contents: { lanes, groups } }: QueueParts): Readonly<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  for (const { lane, count, requeued } of lanes.all()) {
+    const others = count - requeued.length + (groups?.blocked.countIn(lane) ?? 0);
+    if (others > 0) counts[lanes.rankOf(lane)] = others;
+  }
+  return counts;
+}
