@@ -143,8 +143,11 @@ for (const [behaviour, target, shown] of [
     await declare('q', { ...RETRY, ...toDead, 'delivery-limit': 2 });
     await fill(channel, 'q', numbers(1));
     for (let i = 0; i < 3; i++) channel.reject(await take('q'), true);
-    const { properties } = await take('dead');
+    const dead = await take('dead');
+    const { properties } = dead;
     assert.equal(properties.headers?.['x-delivery-count'], shown);
+    channel.reject(dead, true);
+    assert.equal((await take('dead')).properties.headers?.['x-delivery-count'], shown + 1);
 
     // A publisher that copies the headers makes a new message, also if that one is dead-lettered.
     await declare('wait', { ...toDead, 'message-ttl': 0 }, 'classic');
