@@ -49,6 +49,7 @@ test('each drop has a counter, a metric and a finding, and the totals add up', a
     ['maxlen', { 'max-length': 0 }, wait, 'note'],
     ['refused', { 'max-length': 0, overflow: 'reject-publish' }, wait, 'note'],
     ['purged', {}, (queue: string) => channel.purgeQueue(queue), 'note'],
+    ['removed', {}, (queue: string) => api.ok('POST', `/api/queues/%2F/${queue}/messages/delete`, { count: 3 }), 'note'],
   ] as const) {
     await context.test(name, async () => {
       await declare(name, definition, name === 'delivery_limit' ? 'quorum' : 'classic');

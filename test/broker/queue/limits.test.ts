@@ -8,6 +8,16 @@ function deathsOf(bench: TestBench): string[] {
   return bench.deadLetters.deaths.map(({ body, reason }) => `${body} ${reason}`);
 }
 
+test('a purge after a restart counts as many messages as were recovered', () => {
+  const bench = new TestBench({ definition: { type: 'quorum', isDurable: true } });
+  bench.publishAll('1', '2', '3');
+  bench.turn();
+  bench.restart('stop');
+  bench.queue.purge({ onQueueReply() {} }, 0);
+  const { publish, recovered, droppedPurged } = bench.queue.counters;
+  assert.deepEqual([publish, recovered, droppedPurged], [0, 3, 3]);
+});
+
 test('128: drop-head keeps the newest messages, with a limit on the count or on the body bytes', () => {
   const byLength = new TestBench({ arguments: { 'x-max-length': 2 } });
   byLength.publishAll('1', '2', '3', '4');
