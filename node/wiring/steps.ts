@@ -115,6 +115,7 @@ export async function loadBroker(
   if (broker.leaderships !== null) node.replicate(broker.leaderships, broker.alarms);
   if (node.health !== null) watchPeerAlarms(node, node.health, broker.peerAlarms);
   stops.own(brokerClock).start(broker);
+  stops.add(() => broker.meters.dropLog?.flush());
   return { broker, permissions };
 }
 

@@ -49,7 +49,12 @@ test('each drop has a counter, a metric and a finding, and the totals add up', a
     ['maxlen', { 'max-length': 0 }, wait, 'note'],
     ['refused', { 'max-length': 0, overflow: 'reject-publish' }, wait, 'note'],
     ['purged', {}, (queue: string) => channel.purgeQueue(queue), 'note'],
-    ['removed', {}, (queue: string) => api.ok('POST', `/api/queues/%2F/${queue}/messages/delete`, { count: 3 }), 'note'],
+    [
+      'removed',
+      {},
+      (queue: string) => api.ok('POST', `/api/queues/%2F/${queue}/messages/delete`, { count: 3 }),
+      'note',
+    ],
   ] as const) {
     await context.test(name, async () => {
       await declare(name, definition, name === 'delivery_limit' ? 'quorum' : 'classic');
@@ -118,7 +123,7 @@ test('the dry run and explain name the consumers on which a key has no effect', 
   const keys = { 'message-group-by': 'routing-key', 'delivery-rate': 5 };
   for (const [queue, expected] of [
     ['q', /^message-group-by has no effect on 1 consumer without acknowledgements: 'q-true' of connection [^,]+$/],
-    ['mqtt-subscription-aqos1', /^message-group-by, delivery-rate have no effect on 2 MQTT consumers: 'mqtt/],
+    ['mqtt-subscription-aqos1', /^message-group-by, delivery-rate have no effect on 2 subscribers: 'mqtt/],
   ] as const) {
     await declare(queue, {}, 'classic');
     for (const noAck of [false, true])

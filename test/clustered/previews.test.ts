@@ -24,6 +24,16 @@ test('a preview counts the messages and clients of other nodes, and says what it
   const preview = () => control(first, 'set_policy', 'p', '^(up|down)$', '{"max-length":1}', '--dry-run');
   assert.match(await preview(), /8 messages will be dropped from 2 queues/);
 
+  const { channel } = await clientOf(t, second);
+  await channel.assertQueue('read');
+  await publish(channel, 'read', bodies(2));
+  await channel.purgeQueue('read');
+  await channel.consume('read', () => {}, { noAck: true, consumerTag: 'nest' });
+  const keys = '{"max-unacked":1,"delivery-limit":3}';
+  const unaffected = /max-unacked has no effect on 1 consumer without acknowledgements: 'nest'/;
+  assert.match(await control(first, 'set_policy', 'r', '^read$', keys, '--dry-run'), unaffected);
+  assert.match(await control(first, 'explain', 'queue', 'read'), /2 dropped: purged/);
+
   process.kill(third.pid, 'SIGKILL');
   await eventually('true', async () => String((await preview()).includes(`${third.nodeName} did not answer`)));
   assert.match(await preview(), /4 messages will be dropped from 1 queue.*\n.*1 unavailable queue cannot be counted/);

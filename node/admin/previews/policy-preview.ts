@@ -14,8 +14,8 @@ import { alternateExchangeOf } from '../../broker/policies.ts';
 import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
-import { missingDeadLetters, type NamedConsumer, unaffectedConsumers } from '../objects/work-warnings.ts';
 import { noEffectTexts } from '../vhosts/ineffective-keys.ts';
+import { missingDeadLetters, type NamedConsumer, unaffectedConsumers } from '../vhosts/work-warnings.ts';
 import {
   type Comparison,
   countedByKind,

@@ -13,9 +13,9 @@ import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
-import { missingDeadLetters } from '../objects/work-warnings.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import { ineffectiveKeys } from './ineffective-keys.ts';
+import { missingDeadLetters } from './work-warnings.ts';
 
 const SERVER_KEY = /[-_](host|port|url|uri|ssl|scheme)$/;
 

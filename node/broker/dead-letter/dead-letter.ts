@@ -20,12 +20,12 @@ import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { Router } from '../exchange/router.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DropCause } from '../meters/drops.ts';
+import { withCount } from '../queue/carried-count.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
 import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
 import { type PublisherSink, PublishResult } from '../session.ts';
 import type { Topology } from '../topology.ts';
-import { withCount } from './carried-count.ts';
 import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
 import { PatientLetters } from './patient-letters.ts';
 

@@ -52,7 +52,7 @@ test('explain queue names the consumer that keeps the messages and the argument 
   assert.match(found['prefetch'] ?? '', new RegExp(text));
   assert.match(found['full'] ?? '', /^The queue is full: 3 of 3 messages\. /);
   assert.deepEqual(evidenceOf(explanation, 'full'), ['limit set by argument x-max-length']);
-  assert.equal(evidenceOf(explanation, 'totals')?.[2], '4 dropped by a length limit');
+  assert.equal(evidenceOf(explanation, 'totals')?.[1], '4 dropped: pushed out by a length limit');
 });
 
 test('explanations name the application of a connection', async (context) => {

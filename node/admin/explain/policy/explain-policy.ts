@@ -7,7 +7,7 @@ import { covers } from '../../../../cluster/metadata/policy-match.ts';
 import { keyAgainstStreams } from '../../../../cluster/metadata/policy-rules.ts';
 import { count, names } from '../../../base/words.ts';
 import { hiddenMembers } from '../../hidden-values.ts';
-import { missingDeadLetters } from '../../objects/work-warnings.ts';
+import { missingDeadLetters } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 
 /** A list of objects, shortened to the first names and the total number. */

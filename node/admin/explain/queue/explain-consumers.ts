@@ -5,7 +5,7 @@
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import { SLOW_MS } from '../../objects/queue-condition.ts';
-import { unaffectedConsumers } from '../../objects/work-warnings.ts';
+import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
 import { sessionOffline } from './explain-session.ts';

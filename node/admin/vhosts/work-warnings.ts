@@ -4,7 +4,7 @@ import { count } from '../../base/words.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
 
 const NAMED_MAX = 3;
-const NOT_FOR_MQTT = ['delayed-retry-type', 'message-group-by', 'max-unacked', 'delivery-rate'];
+const NOT_FOR_SUBSCRIBERS = ['delayed-retry-type', 'message-group-by', 'max-unacked', 'delivery-rate'];
 
 export interface NamedConsumer {
   readonly consumerTag: string;
@@ -30,7 +30,7 @@ export function unaffectedConsumers(
   isSet: (key: string) => boolean,
   consumers: readonly NamedConsumer[],
 ): string | null {
-  const isMqtt = isSubscriptionQueue(queue);
+  const isExempt = isSubscriptionQueue(queue);
   const inForce = {
     'delayed-retry-type': retry,
     'message-group-by': groups,
@@ -38,13 +38,11 @@ export function unaffectedConsumers(
     'delivery-limit': deliveryLimit,
   };
   const needAcks = Object.entries(inForce).flatMap(([key, value]) => (value === null ? [] : key));
-  const keys = (isMqtt ? NOT_FOR_MQTT : needAcks).filter(isSet);
-  const all = consumers.filter(({ isAutoAck }) => isMqtt || isAutoAck);
+  const keys = (isExempt ? NOT_FOR_SUBSCRIBERS : needAcks).filter(isSet);
+  const all = consumers.filter(({ isAutoAck }) => isExempt || isAutoAck);
   if (keys.length === 0 || all.length === 0) return null;
   const named = all.slice(0, NAMED_MAX).map((it) => `'${it.consumerTag}' of connection ${it.connection}`);
   if (all.length > NAMED_MAX) named.push(`and ${all.length - NAMED_MAX} more`);
-  const whom = isMqtt
-    ? count(all.length, 'MQTT consumer')
-    : `${count(all.length, 'consumer')} without acknowledgements`;
+  const whom = isExempt ? count(all.length, 'subscriber') : `${count(all.length, 'consumer')} without acknowledgements`;
   return `${keys.join(', ')} ${keys.length === 1 ? 'has' : 'have'} no effect on ${whom}: ${named.join(', ')}.`;
 }
