@@ -41,6 +41,7 @@ export function purge(queue: PurgedQueue, sink: QueueReplySink, token: number, l
   const inMemory = contents.takeAllAside();
   const onDisk = contents.lanes.purge(contents.log, inMemory);
   const purged = { type: 'purged', count: onDisk.count + inMemory.length } as const;
+  contents.meters.onDrop(queue, 'purged', purged.count);
   contents.persistentCount -= onDisk.persistentCount;
   contents.persistentBytes -= onDisk.persistentBytes;
   contents.purged ??= new Purged(queue);
