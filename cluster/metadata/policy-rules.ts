@@ -192,6 +192,9 @@ export function whatIsWrongWithPolicy(
 
 /** Returns why the cluster cannot have this valid policy yet, or null. */
 export function missingPolicyFeature(tables: Tables, definition: Definition): string | null {
+  if ('delayed-retry-rejected' in definition && !hasFeature(tables, 'held_messages')) {
+    return `delayed-retry-rejected ${needsFeature('held_messages')}`;
+  }
   if (hasFeature(tables, 'work_queues')) return null;
   const key = Object.keys(definition).find((name) => WORK_KEYS.has(name));
   const what = key ?? (definition['delivery-limit'] === -1 ? 'delivery-limit -1' : null);

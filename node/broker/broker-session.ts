@@ -11,7 +11,7 @@ import { declareQueue, namedRequest, queueForDeleting, queueForReading } from '.
 import { notFound } from './declare/names.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { BrokerPublisher } from './publish.ts';
-import type { ConsumerSink, Queue } from './queue/queue.ts';
+import type { ConsumerSink, Queue, ReleaseCause } from './queue/queue.ts';
 import { isReplyName, REPLY_NAME } from './reply-to.ts';
 import type {
   BindingRequest,
@@ -34,11 +34,22 @@ export class BrokerSession implements Session {
   private mayOwnQueues = false;
   private openChannels = 0;
   private isClosed = false;
+  private cause: ReleaseCause = 'abandoned';
+  private readonly closeCount: number | undefined;
 
   constructor(context: SessionContext, identity: Identity, vhost: Vhost) {
     this.context = context;
     this.vhost = vhost;
     this.identity = identity;
+    this.closeCount = context.windDown?.closeCount;
+  }
+
+  get releaseCause(): ReleaseCause {
+    return this.context.windDown?.closeCount === this.closeCount ? this.cause : 'spared';
+  }
+
+  set releaseCause(cause: ReleaseCause) {
+    this.cause = cause;
   }
 
   declareExchange(request: DeclareExchange): Promise<void> {

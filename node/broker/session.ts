@@ -16,7 +16,7 @@ import type { Rights } from '../access/access.ts';
 import type { ClientEvents } from './client-events.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import type { PeerBlock } from './peer-alarms.ts';
-import type { ConsumerSink, Queue } from './queue/queue.ts';
+import type { ConsumerSink, Queue, ReleaseCause } from './queue/queue.ts';
 import type { Refusal } from './refusal.ts';
 
 /** The authenticated user of a connection, and its vhost. */
@@ -158,6 +158,8 @@ export interface Publisher {
 /** A protocol gets a session from `openSession` after the login, and must close it when the connection ends. */
 export interface Session {
   readonly identity: Identity;
+  /** For the holders that are released. The protocol sets `closed` when the client ends its connection in good order. */
+  releaseCause: ReleaseCause;
 
   declareExchange(request: DeclareExchange): Promise<void>;
   deleteExchange(name: string, ifUnused: boolean): Promise<void>;

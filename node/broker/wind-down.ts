@@ -27,6 +27,8 @@ export interface PausedPublisher {
 export class WindDown {
   /** Null unless publishers must pause. Each one adds itself with its next publish. */
   publishers: Set<PausedPublisher> | null = null;
+  /** How often the connections were closed. A session that has seen this change was ended by its node. */
+  closeCount = 0;
   private readonly clock: Clock;
   private readonly deadlines: Deadlines;
   private readonly queues: () => readonly QueueClient[];
@@ -49,6 +51,7 @@ export class WindDown {
       this.publishers = publishers;
       if (await this.barrier()) await this.until(COMMIT_MS_MAX, () => ![...publishers].some((one) => one.hasPending));
     }
+    this.closeCount++;
     await close();
     const paused = this.publishers ?? [];
     this.publishers = null;

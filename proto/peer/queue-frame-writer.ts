@@ -20,6 +20,8 @@ import {
   type QueueAnswerHandler,
   type QueueQuestion,
   type QueueRequestHandler,
+  RELEASE_CAUSES,
+  type ReleaseCause,
   RequestType,
   type SubscribeFields,
 } from './queue-frames.ts';
@@ -219,10 +221,11 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
     this.runEnd = -1;
   }
 
-  onRelease(queueId: number, holder: number): void {
-    const out = this.record(RequestType.release);
+  onRelease(queueId: number, holder: number, cause: ReleaseCause = 'abandoned'): void {
+    const out = this.record(cause === 'abandoned' ? RequestType.release : RequestType.releaseFor);
     out.u64(queueId);
     out.u64(holder);
+    if (cause !== 'abandoned') out.u8(RELEASE_CAUSES.indexOf(cause));
   }
 
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {

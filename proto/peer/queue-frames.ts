@@ -12,6 +12,7 @@
  *              [deliveryTimeMs u64][deliveryCount u32] that its flags name. These two need `work_queues`
  *   mark       a number among the deliveries to a holder, which the other node returns. Needs `delivery_windows`
  *   attachAll  `attach` with `isComplete`. Needs `kept_deliveries`
+ *   releaseFor `release` with the index of its cause in `RELEASE_CAUSES`, as u8. Needs `held_messages`
  *   copy       a publish of the link's last published message to another queue, without the content
  *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
  *
@@ -55,6 +56,7 @@ export const RequestType = {
   ask: 16,
   mark: 17,
   attachAll: 18,
+  releaseFor: 19,
 } as const;
 
 export const AnswerType = {
@@ -99,6 +101,16 @@ export interface CreditQuestion {
   /** The queue first delivers all that it has for the consumer, and then withdraws the remaining credit. */
   readonly isDrain: boolean;
 }
+
+/**
+ * Why a holder gives up its messages.
+ * - abandoned: its connection is broken, or its channel has failed
+ * - closed: its client has ended it in good order
+ * - revoked: the ack timeout has passed
+ * - spared: the broker is the cause, such as a node that stops. This never counts as a delivery
+ */
+export const RELEASE_CAUSES = ['abandoned', 'closed', 'revoked', 'spared'] as const;
+export type ReleaseCause = (typeof RELEASE_CAUSES)[number];
 
 /** What a consumer changes in a message that it requeues or rejects. Needs the feature `amqp_1_0`. */
 export interface Modification {
@@ -174,7 +186,7 @@ export interface QueueRequestHandler {
     count: number,
     change?: Modification,
   ): void;
-  onRelease(queueId: number, holder: number): void;
+  onRelease(queueId: number, holder: number, cause?: ReleaseCause): void;
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void;
   /** Asks the leader of a stream. `question` is JSON. Needs the feature `stream_queue`. */
   onAsk(request: number, queueId: number, holder: number, question: string): void;

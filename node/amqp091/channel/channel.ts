@@ -192,7 +192,7 @@ export class Channel {
   /** Handles the client's channel.close: requeues unsettled deliveries, then answers. */
   closeForClient(): void {
     this.publishing.flushConfirms();
-    this.releaseAll();
+    this.releaseAll('closed');
     this.closeWith({ name: 'channel.close-ok' });
   }
 
@@ -391,7 +391,7 @@ export class Channel {
     this.drainKept();
   }
 
-  private releaseAll(): void {
+  private releaseAll(cause = this.host.session.releaseCause): void {
     this.asker.stop();
     this.isWaiting = false;
     this.isWaitingForRoom = false;
@@ -400,8 +400,8 @@ export class Channel {
     if (this.isReadingPaused) this.resumeReading();
     this.publishing.close();
     const { question } = this.asker; // the channel cannot deliver the messages of a late answer
-    if (question !== null && question.holder !== null) question.queue.release(question.holder);
-    this.consuming.close();
+    if (question !== null && question.holder !== null) question.queue.release(question.holder, cause);
+    this.consuming.close(cause);
     const { session } = this.host;
     session.closeChannel();
     this.host.onChannelReleased(this);

@@ -120,6 +120,7 @@ export class ConnectionLifecycle {
     }
     if (this.state !== 'running') return;
     this.setState('draining');
+    this.connection.session.releaseCause = 'closed';
     if (this.connection.channelSet.isBusy) this.setTimer(CLOSE_TIMEOUT_MS, () => void this.finishClose());
     else void this.finishClose();
   }

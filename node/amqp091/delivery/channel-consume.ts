@@ -14,7 +14,14 @@ import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
-import { FAILURE, type HolderId, type Modification, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
+import {
+  FAILURE,
+  type HolderId,
+  type Modification,
+  type Queue,
+  type ReleaseCause,
+  SettleOutcome,
+} from '../../broker/queue/queue.ts';
 import {
   DeliveryTags,
   SETTLES_PER_TURN_MAX,
@@ -32,6 +39,8 @@ import type { Holding } from './holding.ts';
 type HeldDelivery = Parameters<ConsumerOwner['deliver']>;
 
 const TWO_TO_32 = 4_294_967_296;
+/** Time after which a timeout of basic.get is tried again, if the channel was waiting for an answer. */
+const BUSY_CHECK_MS = 10;
 
 export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** The prefetch of consumers that start from now on; 0 for no limit. */
@@ -99,7 +108,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.consumersByTag.delete(consumer.consumerTag);
     this.giveBackHeld(consumer);
     if (consumer.unsettledCount > 0) this.lingering.add(consumer);
-    else consumer.release();
+    else consumer.release('closed');
   }
 
   // Deliveries.
@@ -162,7 +171,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   addGot(queue: Queue, holder: HolderId, isAutoAck: boolean, epoch: number, position: number): number {
     if (isAutoAck) return this.unsettled.skip();
     const holding = this.getHolding(queue, holder);
-    holding.unsettledCount++;
+    holding.add(position);
     return this.unsettled.add(holding, epoch, position);
   }
 
@@ -177,7 +186,9 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
       known.queue = queue;
       return known;
     }
-    const holding = new GetHolding(this, queue, holder);
+    const { timers, settings, context } = this.channel.host;
+    const timeoutMs = queue.settings?.consumerTimeoutMs ?? settings.consumerTimeoutMs;
+    const holding = new GetHolding(this, queue, holder, timeoutMs, context.broker.clock, timers);
     this.getsByQueueId.set(queue.id, holding);
     return holding;
   }
@@ -236,6 +247,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (outcome === SettleOutcome.accept) this.channel.counters.ack++;
     holding.queue.settle(holding.holder, epoch, position, outcome, change);
     if (holding.isLimited) this.limitedCount--;
+    else holding.onSettled?.(position);
     if (--holding.unsettledCount === 0) holding.onAllSettled();
   }
 
@@ -333,8 +345,28 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
       // The delivery tags stay valid, and the queue ignores their settles.
       consumer.cancel();
       this.onConsumerCancelled(consumer);
+    } else this.failForTimeout(timeoutMs);
+  }
+
+  onGetTimeout(holding: GetHolding, timeoutMs: number): void {
+    if (this.isClosed) return;
+    const { cancelsOnTimeout } = behaviourOf(holding.queue);
+    // A basic.get that waits for its answer has the same holder.
+    if (cancelsOnTimeout && this.channel.isBusy) {
+      holding.checkIn(BUSY_CHECK_MS);
       return;
     }
+    this.endGets(holding, 'revoked'); // as for a consumer, the queue ignores late settles
+    if (!cancelsOnTimeout) this.failForTimeout(timeoutMs);
+  }
+
+  private endGets(holding: GetHolding, cause: ReleaseCause): void {
+    if (this.getsByQueueId.get(holding.queue.id) !== holding) return;
+    this.getsByQueueId.delete(holding.queue.id);
+    holding.release(cause);
+  }
+
+  private failForTimeout(timeoutMs: number): void {
     const what = `delivery acknowledgement on channel ${this.number} timed out. Timeout value used: ${timeoutMs} ms. `;
     const hint = 'This timeout value can be configured, see consumers doc guide to learn more';
     this.channel.fail(preconditionFailed(what + hint, 0));
@@ -342,8 +374,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   onHoldingEmpty(holding: Holding): void {
     if (holding instanceof GetHolding) {
-      this.getsByQueueId.delete(holding.queue.id);
-      holding.queue.release(holding.holder);
+      this.endGets(holding, 'closed');
     } else if (holding instanceof Consumer && this.lingering.delete(holding)) {
       holding.release();
     }
@@ -378,14 +409,14 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   }
 
   /** Releases all consumers. The queues requeue their unsettled messages in order. */
-  close(): void {
+  close(cause: ReleaseCause): void {
     this.isClosed = true;
     // Release the auto-ack consumers first. Otherwise, they would receive and lose the messages that the others
     // requeue.
-    for (const consumer of this.consumersByTag.values()) if (consumer.isAutoAck) this.releaseConsumer(consumer);
-    for (const consumer of this.consumersByTag.values()) if (!consumer.isAutoAck) this.releaseConsumer(consumer);
-    for (const consumer of this.lingering.values()) this.releaseConsumer(consumer);
-    for (const holding of this.getsByQueueId.values()) holding.queue.release(holding.holder);
+    for (const consumer of this.consumersByTag.values()) if (consumer.isAutoAck) this.releaseConsumer(consumer, cause);
+    for (const consumer of this.consumersByTag.values()) if (!consumer.isAutoAck) this.releaseConsumer(consumer, cause);
+    for (const consumer of this.lingering.values()) this.releaseConsumer(consumer, cause);
+    for (const holding of this.getsByQueueId.values()) holding.release(cause);
     this.consumersByTag.clear();
     this.lingering.clear();
     this.getsByQueueId.clear();
@@ -394,9 +425,9 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.endReplies();
   }
 
-  private releaseConsumer(consumer: Consumer): void {
+  private releaseConsumer(consumer: Consumer, cause?: ReleaseCause): void {
     if (!consumer.isEnded) this.channel.leftQueues.add(consumer.queue);
-    consumer.release();
+    consumer.release(cause);
   }
 
   private giveBackHeld(consumer: Consumer): void {

@@ -1,11 +1,17 @@
 /**
  * The holder of the unsettled messages that a channel took from one queue with basic.get. It exists only while there
- * are such messages.
+ * are such messages. It watches their ack timeout, which the queue does only for consumers.
  */
-import type { HolderId, Queue } from '../../broker/queue/queue.ts';
+import type { Clock } from '../../../proto/base/clock.ts';
+import type { TimerHandle, Timers } from '../../base/timers.ts';
+import type { HolderId, Queue, ReleaseCause } from '../../broker/queue/queue.ts';
 import type { Holding } from './holding.ts';
 
+/** The longest delay of a timer. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 export interface GetHoldingOwner {
+  onGetTimeout(holding: GetHolding, timeoutMs: number): void;
   onHoldingEmpty(holding: Holding): void;
 }
 
@@ -16,11 +22,45 @@ export class GetHolding implements Holding {
   queue: Queue;
   unsettledCount = 0;
   private readonly owner: GetHoldingOwner;
+  private readonly timeoutMs: number;
+  private readonly clock: Clock;
+  private readonly timers: Timers;
+  /** The deadlines of the deliveries by position, oldest first. Null without a timeout. */
+  private readonly deadlines: Map<number, number> | null;
+  private timer: TimerHandle | null = null;
 
-  constructor(owner: GetHoldingOwner, queue: Queue, holder: HolderId) {
+  constructor(owner: GetHoldingOwner, queue: Queue, holder: HolderId, timeoutMs: number, clock: Clock, timers: Timers) {
     this.owner = owner;
     this.queue = queue;
     this.holder = holder;
+    this.timeoutMs = timeoutMs;
+    this.clock = clock;
+    this.timers = timers;
+    this.deadlines = timeoutMs === 0 ? null : new Map();
+    if (timeoutMs > 0) this.checkIn(timeoutMs);
+  }
+
+  add(position: number): void {
+    this.unsettledCount++;
+    this.deadlines?.set(position, this.clock.monotonicMs() + this.timeoutMs);
+  }
+
+  onSettled(position: number): void {
+    this.deadlines?.delete(position);
+  }
+
+  checkIn(delayMs: number): void {
+    this.timer = this.timers.after(Math.min(Math.ceil(delayMs), TIMER_MS_MAX), () => {
+      const [deadlineMs] = this.deadlines!.values();
+      const leftMs = deadlineMs === undefined ? this.timeoutMs : deadlineMs - this.clock.monotonicMs();
+      if (leftMs > 0) this.checkIn(leftMs);
+      else this.owner.onGetTimeout(this, this.timeoutMs);
+    });
+  }
+
+  release(cause: ReleaseCause): void {
+    this.timer?.cancel();
+    this.queue.release(this.holder, cause);
   }
 
   onAllSettled(): void {

@@ -9,6 +9,8 @@ export interface Holding {
   unsettledCount: number;
   /** True if its deliveries count against the channel's global prefetch. */
   readonly isLimited: boolean;
+  /** Called for each settle, unless `isLimited`. */
+  onSettled?(position: number): void;
   /** Called when the last unsettled delivery has been settled. */
   onAllSettled(): void;
 }

@@ -59,6 +59,7 @@ export class CreditQuestions {
   private expectsDelivery(consumer: QueueConsumer, waiting: Waiting, nowMs: number): boolean {
     const { scheduler, contents, returning } = this.queue;
     if (consumer.credit === 0 || !scheduler.isActive(consumer)) return false;
+    if (consumer.unsettledCount >= consumer.unsettledMax) return false; // as during a trial, see `Suspects`
     if (!this.dispatcher.isOpenFor(consumer.request.isAutoAck)) return false;
     if (contents.eviction.expectsReady || returning.isBusy || contents.dying.revivingCount > 0) return true;
     if (!contents.isCommitting) return false;

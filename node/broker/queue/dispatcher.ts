@@ -12,9 +12,11 @@ import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
 import { Gate } from './gate.ts';
 import { LookAhead } from './look-ahead.ts';
-import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
-import type { Returning } from './returning.ts';
+import type { HolderId, Queue, QueueCounters, QueueReplySink, ReleaseCause } from './queue.ts';
+import type { Blamed, Returning } from './returning.ts';
+import { hasRetriesOrGroups } from './returns.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';
+import { Suspects } from './suspects.ts';
 import type { Holder, Unsettled } from './unsettled.ts';
 import type { Upkeep } from './upkeep.ts';
 import type { Waiters } from './waiters.ts';
@@ -43,6 +45,8 @@ export class Dispatcher implements BudgetWaiter {
   private readonly context: QueueContext;
   /** Null unless the queue is paused, or limits its rate or its unsettled messages. */
   gate: Gate | null = null;
+  /** Null until a worker crashes. */
+  private suspects: Suspects | null = null;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 
@@ -69,6 +73,21 @@ export class Dispatcher implements BudgetWaiter {
     this.gate?.configure(definition, settings);
   }
 
+  /**
+   * Returns the messages whose return counts, while the holder still has them. In a queue with retries or groups, a
+   * message that was only held has not failed. Other queues count as RabbitMQ does.
+   */
+  blame(holder: Holder, cause: ReleaseCause): Blamed {
+    const { settings } = this.contents;
+    if (holder.items.size === 0 || !hasRetriesOrGroups(settings)) return 'all';
+    if (cause === 'closed') this.suspects?.onClose(holder);
+    if (cause === 'closed' || cause === 'spared') return null;
+    if (settings.deliveryLimit === null) return 'all';
+    if (cause === 'revoked') return holder.items.values().next().value ?? null; // the oldest delivery has timed out
+    this.suspects ??= new Suspects(this.queue, this.upkeep, this.context.clock, () => this.takeNext());
+    return this.suspects.onCrash(holder);
+  }
+
   /** Returns whether the gate lets a delivery pass now. Requests do not wait for a closed gate. */
   isOpenFor(isAutoAck: boolean): boolean {
     return this.gate === null || this.gate.allows(isAutoAck);
@@ -85,8 +104,10 @@ export class Dispatcher implements BudgetWaiter {
       return true;
     }
     this.dispatchAndExpire();
-    const isOpen = this.isOpenFor(isAutoAck);
-    const item = isOpen ? this.takeNext() : null;
+    const suspects = isAutoAck ? null : this.suspects;
+    suspects?.advance();
+    const isOpen = this.isOpenFor(isAutoAck) && suspects?.admits(holder) !== false;
+    const item = !isOpen ? null : suspects === null ? this.takeNext() : suspects.take();
     if (item === null) {
       if (isOpen && this.contents.eviction.expectsReady) return false;
       this.counters.getEmpty++;
@@ -147,7 +168,8 @@ export class Dispatcher implements BudgetWaiter {
   dispatch(): boolean {
     if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.returning.isBusy)
       return false;
-    const { scheduler, contents, gate } = this;
+    const { scheduler, contents, gate, suspects } = this;
+    suspects?.advance();
     if (this.waitsForOtherHolders()) return true;
     const { lookAhead } = contents;
     if (lookAhead !== null && contents.lanes.count > 0 && !lookAhead.isLeading) return false;
@@ -161,7 +183,11 @@ export class Dispatcher implements BudgetWaiter {
         this.limit(consumer);
         continue;
       }
-      const item = this.takeNext();
+      if (suspects?.admits(consumer.request.description.connectionName) === false) {
+        suspects.pause(consumer);
+        continue;
+      }
+      const item = suspects === null ? this.takeNext() : suspects.take();
       if (item === null) break;
       gate?.onDelivery();
       this.deliver(consumer, item);
@@ -230,6 +256,7 @@ export class Dispatcher implements BudgetWaiter {
     if (!this.isDispatching || this.handOverMs === 0) this.handOverMs = Math.ceil(this.context.clock.monotonicMs());
     if (holder.timeoutMs > 0) this.upkeep.watchTimeout(this.handOverMs + holder.timeoutMs);
     this.unsettled.add(holder, item, this.handOverMs);
+    this.suspects?.onDelivery(holder, item);
     const isOver = this.unsettled.memoryBytes > this.context.limits.windowBytesMax;
     if (isOver) this.unsettled.forgetWhenStored(holder, item);
   }

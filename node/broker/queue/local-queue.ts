@@ -42,6 +42,7 @@ import {
   QueueCounters,
   type QueueReplySink,
   type QueueStatus,
+  type ReleaseCause,
   type RemoveConditions,
   SettleOutcome,
   type SubscribeRequest,
@@ -340,15 +341,16 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     }
   }
 
-  release(holder: HolderId, isCutOff = false): void {
-    this.successor?.release(holder);
+  release(holder: HolderId, cause: ReleaseCause = 'abandoned'): void {
+    this.successor?.release(holder, cause);
     if (this.isDeleted) return;
     const consumer = this.scheduler.remove(holder);
     this.waiters.dropGets(holder);
     const held = this.unsettled.holder(holder);
     if (held !== null) {
       held.consumer = null;
-      this.returning.add(this.unsettled.end(held), consumer?.request ?? null, isCutOff ? 'revoked' : 'abandoned');
+      const blamed = this.dispatcher.blame(held, cause);
+      this.returning.add(this.unsettled.end(held), consumer?.request ?? null, cause, blamed);
       this.returnSome(RETURNS_PER_TURN_MAX);
     }
     if (consumer !== null) this.afterConsumer();
@@ -366,7 +368,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues all messages of a holder. This takes several turns if there are many. */
   giveBackAll(held: Holder): void {
-    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked');
+    const blamed = this.dispatcher.blame(held, 'revoked');
+    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', blamed);
     this.returnSome(RETURNS_PER_TURN_MAX);
     if (held.consumer !== null) this.scheduler.update(held.consumer);
   }

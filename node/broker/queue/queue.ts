@@ -21,13 +21,13 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { CreditQuestion, Modification } from '../../../proto/peer/queue-frames.ts';
+import type { CreditQuestion, Modification, ReleaseCause } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../refusal.ts';
 import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from '../stream/stream.ts';
 import type { AsideLimit } from './aside-budget.ts';
 import type { Behaviour } from './behaviour.ts';
 
-export type { CreditQuestion, Modification };
+export type { CreditQuestion, Modification, ReleaseCause };
 
 /**
  * The result of a publish to one queue.
@@ -332,7 +332,7 @@ export interface Queue {
   readonly definition: QueueDefinition;
   readonly counters: QueueCounters;
   /** Read it with `behaviourOf`. */
-  readonly settings?: { readonly behaviour: Behaviour };
+  readonly settings?: { readonly behaviour: Behaviour; readonly consumerTimeoutMs?: number | null };
 
   /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 59). */
   readonly isUnreachable?: boolean;
@@ -362,9 +362,9 @@ export interface Queue {
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void;
   /**
    * Ends the holder's subscription and requeues its messages in order. Called when its channel closes.
-   * @param isCutOff the link to the holder's node is broken, so the returns are no failures. Only on the leader's node
+   * @param cause by default `abandoned`
    */
-  release(holder: HolderId, isCutOff?: boolean): void;
+  release(holder: HolderId, cause?: ReleaseCause): void;
 
   counts(sink: QueueReplySink, token: number): void;
   purge(sink: QueueReplySink, token: number): void;

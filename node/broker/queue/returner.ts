@@ -11,7 +11,7 @@ import type { Contents, ContentsOwner } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
 import { FAILURE, type Modification, type RequeueLoop, type SubscribeRequest } from './queue.ts';
-import { isRejectRetried, type ReturnCause, retryDelayMs } from './returns.ts';
+import { attemptsOf, isRejectRetried, type ReturnCause, retryDelayMs } from './returns.ts';
 
 /** The latest due time that a log can store: the year 6429. */
 const DUE_MS_MAX = 2 ** 47;
@@ -42,19 +42,19 @@ export class Returner {
     const { settings, returns, countsReturns } = contents;
     const { cluster } = this.context;
     item.isRedelivered = true;
-    if (change?.deliveryCount !== undefined && change.deliveryCount < item.deliveryCount) {
-      contents.lanes.requeue(item); // a repetition of a return that was counted; its due time stays (rule 33)
+    // A repetition of a return that was counted keeps its due time (rule 33).
+    if (cause === 'spared' || (change?.deliveryCount !== undefined && change.deliveryCount < item.deliveryCount)) {
+      contents.lanes.requeue(item);
       return;
     }
     if (++item.deliveryCount >= WATCHED_COUNT) {
       this.loopDetector ??= new LoopDetector(item.deliveryCount);
       this.loopDetector.onRequeue(item.deliveryCount, by, contents.timeMs);
     }
-    const isFailure = cause === 'abandoned' || change?.isFailed === true;
+    const isFailure = cause === 'abandoned' || cause === 'closed' || change?.isFailed === true;
     if (isFailure && countsReturns && cluster.hasFeature('amqp_1_0')) item.failedCount++;
     const annotations = returns.canCopy ? (change?.annotations ?? null) : null;
-    const attempts = settings.behaviour.countsOnlyFailures ? item.failedCount : item.deliveryCount;
-    if (settings.deliveryLimit !== null && attempts > settings.deliveryLimit) {
+    if (settings.deliveryLimit !== null && attemptsOf(item, settings) > settings.deliveryLimit) {
       contents.die(item, 'delivery_limit', annotations);
       return;
     }

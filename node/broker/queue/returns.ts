@@ -9,17 +9,16 @@
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueSettings } from './arguments.ts';
 import { IMPLICIT_PREFETCH } from './delivery-budget.ts';
-import type { Modification } from './queue.ts';
+import type { Modification, ReleaseCause } from './queue.ts';
 import type { RetrySettings } from './work-settings.ts';
 
 /**
  * Why a delivered message comes back. Only `requeued` can move it to the tail, and `restored` is never delayed.
  * - requeued: the client has asked for it. This is a failure if its `Modification` says so
- * - abandoned: the holder's channel has ended. This is a failure
- * - revoked: the ack timeout has passed, or the link to the holder's node is broken
+ * - a `ReleaseCause`: `abandoned` and `closed` are failures. `Dispatcher.blame` decides which messages are spared instead
  * - restored: the delivery did not arrive
  */
-export type ReturnCause = 'requeued' | 'abandoned' | 'revoked' | 'restored';
+export type ReturnCause = 'requeued' | 'restored' | ReleaseCause;
 
 export interface ReturnRule {
   /** Stores transient messages like persistent ones. */
@@ -72,6 +71,11 @@ export function retryDelayMs(retry: RetrySettings, item: QueuedMessage, isFailur
   const factor =
     backoff === 'linear' ? Math.max(1, item.failedCount) : 2 ** (item.deliveryCount - 1) * (1 + JITTER_SHARE * random);
   return Math.min(Math.floor(minMs * factor), maxMs);
+}
+
+/** Returns the count to which the delivery limit applies. */
+export function attemptsOf(item: QueuedMessage, { behaviour }: QueueSettings): number {
+  return behaviour.countsOnlyFailures ? item.failedCount : item.deliveryCount;
 }
 
 /** A reject with a change is final: it is an operator's, or AMQP 1.0's `modified` with `undeliverable-here`. */

@@ -35,6 +35,7 @@ import {
   type QueueReply,
   type QueueReplySink,
   type QueueStatus,
+  type ReleaseCause,
   type RemoveConditions,
   type SettleOutcome,
   type SubscribeRequest,
@@ -334,9 +335,9 @@ export class QueueClient implements LiveQueue {
     this.holders.settle(holder, epoch, position, outcome, change);
   }
 
-  release(holder: HolderId): void {
+  release(holder: HolderId, cause?: ReleaseCause): void {
     this.parked.drop(holder);
-    this.holders.release(holder);
+    this.holders.release(holder, cause);
   }
 
   // Questions

@@ -14,6 +14,7 @@ import {
   type HolderId,
   type Modification,
   type QueueReply,
+  type ReleaseCause,
   SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
@@ -225,8 +226,10 @@ export class RemoteHolders {
     return this.holders.delete(id);
   }
 
-  release(id: HolderId): void {
-    if (this.drop(id)) this.queue.session?.requests.onRelease(this.queue.id, id);
+  release(id: HolderId, cause?: ReleaseCause): void {
+    const { session } = this.queue;
+    const isReadable = session?.publishHere !== undefined || this.queue.hasFeature('held_messages');
+    if (this.drop(id)) session?.requests.onRelease(this.queue.id, id, isReadable ? cause : undefined);
   }
 
   endAll(reason: CancelReason): void {

@@ -32,6 +32,7 @@ import {
   PublishOutcome,
   type Queue,
   type QueueReply,
+  type ReleaseCause,
   SettleOutcome,
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
@@ -376,16 +377,16 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return answers;
   }
 
-  onRelease(queueId: number, holderId: number): void {
+  onRelease(queueId: number, holderId: number, cause: ReleaseCause = 'abandoned'): void {
     const holder = this.holders.get(holderId);
     const wasIdle = holder?.isSubscribed !== true;
     const again = (): void => {
       // A consumer that a conversion has cancelled subscribes again with its id, and that request does not wait.
-      if (!wasIdle || this.holders.get(holderId)?.isSubscribed !== true) this.onRelease(queueId, holderId);
+      if (!wasIdle || this.holders.get(holderId)?.isSubscribed !== true) this.onRelease(queueId, holderId, cause);
     };
     if (this.mustWait(queueId, again)) return;
     holder?.returnKept();
-    if (holder !== undefined) this.drop(holder, false);
+    if (holder !== undefined) this.drop(holder, cause);
     this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe
   }
 
@@ -477,12 +478,12 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return context.nextHolderId();
   }
 
-  private drop(holder: ServedHolder, isCutOff = true): void {
+  private drop(holder: ServedHolder, cause: ReleaseCause = 'spared'): void {
     const { queue, localId } = holder;
     this.holders.remove(holder);
-    queue.release(localId, isCutOff);
+    queue.release(localId, cause);
     const led = this.ledOf(queue.id);
     if (led === null || led.isOpen || led.claim(localId, [])) return;
-    led.whenOpen(() => queue.release(localId, isCutOff)); // for the messages that the running lookup assigns to it
+    led.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
   }
 }

@@ -15,6 +15,7 @@ import type {
   HolderId,
   Queue,
   QueueReplySink,
+  ReleaseCause,
   SettleOutcome,
   SubscribeRequest,
 } from '../../broker/queue/queue.ts';
@@ -124,9 +125,9 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion 
   }
 
   /** Ends the subscription and requeues the unsettled deliveries. */
-  release(): void {
+  release(cause: ReleaseCause = this.session.releaseCause): void {
     this.end('released');
-    this.queue.release(this.holder);
+    this.queue.release(this.holder, cause);
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {

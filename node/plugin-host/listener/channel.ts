@@ -206,7 +206,7 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
       consumer.close();
       throw refusal;
     });
-    return { cancel: () => consumer.close() };
+    return { cancel: () => consumer.close('closed') };
   }
 
   protected describe(): OwnStatus {

@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
+import { type HolderId, type Queue, type ReleaseCause, SettleOutcome } from '../../broker/queue/queue.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
 import { QueueSubscription } from '../../network/consuming/queue-subscription.ts';
 import type { Delivery, DeliveryHandler } from '../../plugin-api/index.ts';
@@ -62,10 +62,10 @@ export class PluginConsumer extends QueueSubscription {
   }
 
   /** Ends the consumer and requeues its messages. */
-  close(): void {
+  close(cause?: ReleaseCause): void {
     if (!this.owner.consumers.delete(this)) return;
     this.unsettled.clear();
-    this.release();
+    this.release(cause);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {

@@ -70,7 +70,7 @@ export class TaskConsumer implements ConsumerSink {
       ackTimeoutMs: 0,
       description: { connectionName: '', channelNumber: 0, user: 'rmq-internal', arguments: {} },
     };
-    run.onEnd(() => queue.release(holder));
+    run.onEnd(() => queue.release(holder, 'spared'));
     queue.subscribe(request, this, this, 0);
   }
 

@@ -8,7 +8,7 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { TimerHandle } from '../../base/timers.ts';
 import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
-import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
+import { type HolderId, type Queue, type ReleaseCause, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
@@ -150,14 +150,14 @@ export class HttpConsumer extends QueueSubscription {
   }
 
   /** Ends the consumer and requeues its messages. */
-  close(refusal: Refusal | null): void {
+  close(refusal: Refusal | null, cause?: ReleaseCause): void {
     if (this.state === 'released') return;
     this.refusal = refusal;
     this.timer?.cancel();
     this.leases.clear();
     this.unsent.clear();
     this.unsentBytes = 0;
-    this.release();
+    this.release(cause);
     this.onEnd();
     this.wake();
   }

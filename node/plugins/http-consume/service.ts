@@ -94,7 +94,8 @@ export class HttpConsumers {
 
   async stop(): Promise<void> {
     this.isStopped = true;
-    for (const consumer of [...this.consumers.values()]) consumer.close(new Refusal('unavailable', SHUTDOWN_TEXT));
+    for (const consumer of [...this.consumers.values()])
+      consumer.close(new Refusal('unavailable', SHUTDOWN_TEXT), 'spared');
     await within(STOP_MS_MAX, Promise.all(this.responses));
   }
 

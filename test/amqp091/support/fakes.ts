@@ -180,6 +180,7 @@ export class FakePublisher implements Publisher {
 }
 
 export class FakeSession implements Session {
+  releaseCause: Session['releaseCause'] = 'abandoned';
   readonly identity: Identity;
   readonly queues = new Map<string, FakeQueue>();
   readonly publishers: FakePublisher[] = [];

@@ -4,7 +4,13 @@ import { test } from 'node:test';
 import { AsideBudget, asideMaxOf } from '../../../node/broker/queue/aside-budget.ts';
 import type { Place, Slice } from '../../../node/broker/queue/browser.ts';
 import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
-import { FAILURE, type Modification, PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import {
+  FAILURE,
+  type Modification,
+  PublishOutcome,
+  type ReleaseCause,
+  SettleOutcome,
+} from '../../../node/broker/queue/queue.ts';
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { type BenchOptions, bodyOf, type MessageOptions, TestBench } from '../../support/queues/test-bench.ts';
@@ -47,8 +53,8 @@ class Scene extends TestBench {
     for (let i = 0; i < count; i++) this.end(this.take(), SettleOutcome.requeue, change);
   }
 
-  close(isCutOff = false): void {
-    this.queue.release(this.holder, isCutOff);
+  close(cause?: ReleaseCause): void {
+    this.queue.release(this.holder, cause);
     this.holder = this.newHolder();
     this.settle();
   }
@@ -105,7 +111,7 @@ const RETURNS: Readonly<Record<string, (scene: Scene) => void>> = {
   nack: (scene) => scene.nack(),
   reject: (scene) => scene.nack(1, FAILURE),
   close: (scene) => scene.take() && scene.close(),
-  'broken link': (scene) => scene.take() && scene.close(true),
+  'broken link': (scene) => scene.take() && scene.close('spared'),
   restore: (scene) => scene.end(scene.take(), SettleOutcome.restore),
   unsent: (scene) => scene.end(scene.take(), SettleOutcome.unsent),
 };
@@ -132,7 +138,7 @@ for (const type of ['classic', 'quorum'] as const) {
           return scene.awaitRetry();
         });
       });
-      assert.deepEqual(delays, [ofOthers, ofFailures, ofFailures, ofOthers, none, none], retryType);
+      assert.deepEqual(delays, [ofOthers, ofFailures, ofFailures, none, none, none], retryType);
     }
   });
 

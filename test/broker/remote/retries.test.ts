@@ -10,7 +10,7 @@ import { queueRequest } from '../support/world.ts';
 
 const RETRY = { 'x-delayed-retry-type': 'all', 'x-delayed-retry-min': 500, 'x-delayed-retry-max': 9000 };
 
-test('through another node, rejects and closed channels are failures, but nacks and the end of the node are not', async () => {
+test('through another node, rejects and crashes are failures, nacks are not, and a close or the end of the node is not delayed', async () => {
   const two = new TwoBrokers();
   for (const { metadata } of [two.a, two.b]) metadata.view.put('cluster', { clusterId: 'c', name: 'c' });
   two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
@@ -29,6 +29,7 @@ test('through another node, rejects and closed channels are failures, but nacks 
     (client: Client, holder: number) => client.queue().release(holder),
     (client: Client, holder: number) =>
       nack({ ...FAILURE, deliveryTimeMs: two.b.clock.wallNowMs + 70_000 })(client, holder),
+    (client: Client, holder: number) => client.queue().release(holder, 'closed'),
     () => two.restartB(),
   ].map((giveBack) => {
     const client = new Client(two.b);
@@ -37,9 +38,10 @@ test('through another node, rejects and closed channels are failures, but nacks 
     assert.deepEqual(client.bodies, ['a']);
     giveBack(client, holder);
     two.settle();
-    const delayMs = onA.queue().status().work!.nextDelayedAtMs! - two.a.clock.wallNowMs;
+    const { wallNowMs } = two.a.clock;
+    const delayMs = (onA.queue().status().work?.nextDelayedAtMs ?? wallNowMs) - wallNowMs;
     two.pass(delayMs);
     return delayMs;
   });
-  assert.deepEqual(delays, [500, 1000, 1000, 1500, 70_000, 2000]);
+  assert.deepEqual(delays, [500, 1000, 1000, 1500, 70_000, 0, 0]);
 });

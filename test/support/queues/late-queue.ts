@@ -12,6 +12,7 @@ import {
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
+  type ReleaseCause,
   type RemoveConditions,
   type SettleOutcome,
   type SubscribeRequest,
@@ -69,8 +70,8 @@ export class LateQueue extends WrappedQueue implements LiveQueue {
     this.requests.add(() => this.inner.settle(holder, epoch, position, outcome, change));
   }
 
-  release(holder: number): void {
-    this.requests.add(() => this.inner.release(holder));
+  release(holder: number, cause?: ReleaseCause): void {
+    this.requests.add(() => this.inner.release(holder, cause));
   }
 
   counts(sink: QueueReplySink, token: number): void {

@@ -13,6 +13,7 @@ import {
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
+  type ReleaseCause,
   type RemoveConditions,
   type SettleOutcome,
   type SubscribeRequest,
@@ -109,8 +110,8 @@ export class MovedQueue extends WrappedQueue implements LiveQueue {
     this.inner.settle(holder, epoch, position, outcome, change);
   }
 
-  release(holder: number): void {
-    this.inner.release(holder);
+  release(holder: number, cause?: ReleaseCause): void {
+    this.inner.release(holder, cause);
   }
 
   counts(sink: QueueReplySink, token: number): void {

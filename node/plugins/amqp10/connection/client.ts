@@ -84,7 +84,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     else if (code === Descriptor.begin) this.begin(channel, fieldsOf('begin', frame));
     else if (code === Descriptor.close) this.connection.waitFor(this.leave(fieldsOf('close', frame)), this.connection);
     else if (code === Descriptor.end) {
-      this.sessionOf(channel).end(null);
+      this.sessionOf(channel).onEnd(fieldsOf('end', frame));
       this.sessions.delete(channel);
     } else
       throw new Amqp10Error('illegal-state', `got ${descriptorName(code)}, expected a frame of a session, or close`);
@@ -115,6 +115,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     const reason = error === null ? null : fieldsOf('error', error);
     if (reason === null) this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
     else connection.warn(`closed by the client: ${reason.condition} ${reason.description ?? ''}`);
+    if (reason === null) this.broker.releaseCause = 'closed';
     await this.release();
     connection.sendFrame(0, composite('close', {}));
     connection.end();

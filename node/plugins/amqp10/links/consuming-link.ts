@@ -56,7 +56,7 @@ export class ConsumingLink extends OutgoingLink {
   }
 
   protected override close(): void {
-    this.subscription.release();
+    this.subscription.release(this.isClosedByClient ? 'closed' : undefined);
     this.session.unsettled.forget(this.subscription);
     this.closeSource();
     super.close();

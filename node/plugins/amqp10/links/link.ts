@@ -33,6 +33,8 @@ export abstract class Link {
   available = 0;
   isDrain = false;
   protected isStopped = false;
+  /** True if the client has ended the link or its session without an error. */
+  isClosedByClient = false;
 
   constructor(session: Amqp10Session, attach: Attach) {
     this.client = session.client;

@@ -137,9 +137,16 @@ export class Amqp10Session implements OpenChannel, SessionFlow {
     }
   }
 
-  onDetach({ handle, closed }: Composite<'detach'>): void {
+  onEnd({ error }: Composite<'end'>): void {
+    if (error === null && !this.isEnded) for (const link of this.links.values()) link.isClosedByClient = true;
+    this.end(null);
+  }
+
+  onDetach({ handle, closed, error }: Composite<'detach'>): void {
     if (this.isEnded) return;
-    this.linkOf(handle)?.detach(closed, null);
+    const link = this.linkOf(handle);
+    if (link) link.isClosedByClient = error === null;
+    link?.detach(closed, null);
     this.handles.delete(handle);
   }
 

@@ -56,7 +56,10 @@ export class StompClient extends SingleChannelClient {
   execute(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
     const { command, headers } = head;
     if (command === 'SEND') return this.publishing.send(head, bytes, start, end);
-    if (command === 'DISCONNECT') return this.leave(headers.get('receipt') ?? null);
+    if (command === 'DISCONNECT') {
+      this.session.releaseCause = 'closed';
+      return this.leave(headers.get('receipt') ?? null);
+    }
     const work = this.request(command, headers);
     const receipt = headers.get('receipt');
     if (receipt === undefined) return work;
