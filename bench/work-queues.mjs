@@ -18,6 +18,7 @@ const options = option.read('node bench/work-queues.mjs [options]', {
   rounds: option.rounds(3, 'runs with and without groups'),
   seconds: option.seconds(4),
   retries: option.whole(100_000, 'messages that wait for their retry'),
+  timeout: option.whole(1500, 'milliseconds after which a node counts as dead; raise it on a busy machine'),
   failures: option.whole(5000, 'messages that fail per second'),
   backlog: option.whole(1_000_000, 'delayed messages, or messages of one key, before the healthy jobs'),
 });
@@ -28,8 +29,9 @@ const rows = [];
 for (const name of options.only) {
   const cluster = new clusterKinds.warren(workshop, 3);
   // The memory alarm and the heap of a container with 2 GiB.
-  cluster.settings = ['vm_memory_high_watermark.absolute=819MiB'];
-  cluster.variables = { NODE_OPTIONS: '--max-old-space-size=1024' };
+  cluster.settings = ['vm_memory_high_watermark.absolute=819MiB', `cluster.node_timeout=${options.timeout}`];
+  if (options.timeout > 1500) cluster.settings.push('cluster.slow_node_delay=600000');
+  cluster.variables = { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=1024` };
   try {
     await cluster.start();
     rows.push(...(await scenarios[name](cluster)));
@@ -199,6 +201,7 @@ async function passHealthy(cluster, index, onStuck) {
   });
   while (left > 0) await sleep(20);
   const seconds = (performance.now() - startMs) / 1000;
+  console.error(`the healthy jobs have passed after ${number(seconds)} s`);
   await channel.cancel(consumerTag);
   await model.close();
   return seconds;

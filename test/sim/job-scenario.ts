@@ -8,6 +8,7 @@ import { Refusal } from '../../node/broker/refusal.ts';
 import { PublishResult } from '../../node/broker/session.ts';
 import { fieldTable } from '../../proto/amqp091/plain-table.ts';
 import { message } from '../broker/support/messages.ts';
+import { policy } from '../cluster/builders.ts';
 import { Random } from '../fuzz/core/random.ts';
 import { deadPlan, declareMissing, fault, killLeader, repair } from './broker-scenario.ts';
 import { DELIVERY_LIMIT, type Job, JobWorld, RETRY_MAX_MS, RETRY_MIN_MS } from './support/job-world.ts';
@@ -32,6 +33,7 @@ export async function jobs(seed: number): Promise<JobWorld> {
   await repair(world, nodes);
   world.plans.push(deadPlan(), ...QUEUES.map((type) => planOf(type, random)));
   for (const plan of world.plans) world.setPolicy(plan);
+  setKey(world, 0);
   await world.live(50);
   await declareMissing(world);
   await world.live(300); // all replicas join, and every node learns of the dead-letter queue
@@ -41,6 +43,7 @@ export async function jobs(seed: number): Promise<JobWorld> {
   }
   for (const queue of QUEUES) publish(world, random, queue, random.pick([3, 12]), untilMs);
   if (seed % 3 === 0) moveLeaders(world, new Random(seed, 26), untilMs);
+  if (seed % 4 >= 2) changeKeys(world, new Random(seed, 30), 1, untilMs);
   while (world.nowMs < untilMs) {
     await world.live(100 + random.below(1500));
     if (random.oneIn(2)) killLeader(world, nodes);
@@ -52,6 +55,19 @@ export async function jobs(seed: number): Promise<JobWorld> {
   return world;
 }
 
+/** Both headers have the same value, so the order must also hold across a change of the key. */
+function setKey(world: JobWorld, count: number): void {
+  const definition = { 'message-group-by': count % 2 === 0 ? 'header:key' : 'header:twin' };
+  const made = policy({ name: 'key', pattern: `^(${QUEUES.join('|')})$`, definition });
+  world.submit({ type: 'put-policy', policy: made, isOperator: true });
+}
+
+function changeKeys(world: JobWorld, random: Random, count: number, untilMs: number): void {
+  if (world.nowMs > untilMs) return;
+  setKey(world, count);
+  world.after(random.below(400), () => changeKeys(world, random, count + 1, untilMs));
+}
+
 function planOf(type: (typeof QUEUES)[number], random: Random): QueuePlan {
   const isMirrored = type === 'classic' && !random.oneIn(4);
   return {
@@ -59,7 +75,6 @@ function planOf(type: (typeof QUEUES)[number], random: Random): QueuePlan {
     type,
     policy: isMirrored ? { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' } : null,
     arguments: [
-      ['x-message-group-by', 'header:key'],
       ['x-delayed-retry-type', 'all'],
       ['x-delayed-retry-backoff', 'exponential'],
       ['x-delayed-retry-min', RETRY_MIN_MS],
@@ -92,7 +107,7 @@ function publish(world: JobWorld, random: Random, queue: string, keyCount: numbe
     const isPoison = random.oneIn(25);
     const body = String(world.jobs.length).padEnd(random.pick([0, 100, 2000]));
     world.jobs.push({ queue, key, priority, isPoison, isConfirmed: false, isAccepted: false, isDead: false });
-    const content = message('', queue, { deliveryMode: 2, priority, headers: fieldTable({ key }), body });
+    const content = message('', queue, { deliveryMode: 2, priority, headers: fieldTable({ key, twin: key }), body });
     const result = publisher.publish(route, content, token);
     if (result !== PublishResult.pending) onPublishDone(token, result === PublishResult.accepted);
   }

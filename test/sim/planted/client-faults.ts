@@ -253,6 +253,13 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { lives: 'jobs' },
   },
   {
+    name: 'a held message takes its slot after a change of the key (rule 52)',
+    file: 'node/broker/queue/regrouping.js',
+    from: 'this.occupy(item, content);',
+    to: ';',
+    by: { lives: 'jobs' },
+  },
+  {
     name: 'a claimed message takes the slot of its group (rule 52)',
     file: 'node/broker/led/led-queue.js',
     from: 'this.queue.contents?.groups?.occupy(item);',
