@@ -42,6 +42,14 @@ groups:
           summary: Queues on {{ $labels.instance }} have replicas that are not in sync.
           description: Start the missing nodes, or run warrenctl sync_queue.
 
+      - alert: WarrenQueueHeldBack
+        expr: warren_queue_held_back > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Queues on {{ $labels.instance }} deliver no new messages, because too many are delayed or blocked.
+          description: Run warrenctl list_queues name held_by messages_delayed messages_blocked, and explain the largest queue.
+
       - alert: WarrenMemoryAlarm
         expr: rabbitmq_alarms_memory_used_watermark == 1
         for: 1m

@@ -26,6 +26,7 @@ const hours = [
   ['warren_metadata_has_leader', '1x60', '0x60'],
   ['warren_unavailable_queues', '0x60', '1x60'],
   ['warren_queue_under_replicated', '0x55 1x4', '1x60'],
+  ['warren_queue_held_back', '0x60', '1x60'],
   ['rabbitmq_alarms_memory_used_watermark', '0x60', '1x60'],
   ['rabbitmq_alarms_free_disk_space_watermark', '0x60', '1x60'],
   ['rabbitmq_disk_space_available_bytes', '1000-1x60', '1000-5x60'],
