@@ -75,6 +75,7 @@ export const nightlyTests = [
   'clients-apt/migration-applications',
   'clients-apt/migration-evidence',
   'clients-apt/oslo-messaging',
+  'clients-apt/work-queue-recipes',
   'deploy/help',
   'pack/git-install',
   'clustered/scale-down',
