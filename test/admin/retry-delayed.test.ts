@@ -39,12 +39,14 @@ test('a peek shows due times, counts and blocked messages, and a retry keeps the
   await channel.assertQueue('q', { arguments: { ...RETRY, 'x-message-group-by': 'routing-key' } });
   await fill(channel, 'q', numbers(1));
   const firstAtMs = performance.now();
+  const beforeMs = Date.now();
   channel.nack(await getOne(channel, 'q'));
   await fill(channel, 'q', ['1']);
   assert.equal(await channel.get('q'), false);
   await fill(channel, 'q', ['2']);
   const items = await peekAll(api, 'q');
-  assert.ok(Math.abs(items[0].due_at - Date.now() - HOUR_MS) < 10_000, items[0].due_at);
+  const returnedAtMs = items[0].due_at - HOUR_MS;
+  assert.ok(returnedAtMs > beforeMs - 1000 && returnedAtMs < Date.now() + 1000, String(returnedAtMs));
   assert.deepEqual(
     items.map(({ due_at, delivery_count, blocked }) => [due_at !== null, delivery_count, blocked]),
     [
