@@ -39,16 +39,14 @@ test('a task that kills its worker is the only one that reaches the limit', asyn
   const jobs = ['tomorrow', 'poison', ...healthy];
   const { start, counts } = await setUp(t, 'crash', { 'message-group-by': 'header:customer' }, jobs);
   const done = new Set<string>();
-  for (let crashes = 0; done.size < healthy.length || (await counts())[1] === 0; ) {
+  for (let crashes = 0; done.size < healthy.length; crashes++) {
     assert.ok(crashes <= LIMIT + 5, `${crashes} crashes`);
     const worker = start();
     for (let line = ''; line !== 'poison' && done.size < healthy.length; ) {
       [line = ''] = await worker.nextLines(1);
       if (healthy.includes(line)) done.add(line);
-      if (line === 'poison') crashes++;
     }
-    if (done.size === healthy.length) worker.signal('SIGTERM');
-    await worker.finish().catch(() => {}); // expected after SIGKILL
   }
-  await eventually([1, 1], counts);
+  await eventually([0, 1], counts);
+  await eventually(true, async () => /^crash\t1$/m.test(await control(leader!, 'list_queues', 'name', 'messages')));
 });

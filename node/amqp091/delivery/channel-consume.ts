@@ -427,7 +427,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   private releaseConsumer(consumer: Consumer, cause?: ReleaseCause): void {
     if (!consumer.isEnded) this.channel.leftQueues.add(consumer.queue);
-    consumer.release(cause);
+    // The node's own shovels and federation links end when it stops them or hands them over.
+    consumer.release(this.channel.host.settings.isForLinks === true ? 'spared' : cause);
   }
 
   private giveBackHeld(consumer: Consumer): void {
