@@ -76,10 +76,16 @@ async function rejectInTransaction(on: Channel, got: GetMessage): Promise<void> 
   await raw.rpc(5898260, {}, 5898261);
 }
 
+/** Acknowledges an unknown delivery. */
+function failChannel(on: Channel, got: GetMessage): Promise<unknown> {
+  on.ack({ ...got, fields: { ...got.fields, deliveryTag: 99 } });
+  return new Promise((resolve) => on.once('error', resolve));
+}
+
 const RETURNS: readonly [name: string, isFailure: boolean, giveBack: (queue: string) => Promise<unknown>][] = [
   ['basic.reject', true, byAmqp091((on, got) => on.reject(got))],
   ['basic.reject in a transaction', true, byAmqp091(rejectInTransaction)],
-  ['a closed channel', true, byAmqp091((on) => on.close())],
+  ['a channel that fails', true, byAmqp091(failChannel)],
   ['basic.nack', false, byAmqp091((on, got) => on.nack(got))],
   ['basic.recover', false, byAmqp091((on) => on.recover())],
   ['released', false, byAmqp10(list('released'))],
@@ -138,7 +144,7 @@ test("an operator's get neither delays nor counts, and peek, backup and move rea
     const [got] = await api.ok('POST', `/api/queues/%2F/${queue}/get`, { count: 1, ackmode, encoding: 'auto' });
     assert.deepEqual([got.payload, got.redelivered, got.properties.headers], ['a', index > 0, {}]);
   }
-  await byAmqp091((on) => on.close())(queue);
+  await byAmqp091(failChannel)(queue);
   await isDueIn(1, queue);
   assert.equal((await channel.checkQueue(queue)).messageCount, 0);
   assert.deepEqual(await peekTexts(api, queue), ['a']);
