@@ -155,7 +155,8 @@ async function behindBacklog(cluster, title, policy, changed, onStuck) {
   process.kill(cluster.pids[0], 'SIGKILL');
   seconds.push(await passHealthy(cluster, 1, onStuck));
   await cluster.startAgain();
-  await cluster.control(1, 'sync_queue', 'jobs0');
+  const isSynced = (text) => /^warren_queue_under_replicated\S* 0/m.test(text);
+  while (!(await Promise.all(cluster.nodes.map(scrape))).every(isSynced)) await sleep(500);
   for (const pid of cluster.pids.slice(1)) process.kill(pid, 'SIGKILL');
   await sleep(1000);
   await cluster.startAgain();
@@ -207,11 +208,16 @@ async function passHealthy(cluster, index, onStuck) {
   return seconds;
 }
 
+/** Returns no text if the node was killed. */
+function scrape({ ports }) {
+  const answer = fetch(`http://127.0.0.1:${ports.prometheus}/metrics`);
+  return answer.then((each) => each.text()).catch(() => '');
+}
+
 /** Adds the figures of a node to `worst`. */
 async function observe({ nodes, pids }, index, worst) {
   worst.mb = Math.max(worst.mb, anonMb(pids[index]) || 0);
-  const answer = fetch(`http://127.0.0.1:${nodes[index].ports.prometheus}/metrics`).then((each) => each.text());
-  const text = await answer.catch(() => ''); // the node was killed
+  const text = await scrape(nodes[index]);
   if (/^rabbitmq_alarms_memory_used_watermark\S* 1/m.test(text)) worst.alarms++;
   const buckets = [...text.matchAll(/^warren_event_loop_delay_seconds_bucket.*le="(.+?)".* (\d+)$/gm)];
   const highest = buckets.find((bucket) => bucket[2] === buckets.at(-1)[2]);
