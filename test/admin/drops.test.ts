@@ -118,6 +118,22 @@ test('a delivery limit without dead letters gets a warning in the dry run, in an
   }
 });
 
+test('the dry run warns if the place for dead letters does not exist', async (context) => {
+  const { preview } = await start(context);
+  for (const [exchange, expected] of [
+    ['', "queue 'dead'"],
+    ['missing', "exchange 'missing'"],
+    ['amq.direct', undefined],
+  ]) {
+    const answer = await preview({
+      'delivery-limit': 3,
+      'dead-letter-exchange': exchange,
+      'dead-letter-routing-key': 'dead',
+    });
+    assert.equal(/until you declare the (\w+ '\w+')/.exec(JSON.stringify(answer))?.[1], expected);
+  }
+});
+
 test('the dry run and explain name the consumers on which a key has no effect', async (context) => {
   const { channel, declare, finding, preview } = await start(context);
   const keys = { 'message-group-by': 'routing-key', 'delivery-rate': 5 };

@@ -15,7 +15,7 @@ import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
 import { noEffectTexts } from '../vhosts/ineffective-keys.ts';
-import { missingDeadLetters, type NamedConsumer, unaffectedConsumers } from '../vhosts/work-warnings.ts';
+import { deadLetterWarnings, type NamedConsumer, unaffectedConsumers } from '../vhosts/work-warnings.ts';
 import {
   type Comparison,
   countedByKind,
@@ -82,9 +82,8 @@ const TOTALS: readonly (readonly [Effect['severity'], code: string, Total])[] = 
 export async function comparePolicies(key: PolicyKey, comparison: Comparison): Promise<Outcome> {
   const outcome = await outcomeOf(await compareObjects(key.vhost, matcher(key, comparison), comparison), comparison);
   const policy = comparison.after.get(key.isOperator ? 'operatorPolicies' : 'policies', rowKey(key.vhost, key.name));
-  const lossy = missingDeadLetters(policy?.definition ?? {}).map((it) =>
-    effect('warning', 'no-dead-letters', `${it}.`),
-  );
+  const losses = policy === null ? [] : deadLetterWarnings(policy, comparison.after);
+  const lossy = losses.map((it) => effect('warning', 'no-dead-letters', `${it}.`));
   return { ...outcome, effects: [...lossy, ...outcome.effects] };
 }
 

@@ -15,7 +15,7 @@ import { isMask, restoredValue } from '../hidden-values.ts';
 import { propose } from '../metadata-proposer.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import { ineffectiveKeys } from './ineffective-keys.ts';
-import { missingDeadLetters } from './work-warnings.ts';
+import { deadLetterWarnings } from './work-warnings.ts';
 
 const SERVER_KEY = /[-_](host|port|url|uri|ssl|scheme)$/;
 
@@ -62,7 +62,7 @@ export class PolicyOperations {
     const { view } = this.metadata;
     const policy = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(vhost, name));
     if (policy === null) return [];
-    return [...(await ineffectiveKeys(policy, isOperator, view)), ...missingDeadLetters(policy.definition)];
+    return [...(await ineffectiveKeys(policy, isOperator, view)), ...deadLetterWarnings(policy, view)];
   }
 
   /** @throws AdminRefusal no-vhost, no-parameter */

@@ -1,5 +1,7 @@
 /** Warnings about the keys of work queues, for `set_policy`, its dry run, imports and `explain`. Pure. */
+import { type PolicyDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
 
@@ -18,6 +20,15 @@ export function missingDeadLetters(policy: Readonly<Record<string, unknown>>): s
   return [
     'delivery-limit without dead-letter-exchange deletes the messages over the limit, unless their queue gets that exchange from an argument or another policy',
   ];
+}
+
+/** Like `missingDeadLetters`, but also if the exchange or queue for the dead letters does not exist. */
+export function deadLetterWarnings({ vhost, definition }: PolicyDefinition, view: Pick<MetadataView, 'get'>): string[] {
+  const { 'delivery-limit': limit, 'dead-letter-exchange': exchange, 'dead-letter-routing-key': key } = definition;
+  const [kind, name] = exchange === '' ? (['queue', key] as const) : (['exchange', exchange] as const);
+  if (!(Number(limit) >= 0) || typeof name !== 'string' || view.get(`${kind}s`, rowKey(vhost, name)) !== null)
+    return missingDeadLetters(definition);
+  return [`the messages over delivery-limit are deleted until you declare the ${kind} '${name}'`];
 }
 
 /**

@@ -101,7 +101,7 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
           'dead-letters-unroutable',
           `Dead letters are lost: exchange '${exchange}' has no queue for them.`,
           [...evidence, `published with ${key}`],
-          `Bind a queue to exchange '${exchange}'.`,
+          exchange === '' ? `Declare the queue '${routingKey}'.` : `Bind a queue to exchange '${exchange}'.`,
         )
       : note(
           'dead-lettering',
