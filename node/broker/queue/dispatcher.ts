@@ -46,7 +46,7 @@ export class Dispatcher implements BudgetWaiter {
   /** Null unless the queue is paused, or limits its rate or its unsettled messages. */
   gate: Gate | null = null;
   /** Null until a worker crashes. */
-  private suspects: Suspects | null = null;
+  suspects: Suspects | null = null;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 

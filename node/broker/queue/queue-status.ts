@@ -63,10 +63,14 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
 }
 
 /** @param toUnixMs what to add to a `MessageTime` to get Unix time */
-function workOf({ contents, unsettled, dispatcher: { gate } }: QueueParts, toUnixMs: number): WorkStatus | null {
+function workOf(
+  { contents, unsettled, dispatcher: { gate, suspects } }: QueueParts,
+  toUnixMs: number,
+): WorkStatus | null {
   const { settings, aside, delayed, groups, eviction } = contents;
   if (settings.retry === null && aside === null && groups === null && gate === null) return null;
   const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isHeldAside ? 'set-aside' : null;
+  const hasReady = contents.lanes.count > 0;
   const asideLimit = aside?.limitStatus();
   const span = delayed?.span ?? null;
   return {
@@ -77,7 +81,7 @@ function workOf({ contents, unsettled, dispatcher: { gate } }: QueueParts, toUni
     lastDelayedAtMs: span && span.lastMs + toUnixMs,
     ...groups?.status(unsettled),
     ...(asideLimit && { asideLimit }),
-    heldBy: gate?.heldBy(contents.lanes.count > 0) ?? heldBy,
+    heldBy: gate?.heldBy(hasReady) ?? heldBy ?? (hasReady && suspects?.isHolding === true ? 'crashes' : null),
   };
 }
 

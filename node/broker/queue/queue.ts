@@ -270,7 +270,7 @@ export type WorkStatus = {
   readonly groups: number;
   readonly hotGroup: HotGroup | null;
   /** What stops or slows the deliveries of the whole queue. */
-  readonly heldBy: 'paused' | 'rate' | 'max-unacked' | 'set-aside' | 'regrouping' | null;
+  readonly heldBy: 'paused' | 'rate' | 'max-unacked' | 'set-aside' | 'regrouping' | 'crashes' | null;
   readonly asideLimit?: AsideLimit;
 };
 

@@ -21,7 +21,7 @@ import type { Upkeep } from './upkeep.ts';
 
 /** The length of a first trial. It is shorter if the trials of one worker's messages would exceed `ALL_TRIALS_MS`. */
 const TRIAL_MS = 5000;
-const ALL_TRIALS_MS = 60_000;
+const ALL_TRIALS_MS = 15_000;
 /** Maximum length of a trial. A message that was held for longer before a crash is not suspected. */
 const TRIAL_MS_MAX = 3_600_000;
 /** How long deliveries wait for a worker that holds nothing. */
@@ -65,6 +65,11 @@ export class Suspects {
     this.upkeep = upkeep;
     this.clock = clock;
     this.takeNext = takeNext;
+  }
+
+  /** True while a consumer that has room gets nothing, because of a trial. */
+  get isHolding(): boolean {
+    return this.paused.length > 0;
   }
 
   /** Returns the message for which the crash counts, or null. Call it while the holder has its messages. */

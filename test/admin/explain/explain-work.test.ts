@@ -54,6 +54,7 @@ const situations: readonly (readonly [what: string, Partial<QueueState>, finding
     'warning set-aside-limit,note retry-waiting,note delivering',
     /this queue has reached the limit/,
   ],
+  ['crashed workers', work({ heldBy: 'crashes' }), 'warning crash-trials', /one by one/],
   ['a changed key', work({ heldBy: 'regrouping' }), 'note regrouping', /has changed/],
   [
     'too many retries',

@@ -128,7 +128,7 @@ for (const [type, kind, keys] of [
         assert.equal(workers.flatMap((it) => it.held).filter((body) => held.includes(body)).length, countdowns, what);
         const crashes = workers.reduce((sum, { crashCount }) => sum + crashCount, 0);
         assert.ok(
-          crashes > limit * poisons && crashes <= (limit + (poisonMs > 0 || poisons > 1 ? 8 : 5)) * poisons,
+          crashes > limit * poisons && crashes <= (limit + (poisonMs > 0 ? 10 : poisons > 1 ? 8 : 5)) * poisons,
           `${what} ${crashes}`,
         );
       }
@@ -149,6 +149,17 @@ test('a poison job is found behind countdown jobs whose content has left memory'
   const bench = benchOf('quorum', { ...RETRY, 'delivery-limit': 1 }, bodies, { limits: { windowBytesMax: 20_000 } });
   work(bench, [new Worker(bench, 'w')], 600);
   assert.deepEqual(deathsOf(bench), bodies.slice(-1));
+});
+
+test('two crashes without a poison job delay other jobs for at most 15 s, and the status says why', () => {
+  const bench = benchOf('quorum', { ...GROUPS, 'delivery-limit': 5 }, names('countdown', 20));
+  for (let i = 0; i < 2; i++) hold(bench, 'abandoned');
+  bench.publish('job', { isPersistent: true });
+  const worker = new Worker(bench, 'w');
+  work(bench, [worker], 2);
+  assert.equal(bench.queue.status().work?.heldBy, 'crashes');
+  work(bench, [worker], 15);
+  assert.deepEqual([worker.done, bench.queue.status().work?.heldBy], [['job'], null]);
 });
 
 test('an ack timeout counts only for the oldest delivery', () => {

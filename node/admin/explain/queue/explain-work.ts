@@ -10,7 +10,7 @@ import { closeConnection, resume } from '../fixes.ts';
 import { originOf, type QueueNumbers, type QueueState } from './queue-state.ts';
 
 export function explainWork(queue: QueueState): (Finding | null)[] {
-  return [paused, setAside, regrouping, maxUnacked, rate, groups, retries].map((rule) => rule(queue));
+  return [paused, setAside, regrouping, crashes, maxUnacked, rate, groups, retries].map((rule) => rule(queue));
 }
 
 /** Counts the messages that a further consumer would get at once. */
@@ -67,6 +67,15 @@ function regrouping({ numbers }: QueueState): Finding | null {
   const text =
     'The key of the message groups has changed. Deliveries continue when the held and delayed messages have been read.';
   return note('regrouping', text, [`${numbers.unsettled} unacknowledged`]);
+}
+
+function crashes({ numbers }: QueueState): Finding | null {
+  if (numbers?.work?.heldBy !== 'crashes') return null;
+  const text =
+    'Workers have crashed repeatedly. To find the message that causes it, those that they held are delivered one by one.';
+  const advice =
+    'This ends by itself. The logs of the workers may say why they crashed; a higher prefetch does not help.';
+  return warning('crash-trials', text, [`${count(numbers.ready, 'message')} ready`], advice);
 }
 
 function maxUnacked(queue: QueueState): Finding | null {
