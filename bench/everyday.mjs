@@ -1,4 +1,4 @@
-// Measures workloads that are shaped like those of applications, on three nodes: `node bench/everyday.mjs`, after
+// Measures workloads that are shaped like those of applications, on a cluster: `node bench/everyday.mjs`, after
 // `npm run build`. Clients and the leaders of the queues are spread over the nodes. The brokers take turns, and the table
 // has medians. With --counts, it prints what a message causes in Warren instead. The more messages share a batch, the less that is.
 import { readdirSync, readFileSync } from 'node:fs';
@@ -31,9 +31,14 @@ const options = option.read('node bench/everyday.mjs [options]', {
   seconds: option.seconds(3),
   warmup: option.warmup(12, 'unmeasured seconds before the first run of a workload, in which V8 compiles'),
   against: option.text('CHECKOUT', 'compares with another built version of Warren instead of RabbitMQ'),
+  nodes: option.whole(3, 'nodes of each cluster'),
+  mirrored: option.flag('uses classic queues with ha-mode all instead of quorum queues; needs RabbitMQ 3'),
   counts: option.flag('counts commits, keys, frames and allocated bytes per message'),
 });
 const { only: keys, rounds, seconds, warmup: firstWarmup, against } = options;
+const queueArguments = options.mirrored
+  ? 'x-queue-master-locator=min-masters'
+  : 'x-queue-type=quorum,x-queue-leader-locator=balanced';
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
@@ -41,8 +46,9 @@ await (options.counts ? count() : compare());
 
 async function start({ kind = 'warren', checkout = root, ...fields }) {
   WarrenNode.checkout = resolve(checkout);
-  const cluster = Object.assign(new clusterKinds[kind](workshop, 3), fields);
+  const cluster = Object.assign(new clusterKinds[kind](workshop, options.nodes), fields);
   await cluster.start();
+  if (options.mirrored) await cluster.setPolicy('all', '', '{"ha-mode":"all"}');
   return cluster;
 }
 
@@ -53,7 +59,12 @@ async function run({ ports, pids }, key, isLast, warmup) {
   const written = () => pids.reduce((sum, pid) => sum + writtenBytesOf(pid), 0);
   const before = written();
   const node = { port: ports.join(','), pid: pids.join(',') };
-  const figures = await load.run(node, [...words, ...workloads[key].load, ...(isLast ? [] : ['--keep'])], { withinMs });
+  const runOf = (...all) => load.run(node, [...all.flat(), '--queue-args', queueArguments], { withinMs });
+  const { load: own, neighbour } = workloads[key];
+  const [figures] = await Promise.all([
+    runOf(words, own, isLast ? [] : ['--keep']),
+    neighbour && runOf(neighbour, '--queue-prefix', `${key}n`, '--duration', warmup + seconds + 1, '--warmup', 0),
+  ]);
   return { ...figures, writtenBytes: written() - before, seconds };
 }
 
@@ -98,6 +109,6 @@ async function count() {
     rows.push([key, ...(await totals()).map((total, index) => number((total - before[index]) / consumed))]);
   }
   await cluster.discard();
-  const columns = ['per message, on three nodes', ...Object.keys(counters), 'bytes allocated in the heap'];
+  const columns = [`per message, on ${options.nodes} nodes`, ...Object.keys(counters), 'bytes allocated in the heap'];
   printReport([], markdownTable(columns, rows));
 }

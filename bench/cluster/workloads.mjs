@@ -1,13 +1,12 @@
-// The workloads of bench/everyday.mjs: options for amqpbench, and the figures to report. All use quorum queues with
+// The workloads of bench/everyday.mjs: options for amqpbench, and the figures to report. All use durable queues with
 // persistent messages, and unless they say otherwise, bodies of 1 KiB that are acknowledged one by one.
 import { less, more } from '../support/figures.mjs';
-
-const quorum = ['--durable', '--persistent', '--queue-args', 'x-queue-type=quorum,x-queue-leader-locator=balanced'];
 
 const rate = more('rate', '/s', 'consumed_per_s');
 const share = less('share of a core', '%', (it) => (100 * it.broker_cpu_s) / it.seconds);
 const cpu = less('CPU per message', 'us', (it) => (it.broker_cpu_s * 1e6) / (it.consumed_per_s * it.seconds));
 const memory = less('RSS of the nodes', 'MB', (it) => it.broker_peak_rss_kb / 1024);
+const latency = ['p50', 'p99'].map((rank) => less(rank, 'ms', (it) => it[`latency_${rank}_us`] / 1000));
 const backlog = [
   more('fill', '/s', 'fill_per_s'),
   more('drain', '/s', 'drain_per_s'),
@@ -17,14 +16,18 @@ const backlog = [
 /** @param clients queues, publishers and consumers */
 function workload(title, figures, [queues, publishers, consumers], options) {
   const all = { size: 1024, 'ack-every': 1, queues, publishers, consumers, ...options };
-  const load = [...quorum, ...Object.entries(all).flatMap(([option, value]) => [`--${option}`, value])];
+  const load = [
+    '--durable',
+    '--persistent',
+    ...Object.entries(all).flatMap(([option, value]) => [`--${option}`, value]),
+  ];
   return { title, figures, load, isSteady: !('preload' in options) };
 }
 
 export const workloads = {
   W0: workload('30 queues, one message a second', [share], [30, 1, 30], { confirm: 100, prefetch: 10, rate: 1 }),
   W1: workload('30 queues, each confirm awaited', [rate], [30, 30, 30], { confirm: 1, prefetch: 10 }),
-  W3: workload('30 queues, 300 messages a second', [cpu, memory], [30, 1, 30], {
+  W3: workload('30 queues, 300 messages a second', [cpu, memory, ...latency], [30, 1, 30], {
     confirm: 100,
     prefetch: 10,
     rate: 300,
@@ -33,6 +36,15 @@ export const workloads = {
   MQ: workload('one queue, 200 unconfirmed', [rate], [1, 1, 1], { confirm: 200, 'ack-every': 50, prefetch: 500 }),
   W2: workload('500 queues, 100 publishers', [rate], [500, 100, 100], { confirm: 10, prefetch: 10 }),
   W6: workload('bodies of 256 KiB', [rate], [1, 1, 1], { size: 262_144, confirm: 8, prefetch: 16 }),
+  N2: {
+    ...workload('100 messages a second beside a growing backlog', latency, [1, 1, 1], {
+      confirm: 10,
+      prefetch: 10,
+      rate: 100,
+    }),
+    neighbour: [...workload('', [], [1, 1, 0], { confirm: 100, 'drain-timeout': 0 }).load, '--no-check'],
+    isSteady: false,
+  },
   WB: workload('backlog of 500 MB in 10 queues', backlog, [10, 10, 10], {
     confirm: 100,
     'ack-every': 50,
