@@ -1,7 +1,7 @@
 // Measures workloads that are shaped like those of applications, on a cluster: `node bench/everyday.mjs`, after
 // `npm run build`. Clients and the leaders of the queues are spread over the nodes. The brokers take turns, and the table
 // has medians. With --counts, it prints what a message causes in Warren instead. The more messages share a batch, the less that is.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { workloads } from './cluster/workloads.mjs';
@@ -53,7 +53,7 @@ async function start({ kind = 'warren', checkout = root, ...fields }) {
 }
 
 /** @param isLast deletes the queues afterwards */
-async function run({ ports, pids }, key, isLast, warmup) {
+async function run({ ports, pids, folder }, key, isLast, warmup) {
   const consumerPorts = [...ports.slice(1), ports[0]].join(',');
   const words = ['--con-port', consumerPorts, '--queue-prefix', key, '--duration', seconds, '--warmup', warmup];
   const written = () => pids.reduce((sum, pid) => sum + writtenBytesOf(pid), 0);
@@ -61,11 +61,26 @@ async function run({ ports, pids }, key, isLast, warmup) {
   const node = { port: ports.join(','), pid: pids.join(',') };
   const runOf = (...all) => load.run(node, [...all.flat(), '--queue-args', queueArguments], { withinMs });
   const { load: own, neighbour } = workloads[key];
+  if (own.includes('--preload')) {
+    const fill = await runOf(words, own, '--no-drain');
+    const diskBytes = diskBytesOf(folder);
+    const drain = await runOf(words, own, '--preload', 0, '--drain', fill.confirmed);
+    if (drain.drained !== fill.preloaded)
+      throw new Error(`${drain.drained} of ${fill.preloaded} messages were consumed`);
+    return { ...fill, ...drain, diskBytes, writtenBytes: written() - before };
+  }
   const [figures] = await Promise.all([
     runOf(words, own, isLast ? [] : ['--keep']),
     neighbour && runOf(neighbour, '--queue-prefix', `${key}n`, '--duration', warmup + seconds + 1, '--warmup', 0),
   ]);
-  return { ...figures, writtenBytes: written() - before, seconds };
+  return { ...figures, seconds };
+}
+
+/** Returns the allocated bytes of the files of all nodes. The broker may delete files meanwhile. */
+function diskBytesOf(path) {
+  const status = statSync(path, { throwIfNoEntry: false });
+  if (!status?.isDirectory()) return 512 * (status?.blocks ?? 0);
+  return readdirSync(path).reduce((sum, name) => sum + diskBytesOf(join(path, name)), 0);
 }
 
 function writtenBytesOf(pid) {

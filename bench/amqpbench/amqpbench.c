@@ -23,6 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "bodies.h"
 #include "transport.h"
 
 typedef uint8_t u8; typedef uint16_t u16; typedef uint32_t u32; typedef uint64_t u64;
@@ -325,6 +326,7 @@ static void pump(conn *c) { // publishes as many messages as window, rate and bu
         u64 ts = t;
         if (O.rate > 0) { u64 due = c->rate_t0 + (u64)((c->sent - c->rate_sent0 + 1) * 1e9 / O.rate); if (due + (u64)(TS_SLACK * O.tick_us * 1000) < t) ts = due; }
         u8 *p = wroom(c, m->len); memcpy(p, m->p, m->len); c->wlen += m->len;
+        if (pool) fill_body(p + m->body_at, O.size, O.frame_max - 8);
         if (O.size >= 16) { u8 *q = p + m->body_at; u16 id = c->idx; memcpy(q, &ts, 8); memcpy(q + 8, &id, 2); memcpy(q + 10, &O.runid, 2); memcpy(q + 12, &r->seq, 4); }
         if (O.confirm) { u64 tag = ++c->next_tag; pend *e = &pi->ring[tag & pi->rmask]; e->ts = ts; e->seq = r->seq; e->route = r - pi->r; e->state = 1; c->outstanding++; }
         r->seq++; c->sent++; K.published++;
@@ -625,7 +627,7 @@ static void usage(void) {
   puts("usage: amqpbench [options]   (see README.md)\n"
        "  --uri amqp://u:p@host:port/vhost   --host H --port P[,P..] --pub-port L --con-port L --admin-port L\n"
        "  --user U --pass P --vhost V  --heartbeat S  --frame-max B  --tls [--cert FILE --key FILE]\n"
-       "  --publishers N --consumers M --queues Q --queue-prefix S  --size BYTES --persistent --durable --mandatory\n"
+       "  --publishers N --consumers M --queues Q --queue-prefix S  --size BYTES --body random|json --persistent --durable --mandatory\n"
        "  --confirm WINDOW  --prefetch N --ack-every K | --autoack   --rate MSGS_PER_S (per publisher) --tick-us US\n"
        "  --exchange default|direct|fanout|topic|headers|x-TYPE --exchange-name S --bindings N --key-cycle N --queue-args k=v,k=v\n"
        "  --duration S --warmup S --count N (per publisher) --drain-timeout S --reconnect [--reconnect-delay MS] --progress\n"
@@ -637,8 +639,8 @@ int main(int argc, char **argv) {
   O.pubs = O.cons = O.queues = 1; O.size = 1024; O.ack_every = 0; O.bindings = 1; O.duration = 10; O.warmup = 2; O.drain_timeout = 5; O.frame_max = 131072; O.heartbeat = -1; O.tick_us = 1000; O.par = 64; O.purge = true; O.key_cycle = 4096; O.reconnect_ms = 20;
   strcpy(O.extype, "default"); strcpy(O.exchange, "amqpbench"); strcpy(O.prefix, "amqpbench.q"); strcpy(O.host, "127.0.0.1"); strcpy(O.user, "guest"); strcpy(O.pass, "guest"); strcpy(O.vhost, "/");
   bool p_set = false, c_set = false;
-  enum { o_uri = 256, o_host, o_port, o_pubport, o_conport, o_adminport, o_user, o_pass, o_vhost, o_pubs, o_cons, o_queues, o_prefix, o_size, o_pers, o_dur, o_mand, o_conf, o_prefetch, o_ackev, o_autoack, o_rate, o_tick, o_ex, o_exname, o_bind, o_qargs, o_duration, o_warmup, o_count, o_draint, o_reconnect, o_progress, o_keep, o_nopurge, o_nodecl, o_autodel, o_nocheck, o_json, o_preload, o_nodrain, o_settle, o_drain, o_ping, o_idle, o_idlech, o_churn, o_bpid, o_hb, o_fm, o_par, o_gqos, o_keycycle, o_recms, o_tls, o_cert, o_key };
-  static struct option lo[] = {{"uri", 1, 0, o_uri}, {"host", 1, 0, o_host}, {"port", 1, 0, o_port}, {"pub-port", 1, 0, o_pubport}, {"con-port", 1, 0, o_conport}, {"admin-port", 1, 0, o_adminport}, {"user", 1, 0, o_user}, {"pass", 1, 0, o_pass}, {"vhost", 1, 0, o_vhost}, {"publishers", 1, 0, o_pubs}, {"consumers", 1, 0, o_cons}, {"queues", 1, 0, o_queues}, {"queue-prefix", 1, 0, o_prefix}, {"size", 1, 0, o_size}, {"persistent", 0, 0, o_pers}, {"durable", 0, 0, o_dur}, {"mandatory", 0, 0, o_mand}, {"confirm", 1, 0, o_conf}, {"prefetch", 1, 0, o_prefetch}, {"ack-every", 1, 0, o_ackev}, {"autoack", 0, 0, o_autoack}, {"rate", 1, 0, o_rate}, {"tick-us", 1, 0, o_tick}, {"exchange", 1, 0, o_ex}, {"exchange-name", 1, 0, o_exname}, {"bindings", 1, 0, o_bind}, {"queue-args", 1, 0, o_qargs}, {"duration", 1, 0, o_duration}, {"warmup", 1, 0, o_warmup}, {"count", 1, 0, o_count}, {"drain-timeout", 1, 0, o_draint}, {"reconnect", 0, 0, o_reconnect}, {"progress", 0, 0, o_progress}, {"keep", 0, 0, o_keep}, {"no-purge", 0, 0, o_nopurge}, {"no-declare", 0, 0, o_nodecl}, {"auto-delete", 0, 0, o_autodel}, {"no-check", 0, 0, o_nocheck}, {"json", 0, 0, o_json}, {"preload", 1, 0, o_preload}, {"no-drain", 0, 0, o_nodrain}, {"settle", 1, 0, o_settle}, {"drain", 1, 0, o_drain}, {"ping", 0, 0, o_ping}, {"idle-connections", 1, 0, o_idle}, {"idle-channel", 0, 0, o_idlech}, {"churn", 1, 0, o_churn}, {"broker-pid", 1, 0, o_bpid}, {"heartbeat", 1, 0, o_hb}, {"frame-max", 1, 0, o_fm}, {"connect-parallel", 1, 0, o_par}, {"qos-global", 0, 0, o_gqos}, {"key-cycle", 1, 0, o_keycycle}, {"reconnect-delay", 1, 0, o_recms}, {"tls", 0, 0, o_tls}, {"cert", 1, 0, o_cert}, {"key", 1, 0, o_key}, {"help", 0, 0, 'h'}, {0}};
+  enum { o_uri = 256, o_host, o_port, o_pubport, o_conport, o_adminport, o_user, o_pass, o_vhost, o_pubs, o_cons, o_queues, o_prefix, o_size, o_pers, o_dur, o_mand, o_conf, o_prefetch, o_ackev, o_autoack, o_rate, o_tick, o_ex, o_exname, o_bind, o_qargs, o_duration, o_warmup, o_count, o_draint, o_reconnect, o_progress, o_keep, o_nopurge, o_nodecl, o_autodel, o_nocheck, o_json, o_preload, o_nodrain, o_settle, o_drain, o_ping, o_idle, o_idlech, o_churn, o_bpid, o_hb, o_fm, o_par, o_gqos, o_keycycle, o_recms, o_tls, o_cert, o_key, o_body };
+  static struct option lo[] = {{"uri", 1, 0, o_uri}, {"host", 1, 0, o_host}, {"port", 1, 0, o_port}, {"pub-port", 1, 0, o_pubport}, {"con-port", 1, 0, o_conport}, {"admin-port", 1, 0, o_adminport}, {"user", 1, 0, o_user}, {"pass", 1, 0, o_pass}, {"vhost", 1, 0, o_vhost}, {"publishers", 1, 0, o_pubs}, {"consumers", 1, 0, o_cons}, {"queues", 1, 0, o_queues}, {"queue-prefix", 1, 0, o_prefix}, {"size", 1, 0, o_size}, {"persistent", 0, 0, o_pers}, {"durable", 0, 0, o_dur}, {"mandatory", 0, 0, o_mand}, {"confirm", 1, 0, o_conf}, {"prefetch", 1, 0, o_prefetch}, {"ack-every", 1, 0, o_ackev}, {"autoack", 0, 0, o_autoack}, {"rate", 1, 0, o_rate}, {"tick-us", 1, 0, o_tick}, {"exchange", 1, 0, o_ex}, {"exchange-name", 1, 0, o_exname}, {"bindings", 1, 0, o_bind}, {"queue-args", 1, 0, o_qargs}, {"duration", 1, 0, o_duration}, {"warmup", 1, 0, o_warmup}, {"count", 1, 0, o_count}, {"drain-timeout", 1, 0, o_draint}, {"reconnect", 0, 0, o_reconnect}, {"progress", 0, 0, o_progress}, {"keep", 0, 0, o_keep}, {"no-purge", 0, 0, o_nopurge}, {"no-declare", 0, 0, o_nodecl}, {"auto-delete", 0, 0, o_autodel}, {"no-check", 0, 0, o_nocheck}, {"json", 0, 0, o_json}, {"preload", 1, 0, o_preload}, {"no-drain", 0, 0, o_nodrain}, {"settle", 1, 0, o_settle}, {"drain", 1, 0, o_drain}, {"ping", 0, 0, o_ping}, {"idle-connections", 1, 0, o_idle}, {"idle-channel", 0, 0, o_idlech}, {"churn", 1, 0, o_churn}, {"broker-pid", 1, 0, o_bpid}, {"heartbeat", 1, 0, o_hb}, {"frame-max", 1, 0, o_fm}, {"connect-parallel", 1, 0, o_par}, {"qos-global", 0, 0, o_gqos}, {"key-cycle", 1, 0, o_keycycle}, {"reconnect-delay", 1, 0, o_recms}, {"tls", 0, 0, o_tls}, {"cert", 1, 0, o_cert}, {"key", 1, 0, o_key}, {"body", 1, 0, o_body}, {"help", 0, 0, 'h'}, {0}};
   int o;
   while ((o = getopt_long(argc, argv, "h", lo, 0)) != -1) switch (o) {
 #define STR(f) snprintf(f, sizeof f, "%s", optarg)
@@ -657,6 +659,7 @@ int main(int argc, char **argv) {
     case o_bpid: { char *s = 0; for (char *t = strtok_r(optarg, ",", &s); t && O.nbpid < 64; t = strtok_r(0, ",", &s)) O.bpid[O.nbpid++] = atoi(t); break; }
     case o_hb: O.heartbeat = atoi(optarg); break; case o_fm: O.frame_max = strtoul(optarg, 0, 10); break; case o_par: O.par = atoi(optarg); break; case o_gqos: O.global_qos = true; break; case o_keycycle: O.key_cycle = atoi(optarg); break; case o_recms: O.reconnect_ms = atoi(optarg); break;
     case o_tls: O.tls = true; break; case o_cert: O.cert = optarg; break; case o_key: O.key = optarg; break;
+    case o_body: if (!make_pool(optarg)) die(1, "--body must be random or json"); break;
     case 'h': usage(); return 0; default: usage(); return 1;
   }
   if (optind < argc) die(1, "unexpected argument %s", argv[optind]);

@@ -11,7 +11,9 @@ const backlog = [
   more('fill', '/s', 'fill_per_s'),
   more('drain', '/s', 'drain_per_s'),
   less('written', 'MB', (it) => it.writtenBytes / 1e6),
+  less('disk space after the fill', 'MB', (it) => it.diskBytes / 1e6),
 ];
+const preload = { confirm: 100, 'ack-every': 50, prefetch: 500, preload: 500_000 };
 
 /** @param clients queues, publishers and consumers */
 function workload(title, figures, [queues, publishers, consumers], options) {
@@ -45,10 +47,6 @@ export const workloads = {
     neighbour: [...workload('', [], [1, 1, 0], { confirm: 100, 'drain-timeout': 0 }).load, '--no-check'],
     isSteady: false,
   },
-  WB: workload('backlog of 500 MB in 10 queues', backlog, [10, 10, 10], {
-    confirm: 100,
-    'ack-every': 50,
-    prefetch: 500,
-    preload: 500_000,
-  }),
+  WB: workload('backlog of 500 MB in 10 queues', backlog, [10, 10, 10], { ...preload, body: 'random' }),
+  WJ: workload('the same backlog of JSON', backlog, [10, 10, 10], { ...preload, body: 'json' }),
 };
