@@ -711,6 +711,7 @@ int main(int argc, char **argv) {
   start_connect(admin); run_script_on(admin);
   // learn the server's frame_max before the templates are made
   if (admin->frame_max && admin->frame_max < O.frame_max) O.frame_max = admin->frame_max;
+  if (!pool && (O.persistent || O.preload) && !make_pool("random")) die(1, "out of memory");
   for (int i = 0; i < O.pubs; i++) build_pub(pubc[i], i);
   for (int i = 0; i < O.cons; i++) build_con(conc[i], i);
 

@@ -12,6 +12,7 @@ import { removeOrphans } from '../level-files/orphans.ts';
 import type { MeasureDone, ReadDone, WriteBatch, WriteDone } from './key-value.ts';
 import { DamageError, isNoSpace, type KeyRange, type KeyValue, type KeyValueDatabase } from './key-value.ts';
 import { NativeBatch } from './native-batch.ts';
+import { unpackValue, ValuePacker } from './packed-values.ts';
 import { type LiveTable, TableSizes, tablesOf } from './table-sizes.ts';
 
 export interface LevelDatabaseOptions {
@@ -57,6 +58,7 @@ export class LevelDatabase implements KeyValueDatabase {
   private level: Bytes;
   /** A batch that can be reused. Null while a write is running. */
   private spare: NativeBatch | null = null;
+  private packer: ValuePacker | null = null;
   private readonly sizes = new TableSizes(() => this.tables());
 
   private constructor(path: string, options: LevelDatabaseOptions, level: Bytes) {
@@ -71,6 +73,11 @@ export class LevelDatabase implements KeyValueDatabase {
    */
   static async open(path: string, options: LevelDatabaseOptions): Promise<LevelDatabase> {
     return new LevelDatabase(path, options, await openLevel(path, options));
+  }
+
+  /** Compresses the messages that are written from now on. Older releases would consider them damaged. */
+  enableCompression(): void {
+    this.packer ??= new ValuePacker();
   }
 
   /** Returns the table files that are in use now. Empty while the database is closed. */
@@ -102,7 +109,7 @@ export class LevelDatabase implements KeyValueDatabase {
     const native = this.spare ?? NativeBatch.of(level.batch());
     this.spare = null;
     const { bytes } = batch;
-    await native.write(batch, isSync);
+    await native.write(batch, isSync, this.packer);
     if (native.end(bytes)) this.spare = native;
   }
 
@@ -138,7 +145,7 @@ export class LevelDatabase implements KeyValueDatabase {
       // descriptors is thrown here, because the next read finds damage anyway.
       if (isNoSpace(asError(error))) throw error;
     }
-    return found.map(([key, value]) => ({ key, value: range.isKeysOnly ? NO_VALUE : value }));
+    return range.isKeysOnly ? found.map(([key]) => ({ key, value: NO_VALUE })) : unpackPairs(found, range.bytesMax);
   }
 
   measure(first: Buffer, last: Buffer, done: MeasureDone): void {
@@ -191,6 +198,19 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 }
 
+/** Ends with the pair that exceeds `bytesMax`, because LevelDB has counted the compressed sizes. */
+function unpackPairs(found: readonly (readonly [Buffer, Buffer])[], bytesMax: number): KeyValue[] {
+  const pairs: KeyValue[] = [];
+  let bytes = 0;
+  for (const [key, stored] of found) {
+    const value = unpackValue(key, stored);
+    pairs.push({ key, value });
+    bytes += key.length + value.length;
+    if (bytes > bytesMax) break;
+  }
+  return pairs;
+}
+
 function bytesOf(pairs: readonly (readonly [Buffer, Buffer])[]): number {
   let bytes = 0;
   for (const [key, value] of pairs) bytes += key.length + value.length;
@@ -226,7 +246,7 @@ async function openLevel(path: string, options: LevelDatabaseOptions): Promise<B
   const level = new NodeLevel<Buffer, Buffer>(path, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
-    compression: false,
+    compression: false, // one flipped bit could make a block unreadable; see packed-values.ts
     createIfMissing: options.createIfMissing,
     writeBufferSize: options.writeBufferBytes,
     maxOpenFiles: options.isSmall === true ? OPEN_FILES_SMALL : OPEN_FILES_MAX,

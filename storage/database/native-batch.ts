@@ -7,6 +7,7 @@
  * batch. They also cost only a fraction of the time per operation.
  */
 import type { WriteBatch } from './key-value.ts';
+import type { ValuePacker } from './packed-values.ts';
 
 interface NativeCalls {
   _put(key: Buffer, value: Buffer): void;
@@ -37,13 +38,14 @@ export class NativeBatch {
   }
 
   /** Writes `batch`. Its bytes are copied before this method returns. */
-  write(batch: WriteBatch, isSync: boolean): Promise<void> {
+  write(batch: WriteBatch, isSync: boolean, packer: ValuePacker | null): Promise<void> {
     const native = this.batch;
     native._clear();
     for (let i = 0; i < batch.length; i++) {
+      const key = batch.keys[i]!;
       const value = batch.values[i]!;
-      if (value === null) native._del(batch.keys[i]!);
-      else native._put(batch.keys[i]!, value);
+      if (value === null) native._del(key);
+      else native._put(key, packer === null ? value : packer.pack(key, value));
     }
     return native._write({ sync: isSync });
   }

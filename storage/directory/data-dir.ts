@@ -53,6 +53,7 @@ const UNLISTED_STREAMS_VERSION = 8;
 export const STREAM_LIST_VERSION = 9;
 /** The first format that must have the file `last-commits`. Before it, an older release may have run since its last write. */
 const LAST_COMMITS_VERSION = 9;
+const COMPRESSION_VERSION = 14;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
@@ -170,6 +171,7 @@ async function openLocked(
   const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, level, policy);
   const messages = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
   messages.isEnabled = version >= JOURNAL_VERSION;
+  if (version >= COMPRESSION_VERSION) level.enableCompression();
   await mkdir(streams, { recursive: true, mode: 0o700 }); // the next write syncs its name
   // A compaction that began with the opening may have taken the free space. Reopening would begin it again.
   const raise = () => raiseIncarnation(path, diskId, isNew, knownVersion, policy);
@@ -186,6 +188,7 @@ async function openLocked(
     await writeFileSynced(versionFile, `${wanted}\n`);
     version = wanted;
     messages.isEnabled ||= wanted >= JOURNAL_VERSION;
+    if (wanted >= COMPRESSION_VERSION) level.enableCompression();
   };
   await beginRun(path, Date.now());
   const unlock = async (): Promise<void> => {

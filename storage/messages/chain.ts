@@ -92,7 +92,7 @@ export class Chain implements LaneState {
     this.count = state.count;
     this.bodyBytes = state.bodyBytes;
     this.sweeps = state.sweeps;
-    this.dead = new DeadSpan(records, parts);
+    this.dead = new DeadSpan(records, parts, this);
     this.durableLast = state.last;
     this.lastHanded = state.last;
   }

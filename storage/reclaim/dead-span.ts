@@ -22,13 +22,17 @@ export interface DeadKeys {
 
 export class DeadSpan {
   bytes = 0;
+  /** Disk space per deleted byte. It is below 1 after a rewrite has shown that the messages are compressed. */
+  diskShare = 1;
+  private readonly live: { readonly bodyBytes: number };
   private readonly records: KeySpace;
   private readonly parts: KeySpace;
   private first = Infinity;
   private last = -1;
   private hasParts = false;
 
-  constructor(records: KeySpace, parts: KeySpace) {
+  constructor(records: KeySpace, parts: KeySpace, live: { readonly bodyBytes: number }) {
+    this.live = live;
     this.records = records;
     this.parts = parts;
   }
@@ -55,6 +59,14 @@ export class DeadSpan {
   deletedParts(first: number, last: number): void {
     this.deleted(first, last);
     this.hasParts = true;
+  }
+
+  /**
+   * Estimates the disk space of deleted bytes. Later messages may compress less than `diskShare` says, so it applies
+   * only while the chain has more live bytes than deleted ones.
+   */
+  onDisk(bytes: number): number {
+    return bytes < this.live.bodyBytes ? bytes * this.diskShare : bytes;
   }
 
   /** Returns what was deleted, and resets the span. */

@@ -5,13 +5,15 @@
  * In: the deletions of chains and sweeps. Once a second, this class checks how much space the deleted key ranges still
  * use, and makes LevelDB rewrite them if that is worthwhile. The threshold is low when little is written. It is high
  * under load, because LevelDB then frees most of the space by itself. A rewrite also copies the live records of a
- * range, so a range waits until half of it was deleted.
+ * range, so a range waits until half of it was deleted. Deletions are counted before compression, so the first rewrite
+ * of a compressed range can come too early. Its result corrects the estimate.
  *
  * Source: LevelDB db/db_impl.cc (CompactRange, PickLevelForMemTableOutput); decision 0010.
  */
 import type { CommitSource, Database, SpaceWatch } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { Prefix } from '../database/message-keys.ts';
+import { GROWTH_MAX } from '../level-files/snappy.ts';
 import type { DeadKeys, DeadSpan, TakenSpan } from './dead-span.ts';
 import { byFirstKey, cutRun, joinRuns, type KeyRun, unusedAfter } from './key-runs.ts';
 
@@ -178,7 +180,7 @@ export class Reclaimer implements CommitSource {
       const size = total === 0 ? 0 : await this.measure(keys.first, keys.last);
       // Infinity means that an earlier process deleted the data. All of it is then in files, so the measured size
       // applies.
-      const bytes = keys.bytes === Infinity ? size : Math.min(keys.bytes, total);
+      const bytes = keys.bytes === Infinity ? size : Math.min(span?.span.onDisk(keys.bytes) ?? keys.bytes, total);
       const isMostlyDead = bytes >= size / 2;
       const dead = isMostlyDead ? Math.min(bytes, size) : 0;
       const inMemory = isMostlyDead ? Math.max(0, bytes - size) : 0;
@@ -207,10 +209,22 @@ export class Reclaimer implements CommitSource {
     this.writtenAtFlush = this.db.bytesWritten;
     for (const run of runs) await this.compactRun(run);
     if (isIdle) for (const run of runs) await this.compactRest(run);
+    if (isIdle) await this.learnShares(judged.filter(isDue));
     // Only the next write reports that a compaction has found the disk full. These ranges are then kept for another attempt.
     await this.mark([unusedAfter(EVERYTHING.first)]);
     const kept = this.db.isLowOnSpace ? judged : later;
     this.putBack(new Set(kept.flatMap(({ span }) => span ?? [])), kept);
+  }
+
+  /** Compares the space that rewrites have freed with the deleted bytes. */
+  private async learnShares(rewritten: readonly Judged[]): Promise<void> {
+    for (const { span, run } of rewritten) {
+      if (span === null || run.size < this.writeBufferBytes / 4) continue;
+      const freed = run.size - (await this.measure(run.first, run.last));
+      // If most of the range was freed, a low share can also mean that many of the messages never reached a table.
+      const shareMin = freed < run.size / 2 ? 1 / GROWTH_MAX : span.span.diskShare;
+      span.span.diskShare = Math.min(1, Math.max(freed / span.bytes, shareMin));
+    }
   }
 
   /** Rewrites a run. Each call first writes LevelDB's write buffer to a file. */

@@ -108,7 +108,7 @@ export class ReplicaChain {
     this.isPersistent = isPersistent;
     this.records = records;
     this.parts = parts;
-    this.dead = new DeadSpan(records, parts);
+    this.dead = new DeadSpan(records, parts, this);
   }
 
   /** Whether `bodyBytes` contains no settled or truncated messages. */

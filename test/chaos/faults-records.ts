@@ -2,9 +2,10 @@
  * Damages a stored message of one replica while its node runs. The node must continue and fetch the message from another
  * replica. It then becomes the only replica, so that the consumer gets the repaired messages.
  */
+import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { Channel } from 'amqplib';
-import { flipText, hasFlippedText } from '../support/storage/table-files.ts';
+import { flipText, hasFlippedValue } from '../support/storage/table-files.ts';
 import { withChannel } from './clients.ts';
 import type { ChaosNode } from './cluster.ts';
 import { patiently } from './patiently.ts';
@@ -13,7 +14,10 @@ import { type Fault, READY_MS, untilComplete } from './world.ts';
 /** The name matches a policy of the load that puts a replica on each node. */
 const QUEUE = 'all.damaged';
 /** Fills the journal and LevelDB's write buffer, so that the messages of `QUEUE` reach a table. */
-const FILLER = { queue: 'all.filler', bodies: new Array<string>(320).fill('.'.repeat(60_000)) };
+const FILLER = {
+  queue: 'all.filler',
+  bodies: new Array<string>(320).fill('').map(() => randomBytes(45_000).toString('base64')),
+};
 const COUNT = 100;
 const BODY_BYTES = 1000;
 /** A compaction can replace the table just after it was damaged. The damage is then repeated. */
@@ -49,14 +53,14 @@ async function damage(node: ChaosNode, text: string): Promise<string> {
   const logLength = node.log.length;
   const log = (): string => node.log.slice(logLength);
   for (let attempt = 1; attempt <= ATTEMPTS_MAX && !log().includes('is damaged'); attempt++) {
-    await patiently(READY_MS, async () => hasFlippedText(folder, text) || flipText(folder, text));
+    await patiently(READY_MS, async () => hasFlippedValue(folder) || flipText(folder, text));
     await node.control('scrub').catch(() => {}); // it fails if it finds damage, or if it takes long
   }
   return patiently(READY_MS, async () => {
     node.checkRunning();
     const [said] = /damaged records were deleted, [1-9]\d* messages are fetched again/.exec(log()) ?? [];
     if (said === undefined) throw new Error(`${node.name} has not repaired the message: ${node.lastWords()}`);
-    if (hasFlippedText(folder, text)) throw new Error(`the damage is still in a table of ${node.name}`);
+    if (hasFlippedValue(folder)) throw new Error(`the damage is still in a table of ${node.name}`);
     return said;
   });
 }

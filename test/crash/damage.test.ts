@@ -14,7 +14,7 @@ import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { sampleOf } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
-import { intoTables } from '../support/storage/table-files.ts';
+import { flipText, intoTables } from '../support/storage/table-files.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const MESSAGES = 500;
@@ -75,7 +75,7 @@ const CASES: readonly {
     name: 'a flipped byte in a message',
     damage: async (data) => {
       await intoTables(join(data, 'messages'));
-      flip(join(data, 'messages'), '.ldb', (bytes) => bytes.indexOf('order 120 '));
+      flipText(join(data, 'messages'), 'order 120 ');
     },
     refused: null,
     accepted: [

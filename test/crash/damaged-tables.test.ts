@@ -93,7 +93,7 @@ test('warrenctl scrub reports a damaged record with its queue, and the node cont
   const { ready } = await start(context, dataDir);
   assert.match(
     await control(ready, 'scrub'),
-    /^State: idle\nRead: \d{7} bytes\nLast completed: 2.*\nNext: 2.*\n.*: 0\n$/,
+    /^State: idle\nRead: \d{6} bytes\nLast completed: 2.*\nNext: 2.*\n.*: 0\n$/,
   );
   flipText(join(dataDir, 'messages'), 'order 220 ');
   const stderr = /records: 2\n \* table .*\n \* record 6d\w+ of .* is damaged \(queue 'orders' in vhost '\/'\)/;

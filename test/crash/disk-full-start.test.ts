@@ -5,6 +5,7 @@
  * never removed, so only the backlog can make room.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +21,7 @@ const skip = reasonNotToMount();
 const DISK_MIB = 260;
 /** More than the 48 MiB that must be free beside the reserve, and the half of it that a second `fill` takes. */
 const BACKLOG_MIB = 88;
-const BODY = Buffer.alloc(1024 * 1024, 'b');
+const BODY = randomBytes(1024 * 1024);
 const LIMIT = 'disk_free_limit.absolute';
 
 async function started(t: TestContext, dataDir: string, limit = '1') {

@@ -8,6 +8,7 @@
  * The other tests have no ballast file: only consuming or purging messages frees space.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -20,7 +21,7 @@ import { mountDisk, reasonNotToMount, reserveMade } from './small-disk.ts';
 
 const DISK_MIB = 320;
 const BALLAST_MIB = 120;
-const BODY = Buffer.alloc(64 * 1024, 'b');
+const BODY = randomBytes(64 * 1024);
 const WINDOW = 16;
 const BLOCKED_WITHIN_MS = 60_000;
 /** It takes seconds to delete the messages, free their space and check the disk again. */

@@ -7,6 +7,7 @@
  * the loss of the very last commit may remain unnoticed.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { cp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
@@ -34,7 +35,8 @@ const COMMITS = 150;
 const PER_COMMIT = 10;
 const PLACES_PER_END = caseCount({ short: 1, long: 4 });
 const PLACES_PER_FILE = caseCount({ short: 2, long: 14 });
-const BODY = Buffer.alloc(3000, 'x');
+/** Compresses to about half. */
+const FILLERS = Array.from({ length: PER_COMMIT }, () => Buffer.alloc(3000, randomBytes(1500)));
 
 const base = temporaryFolder('damage');
 const original = join(base, 'original');
@@ -44,6 +46,7 @@ const expected: number[][] = [[], []];
 before(async () => {
   const path = join(base, 'live');
   const kv = await LevelDatabase.open(path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: true });
+  kv.enableCompression();
   const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), options());
   const listeners = [new Listener(), new Listener()];
   const logs = listeners.map((listener, i) => store.open(i + 1, 1, listener));
@@ -89,7 +92,7 @@ function options() {
 }
 
 function bodyOf(position: number): Buffer {
-  const body = Buffer.from(BODY);
+  const body = Buffer.from(FILLERS[position % PER_COMMIT]!);
   body.writeUInt32BE(position, 100);
   return body;
 }

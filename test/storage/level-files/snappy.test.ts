@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unpackSnappy } from '../../../storage/level-files/snappy.ts';
+import fc from 'fast-check';
+import { SnappyPacker, unpackSnappy } from '../../../storage/level-files/snappy.ts';
 
 const PACKED: readonly { readonly what: string; readonly hex: string; readonly text: string }[] = [
   { what: 'nothing', hex: '00', text: '' },
@@ -37,3 +38,28 @@ for (const { what, hex } of REFUSED) {
     assert.throws(() => unpackSnappy(Buffer.from(hex.replaceAll(' ', ''), 'hex')), RangeError);
   });
 }
+
+test('whatever is compressed is restored, or does not fit into its target', () => {
+  const packer = new SnappyPacker();
+  const piece = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 90, size: 'max' }), fc.nat(300));
+  const order = fc.array(fc.nat(), { maxLength: 60, size: 'max' });
+  const property = fc.property(fc.array(piece, { minLength: 1 }), order, fc.nat(3000), (pieces, picks, room) => {
+    const words = pieces.map(([pattern, bytes]) => Buffer.alloc(bytes, pattern));
+    const input = Buffer.concat(picks.map((pick) => words[pick % words.length]!));
+    for (const target of [Buffer.alloc(2 * input.length + 32), Buffer.alloc(room)]) {
+      const bytes = packer.pack(input, target);
+      if (bytes < 0) assert.equal(target.length, room);
+      else assert.deepEqual(unpackSnappy(target.subarray(0, bytes)), input);
+    }
+  });
+  fc.assert(property, { numRuns: 500 });
+});
+
+test('a repetition is restored on both sides of the largest distance of a copy', () => {
+  for (const distance of [2047, 2048, 65_535, 65_536, 65_537]) {
+    const input = Buffer.alloc(distance + 20);
+    for (const at of [0, distance]) input.write('a repeated text', at + 1);
+    const target = Buffer.alloc(input.length);
+    assert.deepEqual(unpackSnappy(target.subarray(0, new SnappyPacker().pack(input, target))), input);
+  }
+});

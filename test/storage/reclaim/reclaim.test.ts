@@ -6,6 +6,7 @@
  * runs every second.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -29,7 +30,12 @@ import {
 
 const MIB = 1024 * 1024;
 const WRITE_BUFFER_BYTES = 4 * MIB;
-const BODY = Buffer.alloc(10_000, 'r');
+const BODY_BYTES = 10_000;
+const NOISE = randomBytes(100 * BODY_BYTES);
+/** Returns a body that cannot be compressed, also together with its neighbours. */
+const noise = (i: number): Buffer => NOISE.subarray((i % 100) * BODY_BYTES, ((i % 100) + 1) * BODY_BYTES);
+/** Returns a body of which about a tenth remains. */
+const padded = (i: number): Buffer => Buffer.concat([noise(i).subarray(0, 500)], BODY_BYTES);
 const PER_COMMIT = 20;
 
 class Bench {
@@ -55,6 +61,7 @@ class Bench {
   async open(): Promise<void> {
     const options = { ...DATABASE_OPTIONS, writeBufferBytes: WRITE_BUFFER_BYTES };
     this.kv = await LevelDatabase.open(this.path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: true });
+    this.kv.enableCompression();
     this.opened = await LevelMessageStore.open(this.kv, turnQueue(), this.events, new Space(), options);
   }
 
@@ -87,10 +94,16 @@ class Bench {
   }
 }
 
-async function publish(log: QueueLog, listener: Listener, from: number, count: number): Promise<QueuedMessage[]> {
+async function publish(
+  log: QueueLog,
+  listener: Listener,
+  from: number,
+  count: number,
+  bodyOf = noise,
+): Promise<QueuedMessage[]> {
   const items: QueuedMessage[] = [];
   for (let i = 0; i < count; i++) {
-    const item = queued(from + i, { body: BODY });
+    const item = queued(from + i, { body: bodyOf(i) });
     log.append(item);
     items.push(item);
     if (i % PER_COMMIT === PER_COMMIT - 1) await settledDown(log, listener);
@@ -173,7 +186,7 @@ test('a purge and a deleted queue release their space', async () => {
   const listeners = [new Listener(), new Listener()];
   const logs = listeners.map((listener, i) => bench.store.open(i + 1, 1, listener));
   for (const i of [0, 1]) await publish(logs[i]!, listeners[i]!, 0, FEWER / 2);
-  logs[0]!.settleRange(0, 0, FEWER / 2 - 1, FEWER / 2, (FEWER / 2) * BODY.length);
+  logs[0]!.settleRange(0, 0, FEWER / 2 - 1, FEWER / 2, (FEWER / 2) * BODY_BYTES);
   logs[1]!.remove();
   await until(() => bench.store.sweeper.isIdle, 'swept');
   await bench.looks();
@@ -224,7 +237,7 @@ test('large bodies and paged transient messages release their space too', async 
   const log = bench.store.open(1, 1, listener);
   const items: QueuedMessage[] = [];
   for (let i = 0; i < 100; i++) {
-    const item = queued(i, { body: Buffer.alloc(500_000, i), isPersistent: i % 2 === 0 });
+    const item = queued(i, { body: NOISE.subarray(0, 500_000), isPersistent: i % 2 === 0 });
     items.push(item);
     if (item.isPersistent) log.append(item);
     else log.page(item);
@@ -276,5 +289,32 @@ test('nothing is rewritten if little was deleted, and nothing is rewritten twice
   assert.ok(compactions > 0);
   await bench.looks();
   assert.equal(bench.store.reclaimer.compactions, compactions, 'once is enough');
+  await bench.end();
+});
+
+test('compressed messages that are consumed out of order are not rewritten for each small part', async () => {
+  const bench = await Bench.make();
+  const listener = new Listener();
+  const log = bench.store.open(1, 1, listener);
+  const items = await publish(log, listener, 0, 2 * MESSAGES, padded);
+  const filled = await bench.diskBytes();
+  assert.ok(filled < 30_000_000, `${filled} bytes for 200,000,000`);
+  const stepsWithRewrite: number[] = [];
+  for (let step = 0; step < 10; step++) {
+    const { compactions } = bench.store.reclaimer;
+    const tenth = items.filter(({ position }) => Math.floor(position / PER_COMMIT) % 10 === step);
+    await consume(log, listener, tenth);
+    await bench.looks();
+    if (bench.store.reclaimer.compactions > compactions) stepsWithRewrite.push(step);
+  }
+  assert.ok(stepsWithRewrite.length <= 4, `rewrites in the steps ${stepsWithRewrite}`);
+  const bytes = await bench.diskBytes();
+  assert.ok(bytes < WRITE_BUFFER_BYTES, `${bytes} bytes are left`);
+
+  // The estimate for these messages must not keep the space of later ones.
+  await consume(log, listener, await publish(log, listener, 2 * MESSAGES, FEWER));
+  await bench.looks();
+  const later = await bench.diskBytes();
+  assert.ok(later < WRITE_BUFFER_BYTES, `${later} bytes are left`);
   await bench.end();
 });

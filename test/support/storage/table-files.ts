@@ -2,8 +2,22 @@
 import assert from 'node:assert/strict';
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { isSealed } from '../../../storage/database/checksum.ts';
 import { JournaledDatabase } from '../../../storage/database/journaled-database.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
+import { unpackValue } from '../../../storage/database/packed-values.ts';
+import { VarintReader } from '../../../storage/database/varint.ts';
+import {
+  type BlockHandle,
+  contentOf,
+  FOOTER_BYTES,
+  KEY_TAG_BYTES,
+  MAGIC,
+  readEntries,
+  readHandle,
+  readIndex,
+  TRAILER_BYTES,
+} from '../../../storage/level-files/table-blocks.ts';
 
 const FLIPPED_BIT = 0x10;
 
@@ -15,30 +29,61 @@ export async function intoTables(path: string): Promise<void> {
   await new Promise<void>((resolve) => database.close(() => resolve()));
 }
 
-function findTable(path: string, text: string): string | undefined {
-  const tables = readdirSync(path).filter((name) => name.endsWith('.ldb'));
-  return tables.find((name) => readFileSync(join(path, name)).includes(text));
+interface StoredValue {
+  readonly table: string;
+  /** Offset of `stored` in the table. */
+  readonly at: number;
+  readonly key: Buffer;
+  readonly stored: Buffer;
+  readonly value: Buffer;
+}
+
+/** Iterates over the values in the tables. Skips a table that LevelDB is still writing. */
+function* valuesOf(path: string): Generator<StoredValue> {
+  for (const name of readdirSync(path).filter((name) => name.endsWith('.ldb'))) {
+    const table = join(path, name);
+    const file = readFileSync(table);
+    if (!file.subarray(-MAGIC.length).equals(MAGIC)) continue;
+    const blockAt = ({ offset, bytes }: BlockHandle) =>
+      contentOf(file.subarray(offset, offset + bytes + TRAILER_BYTES));
+    const footer = new VarintReader(file, file.length - FOOTER_BYTES);
+    readHandle(footer);
+    for (const { handle } of readIndex(blockAt(readHandle(footer)))) {
+      for (const { key: tagged, value: stored } of readEntries(blockAt(handle))) {
+        const key = tagged.subarray(0, -KEY_TAG_BYTES);
+        yield { table, at: stored.byteOffset - file.byteOffset, key, stored, value: unpackValue(key, stored) };
+      }
+    }
+  }
+}
+
+function valueWith(path: string, text: string): StoredValue {
+  for (const found of valuesOf(path)) if (found.value.includes(text)) return found;
+  assert.fail(`no table of ${path} contains '${text}'`);
 }
 
 /** Returns the path of the table that contains `text`. */
 export function tableWith(path: string, text: string): string {
-  const found = findTable(path, text);
-  assert.ok(found !== undefined, `no table of ${path} contains '${text}'`);
-  return join(path, found);
+  return valueWith(path, text).table;
 }
 
-/** Changes one bit of `text` in its table, which may be in use. @returns the path of the table */
+/**
+ * Changes one bit of `text` in its table, which may be in use. In a compressed value, it changes a bit in the middle.
+ * @returns the path of the table
+ */
 export function flipText(path: string, text: string): string {
-  const table = tableWith(path, text);
-  const bytes = readFileSync(table);
-  const at = bytes.indexOf(text);
+  const { table, at, key, stored, value } = valueWith(path, text);
+  let place = value === stored ? stored.indexOf(text) : stored.length >> 1;
+  const flipped = (): Buffer => Buffer.from(stored).fill(stored[place]! ^ FLIPPED_BIT, place, place + 1);
+  while (unpackValue(key, flipped()).equals(value)) place++; // another distance can lead to the same bytes
   const file = openSync(table, 'r+');
-  writeSync(file, Buffer.of(bytes[at]! ^ FLIPPED_BIT), 0, 1, at);
+  writeSync(file, flipped(), place, 1, at + place);
   closeSync(file);
   return table;
 }
 
-/** Returns whether a table still contains the damage that `flipText` has done to `text`. */
-export function hasFlippedText(path: string, text: string): boolean {
-  return findTable(path, String.fromCharCode(text.charCodeAt(0) ^ FLIPPED_BIT) + text.slice(1)) !== undefined;
+/** Returns whether a table still contains damage that `flipText` has done. */
+export function hasFlippedValue(path: string): boolean {
+  for (const { key, value } of valuesOf(path)) if (value.length > 0 && !isSealed(key, value)) return true;
+  return false;
 }
