@@ -34,8 +34,8 @@ const BODY_BYTES = 10_000;
 const NOISE = randomBytes(100 * BODY_BYTES);
 /** Returns a body that cannot be compressed, also together with its neighbours. */
 const noise = (i: number): Buffer => NOISE.subarray((i % 100) * BODY_BYTES, ((i % 100) + 1) * BODY_BYTES);
-/** Returns a body of which about a tenth remains. */
-const padded = (i: number): Buffer => Buffer.concat([noise(i).subarray(0, 500)], BODY_BYTES);
+/** Returns a body of which about a seventh remains. */
+const padded = (i: number): Buffer => Buffer.concat([noise(i).subarray(0, 1000)], BODY_BYTES);
 const PER_COMMIT = 20;
 
 class Bench {
@@ -296,23 +296,27 @@ test('compressed messages that are consumed out of order are not rewritten for e
   const bench = await Bench.make();
   const listener = new Listener();
   const log = bench.store.open(1, 1, listener);
-  const items = await publish(log, listener, 0, 2 * MESSAGES, padded);
+  const items = await publish(log, listener, 0, MESSAGES, padded);
   const filled = await bench.diskBytes();
-  assert.ok(filled < 30_000_000, `${filled} bytes for 200,000,000`);
+  assert.ok(filled < 20_000_000, `${filled} bytes for 100,000,000`);
+  const tenthOf = ({ position }: QueuedMessage): number => Math.floor(position / PER_COMMIT) % 10;
   const stepsWithRewrite: number[] = [];
-  for (let step = 0; step < 10; step++) {
+  for (let step = 0; step < 4; step++) {
     const { compactions } = bench.store.reclaimer;
-    const tenth = items.filter(({ position }) => Math.floor(position / PER_COMMIT) % 10 === step);
+    const tenth = items.filter((item) => tenthOf(item) === step);
     await consume(log, listener, tenth);
     await bench.looks();
     if (bench.store.reclaimer.compactions > compactions) stepsWithRewrite.push(step);
   }
-  assert.ok(stepsWithRewrite.length <= 4, `rewrites in the steps ${stepsWithRewrite}`);
+  assert.deepEqual(stepsWithRewrite, [0], 'only the first rewrite comes too early');
+  const rest = items.filter((item) => tenthOf(item) >= 4);
+  await consume(log, listener, rest);
+  await bench.looks();
   const bytes = await bench.diskBytes();
   assert.ok(bytes < WRITE_BUFFER_BYTES, `${bytes} bytes are left`);
 
   // The estimate for these messages must not keep the space of later ones.
-  await consume(log, listener, await publish(log, listener, 2 * MESSAGES, FEWER));
+  await consume(log, listener, await publish(log, listener, MESSAGES, FEWER / 2));
   await bench.looks();
   const later = await bench.diskBytes();
   assert.ok(later < WRITE_BUFFER_BYTES, `${later} bytes are left`);

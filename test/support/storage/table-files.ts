@@ -24,6 +24,7 @@ const FLIPPED_BIT = 0x10;
 /** Moves all data of a closed database from the write-ahead log into tables, as further writes would. */
 export async function intoTables(path: string): Promise<void> {
   const level = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
+  level.enableCompression();
   const database = await JournaledDatabase.open(level, path, Infinity, { acceptDamage: false, onLoss() {} });
   await new Promise<void>((resolve) => database.compact(Buffer.from([0]), Buffer.from([255]), () => resolve()));
   await new Promise<void>((resolve) => database.close(() => resolve()));
