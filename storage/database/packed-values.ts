@@ -8,8 +8,9 @@
  *
  * Source: docs/decisions/0050-compressed-messages.md.
  */
-import { SnappyPacker, unpackSnappy } from '../level-files/snappy.ts';
+
 import { Prefix } from './message-keys.ts';
+import { SnappyPacker, unpackSnappy } from './snappy.ts';
 
 /** Stands in place of the version of a value. */
 const PACKED = 0xc6;

@@ -11,9 +11,10 @@
  *
  * Source: LevelDB doc/table_format.md, table/format.cc, table/block_builder.cc.
  */
+
+import { unpackSnappy } from '../database/snappy.ts';
 import { VarintReader } from '../database/varint.ts';
 import { isMaskedCrc } from './crc32c.ts';
-import { unpackSnappy } from './snappy.ts';
 
 export const FOOTER_BYTES = 48;
 /** Bytes of the footer before its magic. */

@@ -13,7 +13,7 @@
 import type { CommitSource, Database, SpaceWatch } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { Prefix } from '../database/message-keys.ts';
-import { GROWTH_MAX } from '../level-files/snappy.ts';
+import { GROWTH_MAX } from '../database/snappy.ts';
 import type { DeadKeys, DeadSpan, TakenSpan } from './dead-span.ts';
 import { byFirstKey, cutRun, joinRuns, type KeyRun, unusedAfter } from './key-runs.ts';
 

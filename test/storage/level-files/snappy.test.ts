@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { SnappyPacker, unpackSnappy } from '../../../storage/level-files/snappy.ts';
+import { SnappyPacker, unpackSnappy } from '../../../storage/database/snappy.ts';
 
 const PACKED: readonly { readonly what: string; readonly hex: string; readonly text: string }[] = [
   { what: 'nothing', hex: '00', text: '' },

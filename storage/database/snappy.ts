@@ -9,7 +9,7 @@
  *
  * Source: Snappy format_description.txt.
  */
-import { VarintReader } from '../database/varint.ts';
+import { VarintReader } from './varint.ts';
 
 /** Maximum size of decompressed data. It exceeds any real value or block. */
 const UNPACKED_BYTES_MAX = 2 ** 30;
