@@ -12,12 +12,14 @@ import { lowerBackgroundThread } from '../../storage/database/background-thread.
 import { PAUSE_MS, type Patience } from '../../storage/database/commit-gathering.ts';
 import { StallWatch } from '../../storage/database/stall-watch.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir, STREAM_LIST_VERSION } from '../../storage/directory/data-dir.ts';
+import { LOOK_EVERY_MS } from '../../storage/directory/reserve.ts';
 import { TimeFile } from '../../storage/directory/time-notes.ts';
 import { LevelMessageStore } from '../../storage/messages/level-message-store.ts';
 import type { MessageStoreEvents } from '../../storage/messages/message-store.ts';
 import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
+import { systemRepeater } from '../base/repeaters.ts';
 import { type DiskStreamEvents, openDiskStreams, streamsExpected } from './disk-streams.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
 import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } from './stores.ts';
@@ -114,7 +116,7 @@ async function openIn(
     throw error;
   });
   // A failed compaction of the messages may hold the space that another store is waiting for.
-  const stopProbing = dataDir.messagesSpace.everySecond(() => space.isFull && messages.database.probe());
+  const stopProbing = systemRepeater.every(LOOK_EVERY_MS, () => space.isFull && messages.database.probe());
   let raising = Promise.resolve();
   const timeNotes = await TimeFile.open(dataDir.path);
   setTimeout(lowerBackgroundThread, cluster.others.length > 0 ? CATCHING_UP_MS : 0, dataDir.backgroundThread).unref();

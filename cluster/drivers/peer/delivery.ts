@@ -78,6 +78,13 @@ export class Delivery {
     return this.receivedMessages;
   }
 
+  /** Returns whether to send the probe that the next check would send. Call it when the other node wakes up anyway. */
+  takeEarlyProbe(sentMessages: number): boolean {
+    if (this.idleChecks < PROBE_CHECKS - 1 || sentMessages > this.deliveredMessages) return false;
+    this.idleChecks = 0;
+    return true;
+  }
+
   /**
    * Updates the counts of checks. Call it once per check of the link.
    *

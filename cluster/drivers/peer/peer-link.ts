@@ -213,8 +213,12 @@ export class PeerLink implements Flushable {
     const control = this.outboxes[PeerChannel.control];
     const report = control.queuedBytes > 0 ? this.takeReport() : null;
     if (report !== null) control.push(this.host.codec.encode(report));
+    const bulk = this.outboxes[PeerChannel.bulk];
+    if (control.queuedBytes > 0 && bulk.queuedBytes === 0 && this.delivery.takeEarlyProbe(bulk.sentMessages)) {
+      bulk.push(this.host.codec.encode({ step: 'probe' }));
+    }
     control.flush();
-    this.outboxes[PeerChannel.bulk].flush();
+    bulk.flush();
   }
 
   private takeReport(): LinkMessage | null {
