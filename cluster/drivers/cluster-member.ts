@@ -135,6 +135,7 @@ export class ClusterMember {
       isLeaseHeld: () => this.liveness.isLeaseHeld(clock.monotonicMs()),
     });
     this.clusterTime = new ClusterTime(node.nodeId, options.time, metadata, network, clock);
+    this.liveness.onAliveSent = () => this.clusterTime.tellIfDue();
     this.missingVoters = new MissingVoters(node.nodeId, metadata, network, events);
     this.featureUpgrade = new FeatureUpgrade(node.nodeId, holdsFeatures, metadata, network);
     this.discovery = new Discovery(
@@ -319,10 +320,10 @@ export class ClusterMember {
     else if (this.linkingTicks > 1) this.linkingTicks--;
     this.discovery.tick();
     this.liveness.tick(ticks, this.pace.isResting);
+    this.clusterTime.tick();
     for (let i = 0; i < ticks; i++) {
       this.membership.tick();
       this.stepDownIfSick();
-      this.clusterTime.tick();
       this.missingVoters.tick();
       this.featureUpgrade.tick();
     }

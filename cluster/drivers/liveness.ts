@@ -2,7 +2,7 @@
  * Tracks which nodes are alive, and whether this node may act on its own (lease) or is behind.
  *
  *   every node  -> every other   alive: its applied index and its `Health`; after each change, and every 100 ms
- *   controller  -> every member  heartbeat, every 50 or 100 ms: the last `alive` that it received from this member,
+ *   controller  -> every member  heartbeat, every 100 ms: the last `alive` that it received from this member,
  *                                the last heartbeat that a majority answered, and the applied indexes of all nodes
  *   member      -> controller    answer: how long ago it heard from each other node, unless that node's port is closed
  *
@@ -14,10 +14,14 @@
  * that its sender was still the controller. No controller can then declare this node dead within one node time-out of
  * the `alive`. The lease lasts half of that time.
  *
- * With up to three voters, the controller and one other voter are a majority. A heartbeat then confirms itself, because
- * its receiver accepts it only in the same term. So half as many are needed. They leave together with those of raft, and
- * the members send their `alive` together with the answers. A resting controller (`Pace`) sends one every 200 ms,
- * and repeats it when the `alive` arrives. The lease of a member is therefore as recent as with one every 100 ms.
+ * Heartbeats leave together with those of raft, every 200 ms while the controller rests (`Pace`). The members send their
+ * `alive` together with the answers. The controller then repeats the heartbeat, so that the lease begins with it:
+ *
+ * - With up to three voters, the controller and one other voter are a majority. A heartbeat then confirms itself, because
+ *   its receiver accepts it only in the same term. It is repeated only during a rest, when the `alive` arrives.
+ * - With more, the repetition also waits for the answers of a majority. They may be older than the `alive`, so the lease
+ *   begins at the earliest time at which the heartbeat can have been sent (`firstSent`). If a member is distant or has
+ *   no link, or without the feature `resting_clusters`, there is a heartbeat every 50 ms, and no rest.
  *
  * This class makes no decisions about queues. Source: docs/internals/replication.md, rules 37 and 39.
  */
@@ -34,11 +38,13 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
+import { CatchUp } from './catch-up.ts';
 import type { Health } from './health.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 import { NodeStates } from './node-states.ts';
 import { REST_TICKS, TICK_MS } from './pace.ts';
 import {
+  appliedBy,
   type Beat,
   isAnyPairMajority,
   type Peer,
@@ -50,34 +56,18 @@ import { Witnesses } from './witnesses.ts';
 
 /** Ticks (50 ms each) between two `alive` messages, and between two heartbeats that confirm themselves. */
 const ALIVE_TICKS = 2;
-/**
- * A node considers itself behind if it has not caught up for this long. This is less than the half second
- * after which other nodes stop waiting for it (`AppliedWatch`).
- */
-const CAUGHT_UP_MS = 300;
-/**
- * A node that has caught up still considers itself behind for this long, because the other nodes may not have resumed
- * waiting for it.
- */
-const CAUGHT_UP_STEADY_MS = 1000;
-/**
- * Longest delay of an answer while this node is behind. Afterwards, the node is probably cut off, and answers
- * from its own copy.
- */
-const CATCH_UP_MS_MAX = 2000;
+/** The longest round trip with which the repetition of a heartbeat arrives well before a resting member is behind. */
+const NEAR_MS = 25;
 /** The longest silence of another node that is normal while the cluster rests. */
 const CALM_SILENCE_MS = (REST_TICKS + 1) * TICK_MS;
 /** Number of remembered heartbeats, and of remembered `alive` messages. They cover a few seconds. */
 const REMEMBERED = 64;
 
-interface Behind {
-  readonly resolve: () => void;
-  readonly untilMs: number;
-}
-
 export class Liveness implements PeerListener, FrameHandler, Flushable {
   readonly turnStage = TurnStage.confirms; // after the commands of this turn were applied
   isDirty = false;
+  /** Lets the owner add its periodic frames to the same writes. */
+  onAliveSent = (): void => {};
 
   private readonly node: NodeDefinition;
   private readonly driver: MetadataDriver;
@@ -101,11 +91,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   /** The last heartbeat that this node has received. */
   private received: ReceivedBeat | null = null;
   private lease: Beat | null = null;
-  private caughtUpAtMs = Number.NEGATIVE_INFINITY;
-  /** Answers to clients that are delayed until this node has caught up. */
-  private behind: Behind[] = [];
-  /** When this node last caught up after having been behind. */
-  private steadySinceMs = Number.NEGATIVE_INFINITY;
+  private readonly catchingUp = new CatchUp();
 
   constructor(
     node: NodeDefinition,
@@ -141,13 +127,10 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     // A resting member sends `alive` only when a heartbeat arrives.
     const isAliveDue = isResting ? this.driver.isController : this.aliveTicks <= 0 || this.driver.isHeartbeatNext;
     if (isAliveDue) this.sendAlive(ALIVE_TICKS);
-    this.answerBehind();
-    if (!this.driver.isController) return;
-    const { membership } = this.driver.status!;
-    // Without a link, the answers of the other members must show soon whether the node is alive.
-    const isLinked = membership.voters.every((id) => id === this.node.nodeId || this.network.linkOf(id) !== 0);
-    if (isAliveDue || !isLinked || !isAnyPairMajority(membership)) this.beat(isResting);
     const nowMs = this.clock.monotonicMs();
+    this.catchingUp.release(this.isCaughtUp(nowMs), nowMs);
+    if (!this.driver.isController) return;
+    if (isAliveDue || this.needsEveryTick()) this.beat(isAliveDue && (isResting || this.waitsForMajority()));
     // Without the lease, this node may have been paused and unable to hear the other nodes.
     if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs);
   }
@@ -155,13 +138,30 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   /** Returns whether this node has caught up, and all members are up and were heard recently. */
   isCalm(nowMs: number): boolean {
     const { status, view } = this.driver;
-    if (status === null || !isAnyPairMajority(status.membership) || !this.isCaughtUp(nowMs)) return false;
+    if (status === null || !this.isCaughtUp(nowMs) || this.needsEveryTick()) return false;
     for (const { nodeId, isUp } of view.rows('nodes')) {
       if (isUp === false) return false;
       if (nodeId === this.node.nodeId) continue;
       if (this.network.linkOf(nodeId) === 0 || nowMs - this.peerOf(nodeId).heardAtMs > CALM_SILENCE_MS) return false;
     }
     return true;
+  }
+
+  /** Returns whether heartbeats do not confirm themselves, and are repeated when a majority has answered them. */
+  private waitsForMajority(): boolean {
+    return !isAnyPairMajority(this.driver.status!.membership) && hasFeature(this.driver.view, 'resting_clusters');
+  }
+
+  /** Returns whether this node, as the controller, would send a heartbeat at every tick. */
+  private needsEveryTick(): boolean {
+    const { membership } = this.driver.status!;
+    const isSmall = isAnyPairMajority(membership);
+    if (!isSmall && !this.waitsForMajority()) return true;
+    return (isSmall ? membership.voters : [...membership.voters, ...membership.learners]).some((nodeId) => {
+      if (nodeId === this.node.nodeId) return false;
+      // Without a link, the answers of the other members must show soon whether the node is alive.
+      return this.network.linkOf(nodeId) === 0 || (!isSmall && this.peerOf(nodeId).roundTripMs > NEAR_MS);
+    });
   }
 
   /** Returns whether this node holds the lease. Only then may it commit without another replica (rule 39). */
@@ -193,23 +193,13 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
    */
   isCaughtUp(nowMs: number): boolean {
     if (this.driver.status?.membership.voters.length === 1 && this.driver.isController) return true;
-    return nowMs - this.caughtUpAtMs < CAUGHT_UP_MS && nowMs - this.steadySinceMs >= CAUGHT_UP_STEADY_MS;
+    return this.catchingUp.isCaughtUp(nowMs);
   }
 
   /** See `MetadataClient`. */
   catchUp(): Promise<void> | null {
     const nowMs = this.clock.monotonicMs();
-    if (this.isCaughtUp(nowMs)) return null;
-    return new Promise((resolve) => this.behind.push({ resolve, untilMs: nowMs + CATCH_UP_MS_MAX }));
-  }
-
-  private answerBehind(): void {
-    if (this.behind.length === 0) return;
-    const nowMs = this.clock.monotonicMs();
-    const isCaughtUp = this.isCaughtUp(nowMs);
-    const isOver = ({ untilMs }: Behind): boolean => isCaughtUp || untilMs <= nowMs;
-    for (const { resolve } of this.behind.filter(isOver)) resolve();
-    this.behind = this.behind.filter((waiting) => !isOver(waiting));
+    return this.isCaughtUp(nowMs) ? null : this.catchingUp.wait(nowMs);
   }
 
   /**
@@ -250,6 +240,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       const frame = AliveFrame.encode({ incarnation, appliedIndex, number, isDiskStalled, vitals });
       this.network.send(nodeId, link, PeerChannel.control, frame);
     }
+    this.onAliveSent();
   }
 
   onLinkUp(peer: PeerIdentity, _link: number): void {
@@ -303,12 +294,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     peer.appliedIndex = appliedIndex;
     const sentMs = this.sentMsOf(vitals?.heardNumber ?? 0);
     const roundTripMs = vitals === null || sentMs === null ? null : peer.aliveAtMs - sentMs - vitals.heardAgoMs;
+    peer.roundTripMs = roundTripMs ?? peer.roundTripMs;
     this.health.onAlive(nodeId, alive, roundTripMs);
     if (sentMs !== null) this.witnesses.onAlive(nodeId, sentMs, appliedIndex);
     this.driver.reportApplied(nodeId, incarnation, appliedIndex);
-    if (!peer.isRepeatDue) return;
-    peer.isRepeatDue = false;
-    if (this.driver.isController && this.driver.status!.term === this.beatTerm) this.sendBeat([nodeId], false);
+    this.repeatIfDue(nodeId, peer);
   }
 
   /** Returns when this node has sent an `alive`. Null if it does not remember that. */
@@ -332,38 +322,43 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     if (this.isLeaseHeld(this.clock.monotonicMs())) this.nodeStates.proposeEnded();
   }
 
-  private beat(isResting: boolean): void {
+  private beat(isRepeated: boolean): void {
     const { term, membership, committedIndex } = this.driver.status!;
     const nowMs = this.clock.monotonicMs();
     if (this.beatTerm !== term) this.becomeController(term, nowMs);
     const number = ++this.beatNumber;
     this.remember({ term, number, sinceMs: nowMs, index: committedIndex });
-    this.sendBeat([...membership.voters, ...membership.learners], isResting);
-  }
-
-  /** Sends the current heartbeat. */
-  private sendBeat(nodeIds: readonly string[], isRepeatDue: boolean): void {
-    const { term, membership, committedIndex } = this.driver.status!;
-    const number = this.beatNumber;
-    const confirmedNumber = isAnyPairMajority(membership) ? number : this.confirmedNumber(membership.voters);
-    const applied = this.appliedByMembers();
-    for (const nodeId of nodeIds) {
-      const link = nodeId === this.node.nodeId ? 0 : this.network.linkOf(nodeId);
-      if (link === 0) continue;
+    const isDated = isRepeated && this.waitsForMajority();
+    for (const nodeId of [...membership.voters, ...membership.learners]) {
+      if (nodeId === this.node.nodeId || this.network.linkOf(nodeId) === 0) continue;
       const peer = this.peerOf(nodeId);
-      peer.isRepeatDue = isRepeatDue;
-      const heardNumber = peer.aliveNumber;
-      const frame = HeartbeatFrame.encode({ term, number, heardNumber, confirmedNumber, committedIndex, applied });
-      this.network.send(nodeId, link, PeerChannel.control, frame);
+      const { aliveNumber, aliveAtMs } = peer;
+      const firstSent = isDated ? { aliveNumber, afterMs: Math.floor(nowMs - aliveAtMs) } : null;
+      if (isRepeated) peer.repeat = { number, heardNumber: aliveNumber, firstSent };
+      this.sendBeat(nodeId, number, firstSent);
     }
   }
 
-  private appliedByMembers(): HeartbeatFrame['applied'] {
-    const applied: { nodeId: string; incarnation: number; appliedIndex: number }[] = [];
-    for (const [nodeId, { incarnation, appliedIndex }] of this.peers) {
-      if (appliedIndex > 0) applied.push({ nodeId, incarnation, appliedIndex });
-    }
-    return applied;
+  private repeatIfDue(nodeId: string, peer: Peer): void {
+    const { repeat } = peer;
+    if (repeat === null || repeat.heardNumber === peer.aliveNumber) return;
+    if (!this.driver.isController || this.driver.status!.term !== this.beatTerm) return;
+    // Without `firstSent`, only a heartbeat that confirms itself may acknowledge a later `alive`.
+    const { membership } = this.driver.status!;
+    if (repeat.firstSent === null ? !isAnyPairMajority(membership) : this.confirmedNumber() < repeat.number) return;
+    peer.repeat = null;
+    this.sendBeat(nodeId, repeat.number, repeat.firstSent);
+  }
+
+  private sendBeat(nodeId: string, number: number, firstSent: HeartbeatFrame['firstSent']): void {
+    const link = this.network.linkOf(nodeId);
+    if (link === 0) return;
+    const { term, membership, committedIndex } = this.driver.status!;
+    const confirmedNumber = isAnyPairMajority(membership) ? number : this.confirmedNumber();
+    const heardNumber = this.peerOf(nodeId).aliveNumber;
+    const applied = appliedBy(this.peers);
+    const heartbeat = { term, number, heardNumber, confirmedNumber, committedIndex, applied, firstSent };
+    this.network.send(nodeId, link, PeerChannel.control, HeartbeatFrame.encode(heartbeat));
   }
 
   private becomeController(term: number, nowMs: number): void {
@@ -374,6 +369,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     for (const peer of this.peers.values()) {
       peer.answeredNumber = 0;
       peer.heardNodes = null;
+      peer.repeat = null;
     }
   }
 
@@ -381,7 +377,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
    * Returns the highest heartbeat of this term that a majority of the voters has answered. This node counts
    * as one of them.
    */
-  private confirmedNumber(voters: readonly string[]): number {
+  private confirmedNumber(): number {
+    const { voters } = this.driver.status!.membership;
     const answered = voters.map((voter) =>
       voter === this.node.nodeId ? this.beatNumber : (this.peers.get(voter)?.answeredNumber ?? 0),
     );
@@ -402,28 +399,37 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       const known = this.peerOf(other);
       known.reportedAtMs = Math.max(known.reportedAtMs, nowMs - agoMs);
     }
-    const voters = this.driver.status?.membership.voters ?? [];
-    this.confirm(term, this.confirmedNumber(voters));
+    this.confirm(term, this.confirmedNumber());
+    for (const [other, known] of this.peers) this.repeatIfDue(other, known);
     this.proposeEnded();
   }
 
   // All members
 
   private onHeartbeat(nodeId: string, link: number, heartbeat: HeartbeatFrame): void {
-    const { term, number, heardNumber, confirmedNumber, committedIndex } = heartbeat;
+    const { term, number, confirmedNumber, committedIndex, firstSent } = heartbeat;
     if (this.driver.status?.term !== term) return;
     this.peerOf(nodeId).heardAtMs = this.clock.monotonicMs();
     this.driver.reportLeaderIndex(committedIndex);
     for (const other of heartbeat.applied)
       this.driver.reportApplied(other.nodeId, other.incarnation, other.appliedIndex);
-    const sinceMs = this.sentMsOf(heardNumber);
+    const sinceMs = this.leaseStartOf(heartbeat);
     if (sinceMs !== null) this.remember({ term, number, sinceMs, index: committedIndex });
     this.confirm(term, confirmedNumber);
-    if (this.received?.term === term && this.received.number === number) return; // a repetition
+    if (this.received?.term === term && this.received.number >= number) return; // a repetition
     this.received = { nodeId, link, term, number };
     this.answer(this.received);
     // The next heartbeat comes before that tick, unless the controller rests.
-    if (confirmedNumber === number) this.sendAlive(ALIVE_TICKS + 1);
+    if (confirmedNumber === number || firstSent !== null) this.sendAlive(ALIVE_TICKS + 1);
+  }
+
+  /** Returns a time before the controller has received the acknowledged `alive`, and before it sent the heartbeat. */
+  private leaseStartOf({ heardNumber, firstSent }: HeartbeatFrame): number | null {
+    const heardMs = this.sentMsOf(heardNumber);
+    if (heardMs === null || firstSent === null) return heardMs;
+    const earlierMs = this.sentMsOf(firstSent.aliveNumber);
+    // The limit bounds the error that a fast clock of the controller can cause.
+    return earlierMs === null ? null : Math.min(heardMs, earlierMs + Math.min(firstSent.afterMs, CALM_SILENCE_MS));
   }
 
   private answer({ nodeId, link, term, number }: ReceivedBeat): void {
@@ -455,7 +461,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   /**
-   * Updates `caughtUpAtMs`. If a majority has answered a heartbeat, its sender was still the controller. The index in
+   * Updates `CatchUp`. If a majority has answered a heartbeat, its sender was still the controller. The index in
    * that heartbeat therefore covers every entry that was committed before it.
    */
   private noteCaughtUp(): void {
@@ -464,14 +470,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     for (let i = this.beats.length - 1; i >= 0 && lease !== null; i--) {
       const beat = this.beats[i]!;
       if (beat.term !== lease.term || beat.number > lease.number || beat.index > appliedIndex) continue;
-      if (beat.sinceMs <= this.caughtUpAtMs) return;
-      const nowMs = this.clock.monotonicMs();
-      const wasBehind = nowMs - this.caughtUpAtMs >= CAUGHT_UP_MS && this.caughtUpAtMs > Number.NEGATIVE_INFINITY;
-      if (wasBehind) {
-        this.steadySinceMs = nowMs;
-        this.driver.waitForAll();
-      }
-      this.caughtUpAtMs = beat.sinceMs;
+      if (this.catchingUp.note(beat.sinceMs, this.clock.monotonicMs())) this.driver.waitForAll();
       return;
     }
   }

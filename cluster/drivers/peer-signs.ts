@@ -1,4 +1,5 @@
 /** What `Liveness` remembers about other nodes and heartbeats. All times are those of this node's monotonic clock. */
+import type { HeartbeatFrame } from '../../proto/peer/member-frames.ts';
 import type { Membership } from '../raft/raft-log.ts';
 import type { NodeSigns } from './node-states.ts';
 
@@ -7,8 +8,9 @@ export interface Peer extends NodeSigns {
   aliveNumber: number;
   aliveAtMs: number;
   answeredNumber: number;
-  /** Whether the controller answers its next `alive` by repeating the last heartbeat. */
-  isRepeatDue: boolean;
+  roundTripMs: number;
+  /** The heartbeat that the controller repeats when it is confirmed, and a newer `alive` than `heardNumber` is here. */
+  repeat: Pick<HeartbeatFrame, 'number' | 'heardNumber' | 'firstSent'> | null;
 }
 
 export interface Beat {
@@ -40,7 +42,8 @@ export function unknownPeer(): Peer {
     aliveNumber: 0,
     aliveAtMs: 0,
     answeredNumber: 0,
-    isRepeatDue: false,
+    roundTripMs: 0,
+    repeat: null,
     isProposing: false,
     endedIncarnation: 0,
   };
@@ -51,6 +54,15 @@ export function setIncarnation(peer: Peer, incarnation: number): void {
   peer.incarnation = incarnation;
   peer.appliedIndex = 0;
   peer.aliveNumber = 0;
+  peer.repeat = null;
+}
+
+export function appliedBy(peers: ReadonlyMap<string, Peer>): HeartbeatFrame['applied'] {
+  const applied: { nodeId: string; incarnation: number; appliedIndex: number }[] = [];
+  for (const [nodeId, { incarnation, appliedIndex }] of peers) {
+    if (appliedIndex > 0) applied.push({ nodeId, incarnation, appliedIndex });
+  }
+  return applied;
 }
 
 /** Returns whether the controller and any other member include a majority of the voters. */

@@ -97,6 +97,11 @@ export const HeartbeatFrame = frame(FrameKind.heartbeat, 'heartbeat', {
   committedIndex: u64,
   /** The applied indexes of all members, for those that are not linked with each other. */
   applied: list(record({ nodeId: text, incarnation: u64, appliedIndex: u64 })),
+  /**
+   * Asks for an `alive`, and announces a repetition. The heartbeat was first sent `afterMs` after the controller had
+   * received this member's `alive` with the number `aliveNumber`. Null without the feature `resting_clusters`.
+   */
+  firstSent: nullable(hasMore, record({ aliveNumber: u64, afterMs: u64 })),
 });
 export type HeartbeatFrame = ValueOf<typeof HeartbeatFrame>;
 

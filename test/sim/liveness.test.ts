@@ -2,18 +2,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
+import { FEATURE_LEVEL, levelOf } from '../../cluster/metadata/features.ts';
 import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
+import { HeartbeatFrame } from '../../proto/peer/member-frames.ts';
 import { MetadataWorld } from './support/metadata-world.ts';
 import type { SimNode } from './support/sim-node.ts';
 
-function idleCluster(kinds: readonly ('disc' | 'ram')[]) {
+function idleCluster(kinds: readonly ('disc' | 'ram')[], level = FEATURE_LEVEL) {
   const world = new MetadataWorld(1);
   const nodes = kinds.map((kind, i) => world.addNode(`n${i}@h`, kind));
   for (const node of nodes) world.start(node, nodes);
+  for (const node of nodes) node.network!.protocolVersion = level;
   world.runUntil(() => world.isAtRest(nodes), 10_000, 'founding');
   world.run(2000);
-  const ask = (node: SimNode, question: 'isLeaseHeld' | 'isCaughtUp'): boolean => {
+  const ask = (node: SimNode, question: 'isLeaseHeld' | 'isCaughtUp' | 'isWitnessed'): boolean => {
     const { member, process } = world.partOf(node)!;
     return member.liveness[question](process.clock.monotonicMs());
   };
@@ -23,7 +26,9 @@ function idleCluster(kinds: readonly ('disc' | 'ram')[]) {
 for (const [count, heartbeats, alives] of [
   [2, 10, 5],
   [3, 10, 5],
-  [5, 20, 10],
+  [5, 10, 5],
+  [6, 10, 5],
+  [9, 10, 5],
 ] as const) {
   test(`each of ${count} idle nodes sends ${alives} signs of life a second, and never counts as behind`, (context) => {
     const { world, nodes, ask } = idleCluster(Array(count).fill('disc'));
@@ -31,6 +36,7 @@ for (const [count, heartbeats, alives] of [
     for (let ms = 0; ms < 2000; ms += 10) {
       world.run(10);
       assert.ok(nodes.every((node) => ask(node, 'isLeaseHeld') && ask(node, 'isCaughtUp')));
+      assert.ok(nodes.every((node) => world.partOf(node)!.member.pace.isResting));
     }
     const perSecond = (kind: FrameKind, senders: number): number =>
       Math.round(carry.mock.calls.filter((call) => call.arguments[3][0] === kind).length / 2 / senders / (count - 1));
@@ -40,8 +46,29 @@ for (const [count, heartbeats, alives] of [
       perSecond(FrameKind.raftMessage, 2),
     ];
     assert.deepEqual(rates, [heartbeats, alives, alives]);
+    // Each second, a pair has 10 signs of life and up to 3 clock frames, and one with the controller has 25 more frames.
+    assert.ok(carry.mock.callCount() <= 2 * (count - 1) * (6.5 * count + 25), `${carry.mock.callCount()} frames`);
+    const ofMembers = carry.mock.calls
+      .filter((call) => call.arguments[1].from.nodeId !== world.controller!.nodeId)
+      .map((call) => call.arguments[3][0]);
+    const beforeClocks = ofMembers.filter(
+      (kind, i) => kind !== FrameKind.clock && ofMembers[i + 1] === FrameKind.clock,
+    );
+    assert.deepEqual(new Set(beforeClocks), new Set([FrameKind.alive]), 'clock frames leave with a sign of life');
   });
 }
+
+test('without the feature resting_clusters, five nodes stay awake and get plain heartbeats', (context) => {
+  const { world, nodes, ask } = idleCluster(Array(5).fill('disc'), levelOf('resting_clusters') - 1);
+  const carry = context.mock.method(world.network, 'carry');
+  world.run(1000);
+  const beats = carry.mock.calls.map((call) => call.arguments[3]).filter((frame) => frame[0] === FrameKind.heartbeat);
+  assert.deepEqual(
+    beats.map((frame) => HeartbeatFrame.decode(frame).firstSent),
+    Array(4 * 20).fill(null),
+  );
+  assert.ok(nodes.every((node) => ask(node, 'isCaughtUp') && !world.partOf(node)!.member.pace.isResting));
+});
 
 /** Cuts off a node of a resting cluster at several moments of the rest, and returns how long it takes until `isNoticed`. */
 function timesToNotice(
@@ -128,5 +155,89 @@ for (const [name, kinds] of [
     }
     world.run(760);
     assert.equal(ask(minority[1]!, 'isLeaseHeld'), false);
+  });
+}
+
+function cutOff(world: MetadataWorld, node: SimNode, others: readonly SimNode[], ways = ['out', 'in']): void {
+  for (const { name } of others) {
+    if (ways.includes('out')) world.network.block(node.name, name);
+    if (ways.includes('in')) world.network.block(name, node.name);
+  }
+}
+
+const FAILURES: Record<string, (world: MetadataWorld, node: SimNode, others: readonly SimNode[]) => void> = {
+  killed: (_, node) => node.kill(),
+  frozen: (_, node) => node.pause(),
+  'cut off': cutOff,
+  'unable to send': (world, node, others) => cutOff(world, node, others, ['out']),
+  'unable to receive': (world, node, others) => cutOff(world, node, others, ['in']),
+};
+
+/** Returns the longest time until all other nodes know that the failed one is down. Checks that they keep working. */
+function longestToDown(count: number, failure: string, isController: boolean, isResting: boolean): number {
+  const times = [10, 140].map((offsetMs) => {
+    const { world, nodes, ask } = idleCluster(Array(count).fill('disc'));
+    const memberOf = (node: SimNode): ClusterMember => world.partOf(node)!.member;
+    if (!isResting) for (const node of nodes) memberOf(node).pace.wake(60_000);
+    world.run(400 + offsetMs);
+    assert.ok(nodes.every((node) => memberOf(node).pace.isResting === isResting));
+    const lost = nodes.find((node) => (node === world.controller) === isController)!;
+    const others = nodes.filter((node) => node !== lost);
+    FAILURES[failure]!(world, lost, others);
+    let ms = 0;
+    for (; others.some((node) => memberOf(node).metadata.view.get('nodes', lost.nodeId)!.isUp !== false); ms += 10) {
+      assert.ok(ms < 5000, 'the failure is not noticed');
+      world.run(10);
+      assert.ok(others.every((node) => ask(node, 'isWitnessed')));
+      assert.ok(isController || others.every((node) => ask(node, 'isLeaseHeld') && ask(node, 'isCaughtUp')));
+    }
+    return ms;
+  });
+  return Math.max(...times);
+}
+
+for (const count of [6, 9]) {
+  for (const failure of Object.keys(FAILURES)) {
+    for (const isController of [false, true]) {
+      test(`${count} resting nodes notice as fast as awake ones that ${isController ? 'the controller' : 'a member'} is ${failure}`, () => {
+        const restingMs = longestToDown(count, failure, isController, true);
+        const awakeMs = longestToDown(count, failure, isController, false);
+        // One tick, and the random part of the election time-out that the first of many candidates needs.
+        assert.ok(restingMs <= awakeMs + (isController ? 150 : 50), `${restingMs} ms against ${awakeMs} ms`);
+      });
+    }
+  }
+}
+
+test('the lease from a delayed heartbeat begins no later than the majority has answered it', () => {
+  const { world, nodes, ask } = idleCluster(Array(5).fill('disc'));
+  const controller = world.controller!;
+  const [member, ...majority] = nodes.filter((node) => node !== controller) as [SimNode, ...SimNode[]];
+  const runRound = (): void => {
+    const before = world.network.frameCount;
+    while (world.network.frameCount === before) world.run(1);
+    world.run(5);
+  };
+  runRound();
+  world.network.block(controller.name, member.name);
+  runRound();
+  for (const node of [controller, member]) cutOff(world, node, majority);
+  world.run(170);
+  world.network.unblock(controller.name, member.name);
+  world.run(550);
+  assert.equal(ask(member, 'isLeaseHeld'), true);
+  world.run(30);
+  assert.equal(ask(member, 'isLeaseHeld'), false);
+});
+
+for (const delayMs of [5, 15]) {
+  test(`six nodes whose frames take about ${delayMs} ms never count as behind`, () => {
+    const { world, nodes, ask } = idleCluster(Array(6).fill('disc'));
+    world.network.delayMs = delayMs;
+    world.run(2000);
+    for (let ms = 0; ms < 5000; ms += 10) {
+      world.run(10);
+      assert.ok(nodes.every((node) => ask(node, 'isCaughtUp')));
+    }
   });
 }

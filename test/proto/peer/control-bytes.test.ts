@@ -73,8 +73,15 @@ const applied = [{ nodeId: 'a', incarnation: 6, appliedIndex: 7 }];
 recorded(
   'heartbeat',
   HeartbeatFrame,
-  { term: 1, number: 2, heardNumber: 3, confirmedNumber: 4, committedIndex: 5, applied },
+  { term: 1, number: 2, heardNumber: 3, confirmedNumber: 4, committedIndex: 5, applied, firstSent: null },
   '1601 #1 #2 #3 #4 #5 %1 %1 61 #6 #7',
+);
+const firstSent = { aliveNumber: 8, afterMs: 9 };
+recorded(
+  'heartbeat that is repeated',
+  HeartbeatFrame,
+  { term: 1, number: 2, heardNumber: 3, confirmedNumber: 4, committedIndex: 5, applied, firstSent },
+  '1601 #1 #2 #3 #4 #5 %1 %1 61 #6 #7 #8 #9',
 );
 recorded(
   'answer to a heartbeat',

@@ -108,6 +108,7 @@ const CODECS: readonly Codec<unknown>[] = [
       confirmedNumber: whole,
       committedIndex: whole,
       applied: fc.array(fc.record({ nodeId: text, incarnation: whole, appliedIndex: whole }), { maxLength: 4 }),
+      firstSent: fc.constant(null),
     }),
     members.HeartbeatFrame,
   ),

@@ -241,6 +241,13 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/liveness.test.js' },
   },
   {
+    name: 'a repeated heartbeat grants a lease from an `alive` that is later than its majority (rule 39)',
+    file: 'cluster/drivers/liveness.js',
+    from: 'heardMs === null || firstSent === null',
+    to: 'true',
+    by: { test: 'sim/liveness.test.js' },
+  },
+  {
     name: 'a leader waits for its last mirror (rule 55)',
     file: 'cluster/replication/in-sync-set.js',
     from: '!this.hasSecondCopy(rest, member)',
