@@ -7,6 +7,7 @@
  * broker in its PlugBook. If a client ends for another reason, the test fails.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
@@ -16,7 +17,8 @@ import type { PlugBook } from './plug-book.ts';
 
 const PERSISTENT = { deliveryMode: 2 };
 const NUMBER_DIGITS = 12;
-const PADDING = Buffer.alloc(256 * 1024, 'x');
+/** Is compressed, but only by a quarter, so that the load still fills LevelDB's write-ahead logs. */
+const PADDING = Buffer.concat(Array.from({ length: 256 }, () => Buffer.alloc(1024, randomBytes(768))));
 /** Share of the deliveries that are acked. The others stay in the queue for the next rounds. */
 const ACKED_SHARE = 0.9;
 
