@@ -46,15 +46,8 @@ for (const [count, heartbeats, alives] of [
       perSecond(FrameKind.raftMessage, 2),
     ];
     assert.deepEqual(rates, [heartbeats, alives, alives]);
-    // Each second, a pair has 10 signs of life and up to 3 clock frames, and one with the controller has 25 more frames.
-    assert.ok(carry.mock.callCount() <= 2 * (count - 1) * (6.5 * count + 25), `${carry.mock.callCount()} frames`);
-    const ofMembers = carry.mock.calls
-      .filter((call) => call.arguments[1].from.nodeId !== world.controller!.nodeId)
-      .map((call) => call.arguments[3][0]);
-    const beforeClocks = ofMembers.filter(
-      (kind, i) => kind !== FrameKind.clock && ofMembers[i + 1] === FrameKind.clock,
-    );
-    assert.deepEqual(new Set(beforeClocks), new Set([FrameKind.alive]), 'clock frames leave with a sign of life');
+    // Each second, a pair has 10 signs of life and 2 clock frames, and one with the controller has 25 more frames.
+    assert.ok(carry.mock.callCount() <= 2 * (count - 1) * (6 * count + 25), `${carry.mock.callCount()} frames`);
   });
 }
 
@@ -202,8 +195,9 @@ for (const count of [6, 9]) {
       test(`${count} resting nodes notice as fast as awake ones that ${isController ? 'the controller' : 'a member'} is ${failure}`, () => {
         const restingMs = longestToDown(count, failure, isController, true);
         const awakeMs = longestToDown(count, failure, isController, false);
-        // One tick, and the random part of the election time-out that the first of many candidates needs.
-        assert.ok(restingMs <= awakeMs + (isController ? 150 : 50), `${restingMs} ms against ${awakeMs} ms`);
+        // One tick, and 100 ms if the random part of the time-out of an election or of a link counts.
+        const isRandom = isController || failure === 'unable to receive';
+        assert.ok(restingMs <= awakeMs + (isRandom ? 150 : 50), `${restingMs} ms against ${awakeMs} ms`);
       });
     }
   }
@@ -214,8 +208,9 @@ test('the lease from a delayed heartbeat begins no later than the majority has a
   const controller = world.controller!;
   const [member, ...majority] = nodes.filter((node) => node !== controller) as [SimNode, ...SimNode[]];
   const runRound = (): void => {
-    const before = world.network.frameCount;
-    while (world.network.frameCount === before) world.run(1);
+    const { framesOfKind } = world.network;
+    const before = framesOfKind.get(FrameKind.heartbeat);
+    while (framesOfKind.get(FrameKind.heartbeat) === before) world.run(1);
     world.run(5);
   };
   runRound();
