@@ -20,15 +20,27 @@ const VALUE_BYTES_MIN = 512;
 const VALUE_BYTES_MAX = 2 * 1024 * 1024;
 /** A value is compressed only if at most this share remains. */
 const SHARE_MAX = 7 / 8;
+/** After a vain attempt, this many values of the same queue are stored without one. */
+const SKIPPED_COUNT = 15;
+/** The offset of the lowest byte of the queue's id in a key. */
+const QUEUE_BYTE = 6;
 
 export class ValuePacker {
   private readonly snappy = new SnappyPacker();
   private readonly target = Buffer.allocUnsafeSlow(VALUE_BYTES_MAX).fill(PACKED, 0, 1);
+  /** By `QUEUE_BYTE`: the values that are still to be skipped. */
+  private readonly skips = new Uint8Array(256);
 
   /** Returns the bytes to store, which are valid until the next call. */
   pack(key: Buffer, value: Buffer): Buffer {
     if (value.length < VALUE_BYTES_MIN || value.length > VALUE_BYTES_MAX || !hasMessages(key)) return value;
+    const queue = key[QUEUE_BYTE] ?? 0;
+    if (this.skips[queue]! > 0) {
+      this.skips[queue]!--;
+      return value;
+    }
     const bytes = this.snappy.pack(value, this.target.subarray(1, Math.floor(value.length * SHARE_MAX)));
+    if (bytes < 0) this.skips[queue] = SKIPPED_COUNT;
     return bytes < 0 ? value : this.target.subarray(0, 1 + bytes);
   }
 }

@@ -38,6 +38,14 @@ for (const { what, key, contents, isPacked } of [
   });
 }
 
+test('after random bytes, only the same queue goes without compression, and only for 15 values', () => {
+  const packer = new ValuePacker();
+  const isPacked = (queue: number, value: Buffer) =>
+    packer.pack(Buffer.of(KEY[0]!, 0, 0, 0, 0, 0, queue), value) !== value;
+  assert.deepEqual([isPacked(1, randomBytes(5000)), isPacked(2, orders(99))], [false, true]);
+  assert.equal(Array.from({ length: 20 }, () => isPacked(1, orders(99))).indexOf(true), 15);
+});
+
 test('whichever bit of a compressed value is flipped, the result is the same value or has a wrong checksum', () => {
   const value = sealed(KEY, orders(60));
   const stored = new ValuePacker().pack(KEY, value);
