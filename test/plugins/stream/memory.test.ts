@@ -103,6 +103,10 @@ test('replays reuse the memory of their reads, and a fast and a slow consumer ge
   await read(fast);
   slow.socket.resume();
   await read(slow);
+  // These two may have shared all reads, so that none came after the return of a buffer.
+  const late = await RawStreamClient.connect(port);
+  assert.equal(await late.subscribe(0, 's', undefined, FRAMES), Code.ok);
+  await read(late);
   const large = taken.mock.calls.map(({ result }) => result!).filter(({ length }) => length > 500_000);
   assert.ok(new Set(large.map(({ buffer }) => buffer)).size < large.length);
 });
