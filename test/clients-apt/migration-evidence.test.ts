@@ -1,4 +1,4 @@
-/** `migrate finish` ends only when it knows that each queue of a real RabbitMQ is empty, and says what it does not know. */
+/** `migrate finish` succeeds only if each queue of a real RabbitMQ is empty. It lists the queues that it cannot count. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type ConfirmChannel, connect } from 'amqplib';

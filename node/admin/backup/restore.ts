@@ -39,7 +39,7 @@ export interface RestoreOptions extends Selected {
   readonly isDryRun: boolean;
 }
 
-/** Warnings, and the lines that say what was restored, or would be. */
+/** `notes` are warnings. `lines` list the restored items, or in a dry run the planned ones. */
 export type RestoreResult = Readonly<Record<'notes' | 'lines', readonly string[]>>;
 
 interface Target {

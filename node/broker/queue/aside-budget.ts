@@ -4,8 +4,8 @@
  *
  *   [ for any queue                                    | reserve ]  and a few messages of each queue's own
  *
- * A queue that is stuck fills the first part. In the reserve, a queue may have only a fraction of what is still free,
- * so each further stuck queue leaves most of it to the others.
+ * One stuck queue can fill the first part. Each further queue may take only a fraction of the free reserve, which
+ * leaves room for the others.
  */
 
 /** Heap memory of a blocked message without its content. A delayed one needs less, unless it has a group of its own. */

@@ -294,7 +294,7 @@ export class Cutover {
     await propose(node.metadata, storing('moved', task.vhost, row));
   }
 
-  /** A run that fails still knows its count, so the next one need not assume that what is gone has moved. */
+  /** Stores the exact count when a run fails. Without it, the next run would have to estimate that count. */
   private storeLastTally(backlogs: readonly Backlog[]): void {
     const { metadata } = this.node;
     const { vhost } = this.task;

@@ -15,7 +15,7 @@ export function explainDrops(queue: QueueState): Finding[] {
   return [...findings, warning('dead-letters-lost', text, [], "The log of the leader's node has the reason.")];
 }
 
-/** A drop is a warning if nobody has asked for it, and as long as it can happen again. */
+/** Warns of unintended drops while the queue has no dead-letter exchange. Other drops get a note. */
 function dropped({ settings }: QueueState, name: DropName, total: number): Finding | null {
   if (total === 0) return null;
   const code = `dropped-${name.replace('_', '-')}`;
