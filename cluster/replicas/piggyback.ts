@@ -71,7 +71,7 @@ export class Piggyback<Copy extends { readonly held: Held }> {
       held.isListed = held.sinceMs >= 0;
       if (held.isListed) copies[count++] = copy;
     }
-    while (copies.length > count) copies.pop();
+    copies.length = count;
     if (count > 0 && !this.isTimerRunning) this.startTimer(Math.floor(this.oldestMs(nowMs) + HELD_MS_MAX - nowMs));
   }
 

@@ -177,33 +177,15 @@ export class PublisherTable implements KeyRemoval {
    */
   commit(watermark: number): readonly PublisherRow[] {
     if (this.undoFrom === this.undo.length || this.undo[this.undoFrom]!.at > watermark) return NO_ROWS;
-    const { undo } = this;
-    const { publisherId } = undo[this.undoFrom]!;
-    let changed: Set<number> | null = null; // mostly, only one publisher has changed
-    for (; this.undoFrom < undo.length && undo[this.undoFrom]!.at <= watermark; this.undoFrom++) {
-      const id = undo[this.undoFrom]!.publisherId;
-      if (id !== publisherId) changed = (changed ?? new Set([publisherId])).add(id);
+    const changed = new Set<number>();
+    while (this.undoFrom < this.undo.length && this.undo[this.undoFrom]!.at <= watermark) {
+      changed.add(this.undo[this.undoFrom++]!.publisherId);
     }
-    const rows = changed === null ? [this.rowAt(publisherId)] : this.rowsAt(watermark, changed);
-    if (this.undoFrom * 2 > undo.length) {
-      this.undo = undo.slice(this.undoFrom);
+    if (this.undoFrom * 2 > this.undo.length) {
+      this.undo.splice(0, this.undoFrom);
       this.undoFrom = 0;
     }
-    return rows;
-  }
-
-  /** Returns the row of a publisher without the changes in the undo list. */
-  private rowAt(publisherId: number): PublisherRow {
-    for (let i = this.undoFrom; i < this.undo.length; i++) {
-      if (this.undo[i]!.publisherId === publisherId) return this.rowOf(publisherId, this.undo[i]);
-    }
-    return this.rowOf(publisherId, undefined);
-  }
-
-  /** @param later the first change that must not be part of the row */
-  private rowOf(publisherId: number, later: Undo | undefined): PublisherRow {
-    const entry = later ?? this.entries.get(publisherId) ?? this.keys?.get(publisherId);
-    return { publisherId, sequence: entry?.sequence ?? -1, position: entry?.position ?? -1 };
+    return this.rowsAt(watermark, changed);
   }
 
   /**
@@ -225,7 +207,13 @@ export class PublisherTable implements KeyRemoval {
       later ??= new Map();
       later.set(undo.publisherId, undo);
     }
-    return [...publisherIds].map((publisherId) => this.rowOf(publisherId, later?.get(publisherId)));
+    const rows: PublisherRow[] = [];
+    for (const publisherId of publisherIds) {
+      const now = later?.get(publisherId) ?? this.entries.get(publisherId) ?? this.keys?.get(publisherId);
+      if (now === undefined) rows.push({ publisherId, sequence: -1, position: -1 });
+      else rows.push({ publisherId, sequence: now.sequence, position: now.position });
+    }
+    return rows;
   }
 
   /** Replaces the table with that of another log. Earlier changes cannot be undone any more. */

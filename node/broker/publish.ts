@@ -9,7 +9,6 @@
  * is rejected.
  */
 
-import { emptyList } from '../../proto/base/empty-list.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { resourceText } from '../../proto/base/resource-text.ts';
 import { Address } from '../../proto/entry/address.ts';
@@ -192,7 +191,7 @@ export class BrokerPublisher implements Publisher {
     }
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
     const targets = this.targetBuffer;
-    emptyList(targets);
+    targets.length = 0;
     for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += targets.length + replies - matches.storedCount;

@@ -16,7 +16,6 @@
  *
  * In production `schedule` is `setImmediate`; in the simulator it adds to the simulated event list.
  */
-import { emptyList } from './empty-list.ts';
 
 export const TurnStage = { queues: 0, stores: 1, confirms: 2, sockets: 3, disk: 4, input: 5 } as const;
 export type TurnStage = (typeof TurnStage)[keyof typeof TurnStage];
@@ -74,7 +73,7 @@ export class TurnQueue {
       item.isDirty = false;
       item.flush();
     }
-    emptyList(items);
+    items.length = 0;
     this.spare = items;
   }
 }

@@ -13,7 +13,6 @@
  *   window   [key, until)   one record, and messages that are inserted before the next one
  */
 
-import { emptyList } from '../../proto/base/empty-list.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
@@ -368,7 +367,7 @@ export class ReplicaChain {
 
   writeInto(batch: WriteBatch): void {
     for (const key of this.deadRecords) this.deleteRecord(batch, key);
-    emptyList(this.deadRecords);
+    this.deadRecords.length = 0;
     this.windows.sort((a, b) => a.key - b.key);
     for (const window of this.windows) this.applyWindow(batch, window);
     invariant(this.inserts.length === 0, 'every message that is inserted has its place');

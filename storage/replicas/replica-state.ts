@@ -13,9 +13,6 @@ import { INLINE_RANGES_MAX } from '../messages/queue-state-writer.ts';
 import { type ChainStore, newChain, type ReplicaChain } from './replica-chain.ts';
 import { putPages, writer } from './replica-rows.ts';
 
-/** Changed pages of a set that is not paged are harmless, and clearing them in every commit is slow. */
-const STALE_PAGES_MAX = 4;
-
 export function writeState(
   batch: WriteBatch,
   queueId: number,
@@ -29,7 +26,7 @@ export function writeState(
     if (!chain.isPersistent) continue;
     choosePaging(batch, queueId, chain, ranges);
     if (chain.isPaged) putPages(batch, Prefix.settled, queueId, chain.lane, chain.settled, true);
-    else if (chain.settled.changedPages.size > STALE_PAGES_MAX) chain.settled.changedPages.clear();
+    else chain.settled.changedPages.clear();
     putPages(batch, Prefix.uncollected, queueId, chain.lane, chain.uncollected, true);
   }
   writeQueueState(writer, last + 1, history.at(-1)?.epoch ?? 0, all.map(writtenLane));

@@ -18,7 +18,6 @@
  */
 
 import { ACK_FRAME_BYTES, writeAckFrame, writeNackFrame } from '../../../proto/amqp091/frame-writer.ts';
-import { emptyList } from '../../../proto/base/empty-list.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Outbox } from '../../network/output/outbox.ts';
 
@@ -136,7 +135,7 @@ export class Confirms implements Flushable {
     this.flushInOrder();
     const tags = this.outOfOrder;
     for (let i = 0; i < tags.length; i++) this.flushAlone(tags[i]!);
-    emptyList(tags);
+    tags.length = 0;
     this.owner.onConfirmsSent();
   }
 
