@@ -26,6 +26,15 @@ function workload(title, figures, [queues, publishers, consumers], options) {
   return { title, figures, load, isSteady: !('preload' in options) };
 }
 
+function besideBacklogs(name, count) {
+  const quiet = { confirm: 10, prefetch: 10, rate: 100 };
+  return {
+    ...workload(`100 messages a second beside ${name}`, latency, [1, 1, 1], quiet),
+    neighbour: [...workload('', [], [count, count, 0], { confirm: 100, 'drain-timeout': 0 }).load, '--no-check'],
+    isSteady: false,
+  };
+}
+
 export const workloads = {
   W0: workload('30 queues, one message a second', [share], [30, 1, 30], { confirm: 100, prefetch: 10, rate: 1 }),
   W1: workload('30 queues, each confirm awaited', [rate], [30, 30, 30], { confirm: 1, prefetch: 10 }),
@@ -38,15 +47,8 @@ export const workloads = {
   MQ: workload('one queue, 200 unconfirmed', [rate], [1, 1, 1], { confirm: 200, 'ack-every': 50, prefetch: 500 }),
   W2: workload('500 queues, 100 publishers', [rate], [500, 100, 100], { confirm: 10, prefetch: 10 }),
   W6: workload('bodies of 256 KiB', [rate], [1, 1, 1], { size: 262_144, confirm: 8, prefetch: 16 }),
-  N2: {
-    ...workload('100 messages a second beside a growing backlog', latency, [1, 1, 1], {
-      confirm: 10,
-      prefetch: 10,
-      rate: 100,
-    }),
-    neighbour: [...workload('', [], [1, 1, 0], { confirm: 100, 'drain-timeout': 0 }).load, '--no-check'],
-    isSteady: false,
-  },
+  N2: besideBacklogs('a growing backlog', 1),
+  NT: besideBacklogs('ten growing backlogs', 10),
   WB: workload('backlog of 500 MB in 10 queues', backlog, [10, 10, 10], { ...preload, body: 'random' }),
   WJ: workload('the same backlog of JSON', backlog, [10, 10, 10], { ...preload, body: 'json' }),
 };

@@ -7,7 +7,8 @@
  *            the new batch, and the stamp of the journal's next generation
  *   read  -> LevelDB, merged with the journal
  *
- * While most records outlive the journal, as in a growing backlog, batches go to LevelDB directly.
+ * While most records outlive the journal, as in a growing backlog, batches go to LevelDB directly, unless its compactions
+ * lag. The backlog waits then (`BacklogBrake`), and the other queues need not wait for LevelDB.
  *
  * Source: docs/decisions/0045-journal.md.
  */
@@ -123,6 +124,10 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     return this.level.isCongested === true;
   }
 
+  get isStopping(): boolean {
+    return this.level.isStopping === true;
+  }
+
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     invariant(batch.length > 0, 'a batch has a change');
     this.onWrite(batch.bytes);
@@ -145,7 +150,8 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
 
   private takes(batch: WriteBatch, isSync: boolean): boolean {
     const { journal, bytesMax } = this;
-    if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced || this.bypassBytes > 0) return false;
+    if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced) return false;
+    if (this.bypassBytes > 0 && !this.isStopping) return false;
     if (batch.skipsJournal || (!isSync && journal.bytes === 0)) return false;
     if (batch.bytes > bytesMax / 2 || journal.keyCount + batch.length > KEYS_MAX) return false;
     const mayGrow = journal.liveBytes > CHEAP_SHARE * bytesMax && journal.liveBytes + batch.bytes <= bytesMax;

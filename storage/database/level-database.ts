@@ -5,6 +5,7 @@
  * The native memory of classic-level is freed only when V8 collects its objects. That happens late, because V8 does not
  * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClassicLevel } from 'classic-level';
 import { Level } from 'level';
 import { asError } from '../../proto/base/error-text.ts';
@@ -43,8 +44,13 @@ const OPEN_FILES_SMALL = 74;
 
 /** LevelDB compacts level 0 from 4 tables on, slows down writes from 8, and stops them at 12. */
 const CONGESTED_TABLES = 7;
+const STOPPING_TABLES = 12;
+/** The tables are counted this often per write buffer, and at this interval while there are too many. */
+const COUNTS_PER_BUFFER = 4;
+const COUNT_EVERY_MS = 10;
 
 const NO_VALUE = Buffer.alloc(0);
+const ANY_KEY = Buffer.alloc(1);
 /** Bytes that a closed iterator may keep until it is collected. */
 const KEPT_BYTES_MAX = 16 * 1024;
 
@@ -59,6 +65,9 @@ export class LevelDatabase implements KeyValueDatabase {
   /** A batch that can be reused. Null while a write is running. */
   private spare: NativeBatch | null = null;
   private packer: ValuePacker | null = null;
+  /** The tables of level 0 at the last count, and the bytes that were written since. */
+  private youngTables = 0;
+  private uncountedBytes = 0;
   private readonly sizes = new TableSizes(() => this.tables());
 
   private constructor(path: string, options: LevelDatabaseOptions, level: Bytes) {
@@ -86,8 +95,26 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   get isCongested(): boolean {
+    return this.youngTables >= CONGESTED_TABLES;
+  }
+
+  get isStopping(): boolean {
+    return this.youngTables >= STOPPING_TABLES;
+  }
+
+  /**
+   * Counts the tables until the database is not congested. Counting blocks the event loop while LevelDB holds its lock, which it does
+   * for as long as it deletes files. So each count follows a call that has waited for that lock in another thread.
+   */
+  private async watchCongestion(): Promise<void> {
     const { level } = this;
-    return level.status === 'open' && Number(level.getProperty('leveldb.num-files-at-level0')) >= CONGESTED_TABLES;
+    this.uncountedBytes = 0;
+    for (;;) {
+      this.youngTables = level.status === 'open' ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0;
+      if (!this.isCongested) return;
+      await sleep(COUNT_EVERY_MS);
+      await level.approximateSize(ANY_KEY, ANY_KEY).catch(() => {}); // expected: it was closed meanwhile
+    }
   }
 
   /** Returns the database for a call that reads tables, or may start a compaction. @throws DamageError */
@@ -111,6 +138,9 @@ export class LevelDatabase implements KeyValueDatabase {
     const { bytes } = batch;
     await native.write(batch, isSync, this.packer);
     if (native.end(bytes)) this.spare = native;
+    this.uncountedBytes += bytes;
+    const isCountDue = this.uncountedBytes * COUNTS_PER_BUFFER >= this.options.writeBufferBytes;
+    if (isCountDue && !this.isCongested) void this.watchCongestion();
   }
 
   read(range: KeyRange, done: ReadDone): void {

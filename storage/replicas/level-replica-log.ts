@@ -47,6 +47,8 @@ import { ReplicaUpkeep } from './replica-upkeep.ts';
 
 /** The number of watermarks and settles that may wait for the next commit. Exceeding it starts a commit. */
 const UNWRITTEN_MARKS_MAX = 1024;
+/** A log whose live messages on disk are larger than this has a backlog. */
+const BACKLOG_BYTES_MIN = 1024 * 1024;
 
 export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   readonly queueId: number;
@@ -129,6 +131,13 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   get hasKnownLanes(): boolean {
     const { chains } = this;
     return chains.every((chain) => !chain.isCountRough && (chain.isSurveyed || chains.length === 1));
+  }
+
+  get isGrowing(): boolean {
+    if (this.pendingBytes === 0 || this.isRemoved) return false;
+    let bytes = 0;
+    for (const chain of this.chains) bytes += chain.bodyBytes;
+    return bytes - this.pendingBytes > BACKLOG_BYTES_MIN;
   }
 
   private changed(isSyncDue = false): void {

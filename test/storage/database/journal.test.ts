@@ -27,6 +27,7 @@ type Changes = Readonly<Record<string, string | null>>;
 class CountedLevel extends WrappedDatabase {
   bytes = 0;
   isFull = false;
+  isStopping = false;
 
   override write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     this.bytes += batch.bytes;
@@ -200,6 +201,17 @@ test('a growing backlog bypasses the journal for longer each time', linuxOnly, a
     route += world.kv.isLastWriteJournaled ? 'j' : 'L';
   }
   assert.match(route, /^Lj{4}L{5,7}j{4}L{17,19}j{4}L{65,68}j{4}L+$/);
+});
+
+test('the journal is not bypassed while LevelDB is about to stop', linuxOnly, async (t) => {
+  const world = await World.open(t);
+  let route = '';
+  for (let i = 0; i < 10; i++) {
+    world.level.isStopping = i === 7 || i === 8;
+    await world.write({ [`m${i}`]: '.'.repeat(4000) });
+    route += world.kv.isLastWriteJournaled ? 'j' : 'L';
+  }
+  assert.equal(route, 'LjjjjLLjjL');
 });
 
 test('the journal stays in use while half of its messages are deleted in time', linuxOnly, async (t) => {
