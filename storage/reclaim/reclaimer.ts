@@ -21,6 +21,11 @@ import { byFirstKey, cutRun, joinRuns, type KeyRun, unusedAfter } from './key-ru
 const IDLE_WRITTEN_BYTES_MAX = 1024 * 1024;
 const IDLE_DELETED_BYTES_MAX = 8 * 1024 * 1024;
 /**
+ * The journal and the write buffer are emptied only if at most this much is written between two checks. That delays a
+ * few commits, and steady traffic would soon fill both again.
+ */
+const STILL_WRITTEN_BYTES_MAX = 32 * 1024;
+/**
  * Under load, this share of the database must be deleted, but at most these bytes. The deletions of several queues share
  * a table, so a rewrite also copies the live records between them.
  */
@@ -32,6 +37,8 @@ const PIECE_BYTES = 64 * 1024 * 1024;
 const FORCED_PIECE_BYTES = 16 * 1024 * 1024;
 /** If there are more ranges of removed queues than this, neighbours are joined, whatever lies between them. */
 const RUNS_MAX = 1024;
+
+type Load = 'still' | 'idle' | 'busy';
 
 const EVERYTHING = { first: Buffer.from([Prefix.records]), last: Buffer.from([Prefix.transientRecords + 1]) };
 
@@ -50,7 +57,7 @@ export class Reclaimer implements CommitSource {
   /** Bytes that were not worth reclaiming at the last check. More must be deleted before the next attempt. */
   private leftOver = 0;
   private reopens = 0;
-  private wasIdle = false;
+  private load: Load = 'busy';
   /** Value of `bytesWritten` when LevelDB's write buffer was last written to a file. */
   private writtenAtFlush = 0;
   private marks: Buffer[] = [];
@@ -114,13 +121,14 @@ export class Reclaimer implements CommitSource {
     if (this.db.reopens !== this.reopens) this.leftOver = 0;
     this.reopens = this.db.reopens;
     const pending = this.pendingBytes();
-    const isIdle = this.isIdle(pending);
-    if (isIdle !== this.wasIdle) this.leftOver = 0;
-    this.wasIdle = isIdle;
+    const load = this.measureLoad(pending);
+    if (load !== this.load) this.leftOver = 0;
+    this.load = load;
+    const isIdle = load !== 'busy';
     const bytesMin = isIdle ? this.writeBufferBytes / 4 : this.writeBufferBytes * 8;
     const hasUnknown = this.runs.some((run) => run.bytes === Infinity);
     if (pending - this.leftOver < bytesMin && !hasUnknown) {
-      if (isIdle && !this.db.isLowOnSpace) this.endLooking();
+      if (load === 'still' && !this.db.isLowOnSpace) this.endLooking();
       return;
     }
     this.isWorking = true;
@@ -144,16 +152,17 @@ export class Reclaimer implements CommitSource {
     return bytes;
   }
 
-  private isIdle(pending: number): boolean {
+  private measureLoad(pending: number): Load {
     const written = this.db.bytesWritten - this.writtenAtLook;
     const deleted = pending - this.pendingAtLook;
     this.writtenAtLook = this.db.bytesWritten;
     this.pendingAtLook = pending;
-    return written < IDLE_WRITTEN_BYTES_MAX && deleted < IDLE_DELETED_BYTES_MAX;
+    if (written >= IDLE_WRITTEN_BYTES_MAX || deleted >= IDLE_DELETED_BYTES_MAX) return 'busy';
+    return written < STILL_WRITTEN_BYTES_MAX || this.db.isLowOnSpace ? 'still' : 'idle';
   }
 
   private async round(bytesMin: number, isIdle: boolean): Promise<void> {
-    const unflushedMax = isIdle ? 2 * this.writeBufferBytes : 0;
+    const unflushedMax = this.load === 'still' ? 2 * this.writeBufferBytes : 0;
     const unflushed = Math.min(this.db.bytesWritten - this.writtenAtFlush, unflushedMax);
     const total = await this.measure(EVERYTHING.first, EVERYTHING.last);
     const mayWait = !isIdle && !this.db.isLowOnSpace;

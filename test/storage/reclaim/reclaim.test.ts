@@ -292,6 +292,20 @@ test('nothing is rewritten if little was deleted, and nothing is rewritten twice
   await bench.end();
 });
 
+test('steady traffic causes no rewrite for the write buffer, but its end does', async () => {
+  const bench = await Bench.make();
+  const listener = new Listener();
+  const log = bench.store.open(1, 1, listener);
+  for (let from = 0; from < 300; from += PER_COMMIT) {
+    await consume(log, listener, await publish(log, listener, from, PER_COMMIT));
+    await bench.store.reclaimer.look();
+  }
+  assert.equal(bench.store.reclaimer.compactions, 0);
+  await bench.store.reclaimer.look();
+  assert.ok((await bench.diskBytes()) < MIB / 4, `${await bench.diskBytes()} bytes are left`);
+  await bench.end();
+});
+
 test('compressed messages that are consumed out of order are not rewritten for each small part', async () => {
   const bench = await Bench.make();
   const listener = new Listener();
