@@ -65,6 +65,7 @@ export class Health {
   private suspectSinceMs = Number.POSITIVE_INFINITY;
   private lastSickAtMs = Number.NEGATIVE_INFINITY;
   private relapses = 0;
+  private isDiskWaiting = false;
 
   constructor(nodeId: string, limits: HealthLimits, view: MetadataView) {
     this.nodeId = nodeId;
@@ -101,6 +102,8 @@ export class Health {
 
   /** Whether no node is sick, and the delays of this one and of its links are far from counting as slow. */
   get isCalm(): boolean {
+    // The looks of a resting node are too far apart to measure a slow commit.
+    if (this.isDiskWaiting) return false;
     for (const { sickness } of this.conditions.values()) if (sickness !== null) return false;
     return Math.max(this.of(this.nodeId).delayMs, ...this.roundTripsMs.values()) < this.limits.slowDelayMs / 2;
   }
@@ -145,6 +148,7 @@ export class Health {
     const { slowness, roundTripsMs } = this;
     const coveredMs = Math.max(0, nowMs - this.examinedAtMs);
     this.examinedAtMs = nowMs;
+    this.isDiskWaiting = symptoms.disk.isWaiting;
     const lateMs = Math.floor(Math.max(0, coveredMs - plannedMs));
     // The fastest link counts, because the others may be slow at their far end. A single link does not tell which end is.
     const roundTripMs = roundTripsMs.size < 2 ? 0 : Math.min(...roundTripsMs.values());

@@ -23,6 +23,8 @@ export interface CommitProgress {
 export interface DiskReading {
   /** How long the slowest running commit has waited, at least. */
   readonly waitingMs: number;
+  /** Whether a commit is running, and none has ended since the previous `look`. */
+  readonly isWaiting: boolean;
   /** The time that the last two syncs took: the shorter one. Null before the first sync. */
   readonly syncMs: number | null;
   /**
@@ -47,6 +49,7 @@ interface Watched {
 
 export class StallWatch implements DiskReading {
   waitingMs = 0;
+  isWaiting = false;
   syncMs: number | null = null;
   syncsLastedMs = 0;
   bytesWritten = 0;
@@ -77,6 +80,7 @@ export class StallWatch implements DiskReading {
     }
     // The commit may have begun at the end of the first step.
     this.waitingMs = Math.max(0, longest - step);
+    this.isWaiting = longest > 0;
     return longest;
   }
 

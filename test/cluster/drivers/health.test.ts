@@ -107,6 +107,15 @@ class Ward {
 
 const syncs = (ms: number): Trouble => ({ disk: () => ms });
 
+test('a node does not rest while a commit is running since its last look', () => {
+  const ward = new Ward();
+  const calm = [syncs(2), syncs(300)].map((trouble) => {
+    ward.pass(50, [trouble]);
+    return ward.nodes[0]!.isCalm;
+  });
+  assert.deepEqual(calm, [true, false]);
+});
+
 test('a node that is persistently much slower than its peers is sick within 4 s, and stays so', () => {
   const cases: readonly [Trouble, string][] = [
     [syncs(60), 'slow-disk'],
