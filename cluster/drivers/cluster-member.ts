@@ -135,6 +135,7 @@ export class ClusterMember {
       isLeaseHeld: () => this.liveness.isLeaseHeld(clock.monotonicMs()),
     });
     this.clusterTime = new ClusterTime(node.nodeId, options.time, metadata, network, clock);
+    this.liveness.onAliveSent = () => this.clusterTime.tellIfDue();
     this.missingVoters = new MissingVoters(node.nodeId, metadata, network, events);
     this.featureUpgrade = new FeatureUpgrade(node.nodeId, holdsFeatures, metadata, network);
     this.discovery = new Discovery(

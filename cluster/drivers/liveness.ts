@@ -66,6 +66,8 @@ const REMEMBERED = 64;
 export class Liveness implements PeerListener, FrameHandler, Flushable {
   readonly turnStage = TurnStage.confirms; // after the commands of this turn were applied
   isDirty = false;
+  /** Lets the owner add its periodic frames to the same writes. */
+  onAliveSent = (): void => {};
 
   private readonly node: NodeDefinition;
   private readonly driver: MetadataDriver;
@@ -238,6 +240,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
       const frame = AliveFrame.encode({ incarnation, appliedIndex, number, isDiskStalled, vitals });
       this.network.send(nodeId, link, PeerChannel.control, frame);
     }
+    this.onAliveSent();
   }
 
   onLinkUp(peer: PeerIdentity, _link: number): void {

@@ -36,6 +36,8 @@ import type { RunningTime } from './running-time.ts';
 const ASK_EVERY_MS = 100;
 /** Interval of clock frames afterwards. */
 const TELL_EVERY_MS = 1000;
+/** A clock frame leaves this much earlier if it can share a write. A resting node writes at this interval. */
+const EARLY_MS = 200;
 /** How long the controller waits for missing voters if the known clocks do not agree. */
 const PATIENCE_MS = 2000;
 /** Number of readings required before another clock is used. A busy node may have received the first ones late. */
@@ -86,6 +88,11 @@ export class ClusterTime implements PeerListener, FrameHandler {
   whenAgreed(call: () => void): void {
     this.waiting.push(call);
     this.tick();
+  }
+
+  /** Call it when frames leave for all other nodes, so that the clock frames need no writes of their own. */
+  tellIfDue(): void {
+    if (this.clock.monotonicMs() - this.toldAtMs >= TELL_EVERY_MS - EARLY_MS && this.isUsed) this.tellAll();
   }
 
   /** Call it at each wake-up. */

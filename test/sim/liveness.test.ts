@@ -46,8 +46,15 @@ for (const [count, heartbeats, alives] of [
       perSecond(FrameKind.raftMessage, 2),
     ];
     assert.deepEqual(rates, [heartbeats, alives, alives]);
-    // Each second, a pair has 10 signs of life and 2 clock frames, and one with the controller has 25 more frames.
-    assert.ok(carry.mock.callCount() <= 2 * (count - 1) * (6 * count + 25), `${carry.mock.callCount()} frames`);
+    // Each second, a pair has 10 signs of life and up to 3 clock frames, and one with the controller has 25 more frames.
+    assert.ok(carry.mock.callCount() <= 2 * (count - 1) * (6.5 * count + 25), `${carry.mock.callCount()} frames`);
+    const ofMembers = carry.mock.calls
+      .filter((call) => call.arguments[1].from.nodeId !== world.controller!.nodeId)
+      .map((call) => call.arguments[3][0]);
+    const beforeClocks = ofMembers.filter(
+      (kind, i) => kind !== FrameKind.clock && ofMembers[i + 1] === FrameKind.clock,
+    );
+    assert.deepEqual(new Set(beforeClocks), new Set([FrameKind.alive]), 'clock frames leave with a sign of life');
   });
 }
 
