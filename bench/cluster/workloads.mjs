@@ -37,7 +37,7 @@ function besideBacklogs(name, count) {
 
 export const workloads = {
   W0: workload('30 queues, one message a second', [share], [30, 1, 30], { confirm: 100, prefetch: 10, rate: 1 }),
-  W1: workload('30 queues, each confirm awaited', [rate], [30, 30, 30], { confirm: 1, prefetch: 10 }),
+  W1: workload('30 queues, each confirm awaited', [rate, cpu], [30, 30, 30], { confirm: 1, prefetch: 10 }),
   W3: workload('30 queues, 300 messages a second', [cpu, memory, ...latency], [30, 1, 30], {
     confirm: 100,
     prefetch: 10,
