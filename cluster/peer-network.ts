@@ -4,7 +4,7 @@
  *
  * The network reads only the first two bytes of a frame: its kind (`FrameKind`) and the format version of
  * that kind. Integers in frames are written by `proto/base/byte-writer` or as varints. The implementations
- * are `cluster/drivers/peer-links.ts` and the simulated network of the simulator. This file has only
+ * are `cluster/transport/peer-links.ts` and the simulated network of the simulator. This file has only
  * types and numbers.
  *
  * Source: docs/internals/replication.md, rule 22.

@@ -1,6 +1,7 @@
 /** Measures in nanoseconds of processor time how AMQP 1.0 messages of 1 KiB are read, and prepared for a delivery. */
-import { MessageValidator } from '../../node/broker/message-validator.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
+
+import { Refusal } from '../../node/broker/base/refusal.ts';
+import { MessageValidator } from '../../node/broker/publishing/message-validator.ts';
 import { IncomingMessage } from '../../node/plugins/amqp10/links/incoming-message.ts';
 import { composite } from '../../proto/amqp10/composites.ts';
 import { OutgoingMessage } from '../../proto/amqp10/outgoing-message.ts';

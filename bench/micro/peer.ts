@@ -8,8 +8,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { fileURLToPath } from 'node:url';
-import { PeerLinks } from '../../cluster/drivers/peer-links.ts';
 import { PEER_QUEUE_HIGH_BYTES, PeerChannel } from '../../cluster/peer-network.ts';
+import { PeerLinks } from '../../cluster/transport/peer-links.ts';
 import { systemRepeater } from '../../node/base/repeaters.ts';
 import { SystemClock } from '../../proto/base/clock.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';

@@ -4,7 +4,7 @@
  *
  * Each feature has a level, and so has the cluster, whose level is in the metadata log. A feature is enabled when the
  * cluster has reached its level, and stays enabled. A cluster of one node takes the level with which that node
- * registers. With more members, the level rises once all of them support it (cluster/drivers/feature-upgrade.ts).
+ * registers. With more members, the level rises once all of them support it (cluster/membership/feature-upgrade.ts).
  * A node that does not support the level cannot join. Pure.
  *
  * Source: KRaft's metadata.version; RabbitMQ's feature flags.

@@ -1,6 +1,6 @@
 /**
  * Distinguishes internal queues from those of clients. The broker keeps its own data in internal queues
- * (node/broker/internal-queues.ts). They are rows of the table `queues`, with a name that clients cannot declare.
+ * (node/broker/stored/internal-queues.ts). They are rows of the table `queues`, with a name that clients cannot declare.
  */
 
 export const INTERNAL_QUEUE_PREFIX = 'amq.warren.';

@@ -1,17 +1,17 @@
 /**
- * The interfaces that replication needs from its node. The classes of `cluster/drivers` implement them, and
+ * The interfaces that replication needs from its node. Other folders of `cluster` implement them, and
  * so do the replacements in tests and in the simulator.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
-import type { Health } from '../drivers/health.ts';
-import type { Pace } from '../drivers/pace.ts';
-import type { ProposalSink } from '../drivers/proposals.ts';
+import type { Health } from '../membership/health.ts';
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition, QueueDefinition } from '../metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../metadata-client.ts';
 import type { PeerNetwork } from '../peer-network.ts';
+import type { ProposalSink } from '../raft-driver/proposals.ts';
+import type { Pace } from '../time/pace.ts';
 import type { QueuePlacement } from './queue-placement.ts';
 
 /** Implemented by MetadataDriver. */

@@ -248,5 +248,5 @@ export const longTests = [
   'config/load-files',
   'logging/message-bodies',
   'access/authors',
-  'cluster/drivers/peer-lossy',
+  'cluster/transport/peer-lossy',
 ];

@@ -6,7 +6,7 @@ import type { NodeAlarms } from '../alarms/node-alarms.ts';
 import type { Scrubber } from '../alarms/scrubber.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { Broker } from '../broker/broker.ts';
-import type { NewQueuePlacement } from '../broker/session-context.ts';
+import type { NewQueuePlacement } from '../broker/sessions/session-context.ts';
 import type { Basics } from '../config/basics.ts';
 import type { NodeLog } from '../logging/node-log.ts';
 import type { FrontEnds } from '../network/front-ends.ts';

@@ -1,6 +1,6 @@
 /** The lists of objects: their cells, and how they are read. Types only; `tables/` implements them. */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
-import type { ClientConnection } from '../broker/front-end.ts';
+import type { ClientConnection } from '../broker/front-end/front-end.ts';
 import type { LiveQueue } from '../broker/queue/live-queue.ts';
 
 export type TableKind =

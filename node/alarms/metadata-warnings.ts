@@ -12,9 +12,9 @@ import { hasFeature, needsFeature } from '../../cluster/metadata/features.ts';
 import { bindingKey, keyOfRow } from '../../cluster/metadata/keys.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import { queueText, resourceText } from '../../proto/base/resource-text.ts';
-import { definitionChecks } from '../broker/definition-problems.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import { workArguments } from '../broker/queue/work-settings.ts';
+import { definitionChecks } from '../broker/topology/definition-problems.ts';
 import type { Warnings } from './warnings.ts';
 
 const WARNING = 'definitions';

@@ -4,7 +4,7 @@
  */
 
 import { systemRepeater } from '../base/repeaters.ts';
-import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
+import type { BrokerAlarmBoard } from '../broker/alarms/alarm-board.ts';
 import type { Basics } from '../config/basics.ts';
 import type { NodeStores } from '../stores/stores.ts';
 import type { AlarmSetter } from './alarm-setter.ts';

@@ -4,9 +4,9 @@
  *
  * An alarm outlasts a broken link until its node is considered dead, because a node that lacks memory often loses links.
  */
-import type { Health } from '../../cluster/drivers/health.ts';
+import type { Health } from '../../cluster/membership/health.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
-import type { PeerAlarms } from '../broker/peer-alarms.ts';
+import type { PeerAlarms } from '../broker/alarms/peer-alarms.ts';
 import type { Warnings } from './warnings.ts';
 
 interface WatchingNode {

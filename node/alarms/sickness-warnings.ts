@@ -3,7 +3,7 @@
  *
  * A warning outlasts a broken link for a while, because a throttled node loses its links in every pause.
  */
-import type { Health } from '../../cluster/drivers/health.ts';
+import type { Health } from '../../cluster/membership/health.ts';
 import type { Sickness } from '../../proto/peer/member-frames.ts';
 import type { TimerHandle, Timers } from '../base/timers.ts';
 import type { Warnings } from './warnings.ts';

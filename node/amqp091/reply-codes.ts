@@ -4,7 +4,7 @@
  * Source: RabbitMQ's answers, behaviours 46 to 147.
  */
 import { AmqpError, type CloseScope, ReplyCode } from '../../proto/amqp091/errors.ts';
-import type { Refusal, RefusalKind } from '../broker/refusal.ts';
+import type { Refusal, RefusalKind } from '../broker/base/refusal.ts';
 
 interface ReplyCodeRow {
   readonly scope: CloseScope;

@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { Readable, type Writable } from 'node:stream';
 import { Client, connectivityState, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
-import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
-import { deriveKey, isProofOf, makeProof } from '../../cluster/drivers/peer-auth.ts';
+import { keepGrpcQuiet } from '../../cluster/transport/peer/quiet-grpc.ts';
+import { deriveKey, isProofOf, makeProof } from '../../cluster/transport/peer-auth.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { type AdminMethodDefinition, bytesOf, type Fields, loadAdminMethods, textField } from '../admin/admin-codec.ts';
 import { adminChallenge } from '../admin/service/admin-auth.ts';

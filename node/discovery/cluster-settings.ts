@@ -14,7 +14,7 @@ import {
   type PeerAddress,
   parsePeerAddress,
   USUAL_PEER_PORT,
-} from '../../cluster/drivers/peer/address.ts';
+} from '../../cluster/transport/peer/address.ts';
 import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { isPod, podsOf } from '../config/stateful-set.ts';

@@ -8,7 +8,7 @@
  */
 
 import { lookup, reverse } from 'node:dns/promises';
-import { type PeerAddress, parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { type PeerAddress, parsePeerAddress } from '../../cluster/transport/peer/address.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { type FoundPeers, type PeerSearch, STABLE_ANSWERS } from './peer-search.ts';
 

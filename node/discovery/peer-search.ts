@@ -3,8 +3,8 @@
  * it belongs to a cluster, because nodes appear as they start.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Founders } from '../../cluster/drivers/discovery.ts';
-import type { PeerAddress } from '../../cluster/drivers/peer/address.ts';
+import type { Founders } from '../../cluster/membership/discovery.ts';
+import type { PeerAddress } from '../../cluster/transport/peer/address.ts';
 
 const EVERY_MS = 1000;
 /**

@@ -12,8 +12,8 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { forceBoot } from '../../cluster/drivers/forced-boot.ts';
-import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { forceBoot } from '../../cluster/raft-driver/forced-boot.ts';
+import { parsePeerAddress } from '../../cluster/transport/peer/address.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { resetDataDir } from '../../storage/directory/reset-data-dir.ts';

@@ -4,7 +4,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
-import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import type { DescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import { HEADER_BYTES_MAX } from '../access/authorization.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../network/accept/acceptor.ts';

@@ -1,5 +1,5 @@
 /** Opens the ports of the parts of a node that are served over HTTP. Their routes are loaded with the first request. */
-import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import { ownDescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import { AuditLog } from '../admin/audit/audit.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';

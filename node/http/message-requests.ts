@@ -4,7 +4,7 @@ import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json
 import type { PayloadEncoding } from '../admin/messages/content.ts';
 import type { Actor } from '../admin/messages/message-operations.ts';
 import type { MessageService } from '../admin/messages/message-service.ts';
-import { Refusal } from '../broker/refusal.ts';
+import { Refusal } from '../broker/base/refusal.ts';
 import { type Answer, ApiError, type ApiRequest, badRequest, json, notAuthorised, type Route } from './route.ts';
 
 const QUOTED_CHARS_MAX = 100;

@@ -2,7 +2,7 @@
  * Limits the connections of one HTTP listener. They must not use up the file descriptors of AMQP clients, links and
  * files. They may use some of the reserved descriptors, so that a node at its connection limit can still be monitored.
  */
-import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import type { DescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 
 const CONNECTIONS_MAX = 1000;
 const DESCRIPTOR_SHARE_MAX = 1 / 8;

@@ -7,7 +7,7 @@
 import type { JsonObject, JsonValue } from '../../proto/base/json.ts';
 import { noRights, type Rights } from '../access/access.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
-import type { TlsStatus } from '../broker/front-end.ts';
+import type { TlsStatus } from '../broker/front-end/front-end.ts';
 import type { ConnectionEnds } from '../network/client-socket.ts';
 import type { UserTag } from '../plugin-api/operation.ts';
 

@@ -9,7 +9,7 @@
  */
 import type { Socket } from 'node:net';
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
-import type { TlsStatus } from '../broker/front-end.ts';
+import type { TlsStatus } from '../broker/front-end/front-end.ts';
 import { type ReadTaker, withOwnReads } from './input/reading.ts';
 import { type TlsSession, tlsSessionOf } from './tls/tls-session.ts';
 

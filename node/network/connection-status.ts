@@ -11,8 +11,8 @@ import {
   type ConnectionStatus,
   type OpenChannel,
   type TlsStatus,
-} from '../broker/front-end.ts';
-import type { Identity } from '../broker/session.ts';
+} from '../broker/front-end/front-end.ts';
+import type { Identity } from '../broker/front-end/session.ts';
 import type { Transport } from './client-socket.ts';
 
 /** The number of the only channel that lists, statistics and traces show for a protocol without channels. */

@@ -1,7 +1,7 @@
 /** The services and settings that the node passes to every client connection. Tests replace the timers and the log. */
 import type { Access } from '../access/access.ts';
 import type { Timers } from '../base/timers.ts';
-import type { BrokerForFrontEnds } from '../broker/front-end.ts';
+import type { BrokerForFrontEnds } from '../broker/front-end/front-end.ts';
 import type { ConnectionRoom } from './accept/connection-room.ts';
 import type { Handshakes } from './accept/handshakes.ts';
 import type { Endings } from './consuming/endings.ts';

@@ -1,10 +1,10 @@
 /** The open ports of a node, and what the connections of all protocols share. Ends the connections at a stop. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import { ownDescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { systemRepeater } from '../base/repeaters.ts';
-import { SHUTDOWN_TEXT } from '../broker/front-end.ts';
+import { SHUTDOWN_TEXT } from '../broker/front-end/front-end.ts';
 import type { Protocol } from './accept/protocol.ts';
 import { type DescriptorStatus, RoomWatch, systemDescriptors } from './accept/room-watch.ts';
 import type { FrontEndContext } from './front-end-context.ts';

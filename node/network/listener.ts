@@ -4,7 +4,7 @@
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
-import { descriptorOf } from '../../cluster/drivers/peer/descriptors.ts';
+import { descriptorOf } from '../../cluster/transport/peer/descriptors.ts';
 import { ListenFault } from '../base/listen-fault.ts';
 import { type AcceptContext, type Acceptor, type AcceptSteps, withSteps } from './accept/acceptor.ts';
 import { endsOf } from './client-socket.ts';

@@ -4,7 +4,7 @@
  */
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
 import { type AuthResult, type LoginTarget, type SecondOpinion, whenDecided } from '../access/access.ts';
-import type { Identity } from '../broker/session.ts';
+import type { Identity } from '../broker/front-end/session.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import { connectionName, type Transport } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';

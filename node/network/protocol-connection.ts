@@ -6,7 +6,7 @@
  */
 
 import { every, type TimerHandle } from '../base/timers.ts';
-import { ConnectionCounters } from '../broker/front-end.ts';
+import { ConnectionCounters } from '../broker/front-end/front-end.ts';
 import type { PendingHandshake } from './accept/handshakes.ts';
 import type { ClientSocket } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';

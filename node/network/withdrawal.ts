@@ -4,7 +4,7 @@
  *
  * The clients stay if the other nodes cannot serve them either.
  */
-import type { Health } from '../../cluster/drivers/health.ts';
+import type { Health } from '../../cluster/membership/health.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { FrontEnds } from './front-ends.ts';

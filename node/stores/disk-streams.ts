@@ -4,9 +4,9 @@
  * exists again.
  */
 import { join } from 'node:path';
-import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
+import { ownDescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import { queueText } from '../../proto/base/resource-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { DataDir } from '../../storage/directory/data-dir.ts';

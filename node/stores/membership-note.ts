@@ -7,8 +7,9 @@
  * If the note lists members, the node joins their cluster and never founds one. After a plain reset, the list is empty.
  * A ram node stores no metadata, so it keeps its note up to date.
  */
-import { type PeerAddress, parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
+
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
+import { type PeerAddress, parsePeerAddress } from '../../cluster/transport/peer/address.ts';
 
 export interface MembershipNote {
   /** The name of the node, which survives a reset. */

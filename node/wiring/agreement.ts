@@ -1,13 +1,13 @@
 /** Opens the metadata of a node, alone or as a member of a cluster. */
 import { randomBytes } from 'node:crypto';
-import type { Health } from '../../cluster/drivers/health.ts';
-import { type Founding, MetadataDriver } from '../../cluster/drivers/metadata-driver.ts';
+import type { Health } from '../../cluster/membership/health.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { featureLevelOf } from '../../cluster/metadata/features.ts';
 import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import { withTtlTimes } from '../../cluster/metadata/policy-ttl.ts';
 import type { PeerNetwork } from '../../cluster/peer-network.ts';
 import { MetadataPolicySource } from '../../cluster/policy-source.ts';
+import { type Founding, MetadataDriver } from '../../cluster/raft-driver/metadata-driver.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import type { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import type { ClockDifference } from '../../cluster/time/agreement.ts';
@@ -19,8 +19,8 @@ import { ClockWarning } from '../alarms/clock-warning.ts';
 import { referencedTimers } from '../base/repeaters.ts';
 import type { Stops } from '../base/stops.ts';
 import { warrenVersion } from '../base/version.ts';
-import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
-import { RemotePeers } from '../broker/remote/remote-peers.ts';
+import type { BrokerAlarmBoard } from '../broker/alarms/alarm-board.ts';
+import { RemotePeers } from '../broker/peers/remote-peers.ts';
 import { clusterSettingsOf } from '../discovery/cluster-settings.ts';
 import { inCategory } from '../logging/category.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';

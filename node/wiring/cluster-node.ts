@@ -7,18 +7,18 @@
  * Users of the links must subscribe between `open` and `begin`. No frame arrives before `begin`.
  */
 
-import { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
-import type { Founding } from '../../cluster/drivers/metadata-driver.ts';
-import { votersMissingText } from '../../cluster/drivers/missing-voters.ts';
-import { patienceOf } from '../../cluster/drivers/patience.ts';
-import { linkTimings, PeerLinks } from '../../cluster/drivers/peer-links.ts';
-import { PortWatch } from '../../cluster/drivers/port-watch.ts';
-import { RelayedLinks } from '../../cluster/drivers/relay/relayed-links.ts';
-import { StartRefused } from '../../cluster/drivers/start-refused.ts';
+import { ClusterMember } from '../../cluster/membership/cluster-member.ts';
+import { patienceOf } from '../../cluster/membership/patience.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../cluster/metadata/keys.ts';
 import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
+import type { Founding } from '../../cluster/raft-driver/metadata-driver.ts';
+import { votersMissingText } from '../../cluster/raft-driver/missing-voters.ts';
+import { StartRefused } from '../../cluster/raft-driver/start-refused.ts';
 import type { RunningTime } from '../../cluster/time/running-time.ts';
+import { linkTimings, PeerLinks } from '../../cluster/transport/peer-links.ts';
+import { PortWatch } from '../../cluster/transport/port-watch.ts';
+import { RelayedLinks } from '../../cluster/transport/relay/relayed-links.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-peers.ts';

@@ -2,9 +2,10 @@
  * The objects that the first start of an empty data directory creates: the default vhost, and the default user with its
  * permissions. As in RabbitMQ, later changes of these settings have no effect.
  */
-import type { Founding } from '../../cluster/drivers/metadata-driver.ts';
+
 import type { Command } from '../../cluster/metadata/commands.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import type { Founding } from '../../cluster/raft-driver/metadata-driver.ts';
 import { DEFAULT_HASHING_ALGORITHM, hashPassword } from '../access/password-hash.ts';
 import { VhostDefaults } from '../admin/defaults/vhost-defaults.ts';
 import type { NodeConfig, ResolvedConfig } from '../config/config.ts';

@@ -1,5 +1,5 @@
 /** Creates what the connections of all protocols share. */
-import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import { ownDescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { warrenVersion } from '../base/version.ts';

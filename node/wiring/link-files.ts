@@ -1,7 +1,7 @@
 /** Reads the files that links between nodes need: the cookie and, with TLS, the certificates. */
 
-import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
-import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../../cluster/drivers/peer/tls.ts';
+import { loadCookie, loadSecondaryCookie } from '../../cluster/transport/cookie.ts';
+import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../../cluster/transport/peer/tls.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';

@@ -2,20 +2,20 @@
  * Creates and runs the replication of queues on this node: replica policies, placement of new queues, and the
  * replication driver. Only members of a cluster load it.
  */
-import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
-import type { RelayedLinks } from '../../cluster/drivers/relay/relayed-links.ts';
+import type { ClusterMember } from '../../cluster/membership/cluster-member.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { MetadataPolicySource } from '../../cluster/policy-source.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { REPLICATION_TICK_MS, ReplicationDriver } from '../../cluster/replicas/replication-driver.ts';
 import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts';
+import type { RelayedLinks } from '../../cluster/transport/relay/relayed-links.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { LostDiskWarnings } from '../alarms/lost-disk-warnings.ts';
 import { processorLimit } from '../alarms/processor-limit.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
+import type { BrokerAlarmBoard } from '../broker/alarms/alarm-board.ts';
 import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
 import type { NodeStores } from '../stores/stores.ts';

@@ -1,5 +1,5 @@
 /** Creates the message stamp from the settings of message interceptors. */
-import { MessageStamp, type StampMode } from '../broker/message-stamp.ts';
+import { MessageStamp, type StampMode } from '../broker/front-end/message-stamp.ts';
 import type { NodeConfig } from '../config/config.ts';
 
 /** Returns null if no header is added. @param nowMs wall clock milliseconds */

@@ -2,7 +2,7 @@
  * Kinds of messages and frames between nodes. The kind is the first byte, the second byte is the format
  * version of that kind. A node that receives an unknown version closes the link.
  *
- * Never reuse a number. 0 to 15 belong to the links themselves (cluster/drivers/peer/peer-link.ts) and reach no
+ * Never reuse a number. 0 to 15 belong to the links themselves (cluster/transport/peer/peer-link.ts) and reach no
  * handler. The others are frames, and each kind has one handler.
  */
 export const FrameKind = {

@@ -6,7 +6,7 @@ import { LeaderReads } from '../../node/admin/messages/leader-reads.ts';
 import { countsByPriority, oldestMessageMs } from '../../node/broker/queue/backlog-figures.ts';
 import { LocalQueue } from '../../node/broker/queue/local-queue.ts';
 import { type Modification, SettleOutcome } from '../../node/broker/queue/queue.ts';
-import type { Topology } from '../../node/broker/topology.ts';
+import type { Topology } from '../../node/broker/topology/topology.ts';
 import { type BenchOptions, TestBench } from '../support/queues/test-bench.ts';
 
 const RETRY = { 'delayed-retry-type': 'all', 'delayed-retry-min': 3_600_000 };

@@ -1,7 +1,7 @@
 /** How the alarms that another node reports begin and end for the publishers of this one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Health } from '../../cluster/drivers/health.ts';
+import { Health } from '../../cluster/membership/health.ts';
 import { watchPeerAlarms } from '../../node/alarms/peer-alarm-watch.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
 import type { Log } from '../../node/plugin-api/log.ts';

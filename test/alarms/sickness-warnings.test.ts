@@ -1,7 +1,7 @@
 /** How long the other nodes warn about a sick node that loses its links. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Health } from '../../cluster/drivers/health.ts';
+import { Health } from '../../cluster/membership/health.ts';
 import { warnAboutSickness } from '../../node/alarms/sickness-warnings.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
 import type { Log } from '../../node/plugin-api/log.ts';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HELD_BYTES_MAX } from '../../node/broker/peer-alarms.ts';
+import { HELD_BYTES_MAX } from '../../node/broker/alarms/peer-alarms.ts';
 import { BLOCKED_PROBE_MS } from '../../node/network/input/publish-hold.ts';
 import { openClient, TestClient } from './support/client.ts';
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMMITTED_PER_TURN_MAX } from '../../node/amqp091/publishing/channel-publish.ts';
-import { PublishResult } from '../../node/broker/session.ts';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
 import { bodyFrame, headerFrame, openClient, publishFrames, TestClient } from './support/client.ts';

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Refusal } from '../../node/broker/base/refusal.ts';
+import { PublishResult, type Session } from '../../node/broker/front-end/session.ts';
 import type { Queue, QueueReply } from '../../node/broker/queue/queue.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
-import { PublishResult, type Session } from '../../node/broker/session.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties } from '../../proto/amqp091/properties.ts';
 import type { Message } from '../../proto/entry/message.ts';

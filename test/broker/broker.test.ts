@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ClientConnection, ConnectionCounters, type OpenChannel } from '../../node/broker/front-end.ts';
-import type { Identity } from '../../node/broker/session.ts';
+import { type ClientConnection, ConnectionCounters, type OpenChannel } from '../../node/broker/front-end/front-end.ts';
+import type { Identity } from '../../node/broker/front-end/session.ts';
 import { queueDefinition, queueRequest, vhost, World } from './support/world.ts';
 
 class FakeConnection implements ClientConnection {

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Change } from '../../cluster/metadata/definitions.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
-import { PublishResult } from '../../node/broker/session.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { message } from './support/messages.ts';
 import { exchangeRequest, queueRequest, RecordingSink, World } from './support/world.ts';
 

@@ -1,9 +1,9 @@
 /** Publishing to the queues of QoS 0 subscriptions, and waiting for queues without a leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EXCESS_BYTES_MAX } from '../../node/broker/best-effort.ts';
+import { type BindingRequest, PublishResult } from '../../node/broker/front-end/session.ts';
+import { EXCESS_BYTES_MAX } from '../../node/broker/publishing/best-effort.ts';
 import { PublishOutcome } from '../../node/broker/queue/queue.ts';
-import { type BindingRequest, PublishResult } from '../../node/broker/session.ts';
 import type { FakeQueue } from './support/fake-queue.ts';
 import { binding, Scene, tokensOf } from './support/publishing-scene.ts';
 import { queueRequest } from './support/world.ts';

@@ -18,9 +18,9 @@ import {
 import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWarnings } from '../../node/alarms/metadata-warnings.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { PublishOutcome } from '../../node/broker/queue/queue.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
-import { PublishResult } from '../../node/broker/session.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { binding, exchange, node, policy, queue, user } from '../cluster/builders.ts';

@@ -100,7 +100,7 @@ test('without a usable answer of the API, the output contains the reason', async
 });
 
 test('an API with a certificate of another authority is not trusted', async (context) => {
-  const { certificates } = await import('../cluster/drivers/support/tls-certificates.ts');
+  const { certificates } = await import('../cluster/transport/support/tls-certificates.ts');
   const api = await startKubernetesApi(context);
   api.answer = statefulSet(1);
   const account: Readonly<Record<string, string>> = { ...api.account, 'ca.crt': certificates.stranger.ca.toString() };

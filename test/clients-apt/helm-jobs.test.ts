@@ -9,7 +9,7 @@ import type { CronJob } from 'kubernetes-types/batch/v1.js';
 import type { Container } from 'kubernetes-types/core/v1.js';
 import type { NetworkPolicy } from 'kubernetes-types/networking/v1.js';
 import type { ClusterRole } from 'kubernetes-types/rbac/v1.js';
-import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
+import { certificates } from '../cluster/transport/support/tls-certificates.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { startKubernetesApi } from '../support/kubernetes-api.ts';

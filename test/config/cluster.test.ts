@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { parsePeerAddress } from '../../cluster/transport/peer/address.ts';
 import { entryOfSet } from '../../node/config/config.ts';
 import { wantedName } from '../../node/config/stateful-set.ts';
 import { clusterSettingsOf } from '../../node/discovery/cluster-settings.ts';

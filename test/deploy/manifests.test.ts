@@ -11,7 +11,7 @@ import type { Container, ExecAction, Probe, Service } from 'kubernetes-types/cor
 import type { NetworkPolicy } from 'kubernetes-types/networking/v1.js';
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js';
 import type { Role, RoleBinding } from 'kubernetes-types/rbac/v1.js';
-import { USUAL_PEER_PORT } from '../../cluster/drivers/peer/address.ts';
+import { USUAL_PEER_PORT } from '../../cluster/transport/peer/address.ts';
 import { warrenVersion } from '../../node/base/version.ts';
 import { parseLine } from '../../node/cli/options.ts';
 import { entriesOfEnvironment, type ResolvedConfig } from '../../node/config/config.ts';

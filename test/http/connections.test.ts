@@ -1,7 +1,7 @@
 /** Slow, idle and numerous HTTP clients, and responses that fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { descriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import { descriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import { FIRST_REQUEST_MS, LINGER_MS, PIPELINED_MAX } from '../../node/http/connection.ts';
 import { HttpRoom } from '../../node/http/room.ts';
 import { type Answer, json } from '../../node/http/route.ts';

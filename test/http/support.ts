@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { descriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import { descriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import type { BrokerOperations } from '../../node/admin/operations.ts';
 import { defaultHttpOptions, type HttpOptions } from '../../node/config/settings/http.ts';
 import { DEFAULT_POLICY } from '../../node/http/browser-policy.ts';

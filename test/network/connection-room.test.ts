@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { descriptorLimits, parseDescriptorsMax } from '../../cluster/drivers/peer/descriptors.ts';
+import { descriptorLimits, parseDescriptorsMax } from '../../cluster/transport/peer/descriptors.ts';
 import { ConnectionRoom, type Shortage } from '../../node/network/accept/connection-room.ts';
 import { type DescriptorReaders, RoomWatch } from '../../node/network/accept/room-watch.ts';
 

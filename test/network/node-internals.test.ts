@@ -7,7 +7,7 @@ import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { descriptorLimits, descriptorOf } from '../../cluster/drivers/peer/descriptors.ts';
+import { descriptorLimits, descriptorOf } from '../../cluster/transport/peer/descriptors.ts';
 import { HttpInput } from '../../node/network/input/http-input.ts';
 import { flowWhenRead, withOwnReads } from '../../node/network/input/reading.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DeliverTemplates } from '../../node/amqp091/delivery/deliver-templates.ts';
-import type { Route } from '../../node/broker/session.ts';
+import type { Route } from '../../node/broker/front-end/session.ts';
 import {
   CachedRoute,
   ROUTES_PER_CONNECTION_MAX,

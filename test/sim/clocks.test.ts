@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasFeature } from '../../cluster/metadata/features.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
 import type { QueueReply } from '../../node/broker/queue/queue.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
 import type { Stream } from '../../node/broker/stream/stream.ts';
 import { appendOf } from '../broker/stream/scene.ts';
 import { message } from '../broker/support/messages.ts';

@@ -4,8 +4,8 @@
  * dead-letter queue, and the queues are empty.
  */
 import assert from 'node:assert/strict';
-import { Refusal } from '../../node/broker/refusal.ts';
-import { PublishResult } from '../../node/broker/session.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { fieldTable } from '../../proto/amqp091/plain-table.ts';
 import { message } from '../broker/support/messages.ts';
 import { policy } from '../cluster/builders.ts';

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { forceBoot } from '../../cluster/drivers/forced-boot.ts';
 import { rowKey } from '../../cluster/metadata/definitions.ts';
+import { forceBoot } from '../../cluster/raft-driver/forced-boot.ts';
 import { declareQueue } from '../cluster/builders.ts';
 import { SimRaftStore } from '../cluster/sim-raft-store.ts';
 import { MetadataWorld, TOLD } from './support/metadata-world.ts';

@@ -1,7 +1,7 @@
 /** The signs of life of an idle cluster: how many there are, and what they guarantee. Time is simulated. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
+import type { ClusterMember } from '../../cluster/membership/cluster-member.ts';
 import { FEATURE_LEVEL, levelOf } from '../../cluster/metadata/features.ts';
 import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasFeature } from '../../cluster/metadata/features.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
 import { type Modification, type Queue, SettleOutcome } from '../../node/broker/queue/queue.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
-import { ANSWER_EVERY_MS } from '../../node/broker/remote/settle-answers.ts';
+import { ANSWER_EVERY_MS } from '../../node/broker/serving/settle-answers.ts';
 import { message } from '../broker/support/messages.ts';
 import { FakeConsumer, SUBSCRIBE_DEFAULTS } from '../support/queues/test-bench.ts';
 import { BrokerWorld } from './support/broker-world.ts';

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict';
 import { ConfirmedPublisher } from '../../node/admin/messages/confirmed-publisher.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
-import { PublishResult } from '../../node/broker/session.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { fieldTable } from '../../proto/amqp091/plain-table.ts';
 import { message } from '../broker/support/messages.ts';
 import { declareBinding, declareExchange } from '../cluster/builders.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PeerChannel } from '../../cluster/peer-network.ts';
 import { ConfirmedPublisher } from '../../node/admin/messages/confirmed-publisher.ts';
-import type { Route } from '../../node/broker/session.ts';
+import type { Route } from '../../node/broker/front-end/session.ts';
 import { message } from '../broker/support/messages.ts';
 import { declareBinding, deleteBinding } from '../cluster/builders.ts';
 import { caseCount } from '../support/case-count.ts';

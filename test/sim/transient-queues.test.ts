@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FeatureUpgrade } from '../../cluster/drivers/feature-upgrade.ts';
+import { FeatureUpgrade } from '../../cluster/membership/feature-upgrade.ts';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { TOLD } from './support/metadata-world.ts';
 import { Backlog, MIRRORED, MIRRORS, SINGLE } from './support/sim-backlog.ts';

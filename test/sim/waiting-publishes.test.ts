@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Refusal } from '../../node/broker/base/refusal.ts';
 import type { QueueReply } from '../../node/broker/queue/queue.ts';
-import { Refusal } from '../../node/broker/refusal.ts';
 import { message } from '../broker/support/messages.ts';
 import { deadPlan } from './broker-scenario.ts';
 import { Backlog, MIRRORED, MIRRORS, SINGLE } from './support/sim-backlog.ts';

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Refusal } from '../../node/broker/refusal.ts';
+import { Refusal } from '../../node/broker/base/refusal.ts';
 import { message } from '../broker/support/messages.ts';
 import { Backlog, MIRRORED, QUORUM } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';

@@ -6,8 +6,8 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import type { PeerTls } from '../../cluster/drivers/peer/tls.ts';
-import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
+import type { PeerTls } from '../../cluster/transport/peer/tls.ts';
+import { certificates } from '../cluster/transport/support/tls-certificates.ts';
 import { temporaryFolder } from './temporary-folder.ts';
 
 const TOKEN = 'token of the pod';

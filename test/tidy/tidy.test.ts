@@ -64,8 +64,8 @@ test('each package is imported only by the files that may use it', () => {
   const places: readonly (readonly [name: RegExp, places: RegExp])[] = [
     [/^@coaty\//, /^cluster\/raft\/port(-prefill)?\.ts$/],
     [/^(level|classic-level)$/, /^storage\//],
-    [/^@grpc\//, /^(cluster\/drivers|node\/admin|node\/cli)\//],
-    [/^protobufjs/, /^(cluster\/drivers|node\/admin)\//],
+    [/^@grpc\//, /^(cluster\/transport|node\/admin|node\/cli)\//],
+    [/^protobufjs/, /^(cluster\/transport|node\/admin)\//],
     [/^prom-client$/, /^node\/plugins\/prometheus\//],
     [/^commander$/, /^node\/cli\/commander\.ts$/],
     [/^jose$/, /^node\/plugins\/oauth2\//],
@@ -93,10 +93,10 @@ test('each package is imported only by the files that may use it', () => {
 
 test('private members are used only in known files, and only patch releases of their packages are accepted', () => {
   const owners: Readonly<Record<string, string>> = {
-    'cluster/drivers/peer/descriptors.ts': 'node',
-    'cluster/drivers/peer/socket/read-into.ts': 'node',
-    'cluster/drivers/peer/stream-gate.ts': '@grpc/grpc-js',
-    'cluster/drivers/peer/tls.ts': '@grpc/grpc-js',
+    'cluster/transport/peer/descriptors.ts': 'node',
+    'cluster/transport/peer/socket/read-into.ts': 'node',
+    'cluster/transport/peer/stream-gate.ts': '@grpc/grpc-js',
+    'cluster/transport/peer/tls.ts': '@grpc/grpc-js',
     'node/plugins/email/smtp-service.ts': 'smtp-server',
     'node/plugins/pgsql-listen/connection.ts': 'pg',
     'storage/database/native-batch.ts': 'classic-level',

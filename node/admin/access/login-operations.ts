@@ -10,7 +10,7 @@ import type { AttemptReport } from '../../access/login-attempts.ts';
 import type { OpenAccess } from '../../access/open-access.ts';
 import { isLoginOf, isStoredNameOf, sessionIdsOf } from '../../access/user-names.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import type { BrokerConnectionRegistry } from '../../broker/connection-registry.ts';
+import type { BrokerConnectionRegistry } from '../../broker/sessions/connection-registry.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 

@@ -7,13 +7,13 @@
 import { encodeMessages } from '../../../proto/backup/contents.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
-import { ledQueueOf } from '../../broker/internal-queues.ts';
 import { type LogRequest, type LogSlice, SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
 import { type Cursors, Watch } from '../../broker/queue/departures.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import { byPosition } from '../../broker/queue/ordered-ring.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
-import type { Topology } from '../../broker/topology.ts';
+import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
+import type { Topology } from '../../broker/topology/topology.ts';
 import { REPORT_TIMEOUT_MS } from '../peers/peer-questions.ts';
 import { ATTEMPTS_MAX } from './header.ts';
 import type { Watches } from './watches.ts';

@@ -5,10 +5,10 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import { within } from '../../base/within.ts';
 import { queueNames } from '../../base/words.ts';
-import type { InternalWriter } from '../../broker/internal-queues.ts';
-import type { PeerBlock } from '../../broker/peer-alarms.ts';
+import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
+import { type PublisherSink, PublishResult } from '../../broker/front-end/session.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../broker/queue/queue.ts';
-import { type PublisherSink, PublishResult } from '../../broker/session.ts';
+import type { InternalWriter } from '../../broker/stored/internal-queues.ts';
 import type { Append, Stream } from '../../broker/stream/stream.ts';
 import { RETRY_MS } from '../messages/waiting.ts';
 import { type Leaders, unavailable } from './leaders.ts';

@@ -7,7 +7,7 @@ import { argumentMembers } from '../../../proto/amqp091/definitions-json.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { queueNames } from '../../base/words.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
 import { reasonOf, refusalLines } from '../definitions/plan.ts';
 import { changeLine } from '../definitions/preview.ts';

@@ -2,9 +2,10 @@
  * The watches that backups keep on the queues that this node leads (`node/broker/queue/departures.ts`). They are only in
  * memory, and end if their backup falls silent. A backup notices a missing watch when it reads the queue.
  */
-import { ledQueueOf } from '../../broker/internal-queues.ts';
+
 import { Watch, type WatchBudget } from '../../broker/queue/departures.ts';
-import type { Topology } from '../../broker/topology.ts';
+import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
+import type { Topology } from '../../broker/topology/topology.ts';
 
 /** Maximum size of the moved messages that this node keeps for all backups. */
 const KEPT_BYTES_MAX = 64 * 1024 * 1024;

@@ -2,7 +2,7 @@
 import { errorText } from '../../../proto/base/error-text.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { Operation, OperationCall, OperationInput } from '../../plugin-api/operation.ts';
 import type { StoredRecords } from '../records.ts';
 import { vhostField } from './input.ts';

@@ -2,7 +2,7 @@
 
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import { type CoreOperation, change, TEXT, VHOST } from './declaration.ts';
 
 export const queueOperations: readonly CoreOperation[] = [

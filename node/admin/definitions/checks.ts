@@ -19,13 +19,13 @@ import { exportedTable, importedTable } from '../../../proto/amqp091/definitions
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { alternateOf, checkExchangeEquivalent } from '../../broker/declare/declare-exchange.ts';
-import { checkNotDefaultExchange, checkNotReserved } from '../../broker/declare/names.ts';
-import { policyProblem, userProblem } from '../../broker/definition-problems.ts';
+import { checkNotDefaultExchange, checkNotReserved } from '../../broker/base/names.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { DestinationType, ExchangeType } from '../../broker/exchange/exchange.ts';
 import { type ExchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { alternateOf, checkExchangeEquivalent } from '../../broker/sessions/declare/declare-exchange.ts';
+import { policyProblem, userProblem } from '../../broker/topology/definition-problems.ts';
 import { checkUserName, invalidPatternText } from '../access/user-operations.ts';
 import { missingQueueFeature } from '../feature-operations.ts';
 import { clusterNameOf } from '../parameters/parameter-operations.ts';

@@ -11,14 +11,14 @@ import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metad
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import {
   exchangeLimitProblem,
   NO_NODE_LIMITS,
   type NodeLimits,
   queueLimitProblem,
-} from '../../broker/declare/node-limits.ts';
-import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import type { NewQueuePlacement } from '../../broker/session-context.ts';
+} from '../../broker/sessions/node-limits.ts';
+import type { NewQueuePlacement } from '../../broker/sessions/session-context.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';

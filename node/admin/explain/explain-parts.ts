@@ -1,8 +1,8 @@
 /** The parts of a node from which `explain` collects its facts. */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { ConnectionRegistry } from '../../broker/front-end.ts';
-import type { Topology } from '../../broker/topology.ts';
+import type { ConnectionRegistry } from '../../broker/front-end/front-end.ts';
+import type { Topology } from '../../broker/topology/topology.ts';
 import type { FeatureOperations } from '../feature-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { PolicyNames } from '../objects/policy-names.ts';

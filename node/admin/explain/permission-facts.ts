@@ -6,7 +6,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { expandVariables } from '../../access/topic-variables.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/base/names.ts';
 import type { PermissionState } from './queue/queue-state.ts';
 
 /** @throws AdminRefusal no-user */

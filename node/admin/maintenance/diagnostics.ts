@@ -1,7 +1,8 @@
 /** Operations that answer the questions of rabbitmq-diagnostics about a running broker. They change nothing. */
-import { addressText } from '../../../cluster/drivers/peer/address.ts';
+
 import { type PolicyDefinition, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { addressText } from '../../../cluster/transport/peer/address.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { podsOf } from '../../config/stateful-set.ts';

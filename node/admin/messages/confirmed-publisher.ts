@@ -1,7 +1,13 @@
 /** A `Publisher` that returns a promise for each confirm, for callers on the control plane. */
 import type { Message } from '../../../proto/entry/message.ts';
-import type { PeerBlock } from '../../broker/peer-alarms.ts';
-import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
+import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
+import {
+  type Publisher,
+  type PublisherSink,
+  PublishResult,
+  type Route,
+  type Session,
+} from '../../broker/front-end/session.ts';
 
 export class ConfirmedPublisher implements PublisherSink {
   readonly publisher: Publisher;

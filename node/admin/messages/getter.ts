@@ -6,10 +6,10 @@
 import { Slices } from '../../base/slices.ts';
 import { SystemTimers } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
-import { notFound } from '../../broker/declare/names.ts';
+import { notFound } from '../../broker/base/names.ts';
+import type { Session } from '../../broker/front-end/session.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { FAILURE, type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
-import type { Session } from '../../broker/session.ts';
 import { askQueue, replyTo } from '../../network/consuming/ask-queue.ts';
 import type { TakenMessage, TakenMessages } from './message-operations.ts';
 import { ANSWER_MS, type MemoryBudget, unavailable } from './waiting.ts';

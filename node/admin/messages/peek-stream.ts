@@ -8,7 +8,7 @@ import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
-import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
+import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
 import { chunkMessages } from '../../broker/stream/chunk-messages.ts';
 import type { Stream, StreamStart } from '../../broker/stream/stream.ts';
 import { peekedContent } from './content.ts';

@@ -3,8 +3,8 @@
  * cursor continues the search on any node.
  */
 
+import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
 import type { Place } from '../../broker/queue/browser.ts';
-import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import { CHUNK_BYTES } from './leader-reads.ts';
 import { ALL_MESSAGES, type PeekedMessage, type PeekPage, type PeekRequest } from './message-operations.ts';
 import { checkSelection } from './selection.ts';

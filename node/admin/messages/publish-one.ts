@@ -2,9 +2,9 @@
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { whenDecided } from '../../access/access.ts';
 import { within } from '../../base/within.ts';
-import { MessageValidator } from '../../broker/message-validator.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import { PublishResult, type Session } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { PublishResult, type Session } from '../../broker/front-end/session.ts';
+import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { ConfirmedPublisher } from './confirmed-publisher.ts';
 import type { PublishRequest } from './message-operations.ts';
 import { ANSWER_MS, type MemoryBudget, unavailable } from './waiting.ts';

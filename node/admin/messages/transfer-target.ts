@@ -7,11 +7,11 @@ import { type FieldValue, findField } from '../../../proto/amqp091/field-table.t
 import type { Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
-import { notFound } from '../../broker/declare/names.ts';
-import { checkPermission } from '../../broker/declare/permissions.ts';
-import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
-import { PublishResult, type Route, type Session } from '../../broker/session.ts';
-import type { Topology } from '../../broker/topology.ts';
+import { notFound } from '../../broker/base/names.ts';
+import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
+import { PublishResult, type Route, type Session } from '../../broker/front-end/session.ts';
+import { checkPermission } from '../../broker/publishing/permissions.ts';
+import type { Topology } from '../../broker/topology/topology.ts';
 import { ConfirmedPublisher } from './confirmed-publisher.ts';
 import { propertiesOf } from './content.ts';
 import type { PeekedMessage, Target } from './message-operations.ts';

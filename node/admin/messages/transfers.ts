@@ -1,5 +1,5 @@
 /** The running and the most recent transfers of this node. They are kept in memory only. */
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { isActive, type TransferStatus } from './message-operations.ts';
 import type { Transfer } from './transfer.ts';

@@ -1,5 +1,5 @@
 /** Limits for operations that wait for a queue: how long they wait, and how much memory they use meanwhile. */
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 
 /** Longest wait for an answer. It is enough for the election of a new leader. */
 export const ANSWER_MS = 30_000;

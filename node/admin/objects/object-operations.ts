@@ -7,8 +7,8 @@ import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metad
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
-import type { CopiedVhosts } from '../../broker/copied-vhost.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
+import type { CopiedVhosts } from '../../broker/topology/copied-vhost.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import type { ObjectParts } from './object-parts.ts';
 import { byVhostAndName } from './order.ts';

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto';
 import { unescape as percentDecoded } from 'node:querystring';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
-import type { BindingRequest } from '../../broker/session.ts';
+import type { BindingRequest } from '../../broker/front-end/session.ts';
 
 type Properties = Pick<BindingRequest, 'routingKey' | 'arguments'>;
 

@@ -4,9 +4,9 @@
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { SystemTimers } from '../../base/timers.ts';
+import { Refusal, UnmetCondition } from '../../broker/base/refusal.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
-import { Refusal, UnmetCondition } from '../../broker/refusal.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';
 

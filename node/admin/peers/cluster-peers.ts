@@ -1,10 +1,11 @@
 /** The parts of a cluster member that admin operations use. A single node has none. Types only. */
-import type { SentCounts } from '../../../cluster/drivers/peer/outbox.ts';
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
 import type { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
 import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
-import type { MessageSource } from '../../broker/republishing.ts';
+import type { SentCounts } from '../../../cluster/transport/peer/outbox.ts';
+import type { MessageSource } from '../../broker/publishing/republishing.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import type { PeerQuestions } from './peer-questions.ts';
 

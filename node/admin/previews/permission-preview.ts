@@ -4,7 +4,7 @@
  */
 import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { count } from '../../base/words.ts';
-import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/base/names.ts';
 import { type Comparison, countedByKind, differences, effect, type Outcome, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
 

@@ -9,10 +9,10 @@ import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../.
 import { withBehaviour } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
-import { isPluginPolicyKey } from '../../broker/definition-problems.ts';
-import { alternateExchangeOf } from '../../broker/policies.ts';
 import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
+import { isPluginPolicyKey } from '../../broker/topology/definition-problems.ts';
+import { alternateExchangeOf } from '../../broker/topology/policies.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';
 import { noEffectTexts } from '../vhosts/ineffective-keys.ts';
 import { deadLetterWarnings, type NamedConsumer, unaffectedConsumers } from '../vhosts/work-warnings.ts';

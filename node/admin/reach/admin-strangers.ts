@@ -1,5 +1,5 @@
 /** The limits that all ports of the admin service share. */
-import type { StrangerBounds } from '../../../cluster/drivers/peer/guarded-listener.ts';
+import type { StrangerBounds } from '../../../cluster/transport/peer/guarded-listener.ts';
 
 /**
  * Limits for unauthenticated connections. They are high enough for a client that reconnects with fifty concurrent

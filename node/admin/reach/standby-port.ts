@@ -7,9 +7,9 @@
  */
 
 import type { Socket } from 'node:net';
-import { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
-import { detectTunnel } from '../../../cluster/drivers/peer/tool-tunnel.ts';
-import type { PeerLinksOptions } from '../../../cluster/drivers/peer-links.ts';
+import { GuardedListener } from '../../../cluster/transport/peer/guarded-listener.ts';
+import { detectTunnel } from '../../../cluster/transport/peer/tool-tunnel.ts';
+import type { PeerLinksOptions } from '../../../cluster/transport/peer-links.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { systemRepeater } from '../../base/repeaters.ts';
 import type { Basics } from '../../config/basics.ts';
@@ -42,7 +42,7 @@ export async function openMemberPort(
   adopt: (socket: Socket) => void,
   { clock, log }: Basics,
 ): Promise<StandbyPort | null> {
-  const { PeerLinks } = await import('../../../cluster/drivers/peer-links.ts');
+  const { PeerLinks } = await import('../../../cluster/transport/peer-links.ts');
   const links = new PeerLinks({
     ...member,
     isBrokerStopped: true,

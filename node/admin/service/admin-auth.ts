@@ -6,7 +6,7 @@
  * Clock and randomness are injected. Independent of gRPC.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { type Challenge, deriveKey, isProofOf, makeProof, NONCE_BYTES } from '../../../cluster/drivers/peer-auth.ts';
+import { type Challenge, deriveKey, isProofOf, makeProof, NONCE_BYTES } from '../../../cluster/transport/peer-auth.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 
 const challengeLifetimeMs = 30_000;

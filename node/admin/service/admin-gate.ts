@@ -12,8 +12,8 @@
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { status } from '@grpc/grpc-js';
-import type { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
-import { addressOf, cut, isCompressed, type StreamGate } from '../../../cluster/drivers/peer/stream-gate.ts';
+import type { GuardedListener } from '../../../cluster/transport/peer/guarded-listener.ts';
+import { addressOf, cut, isCompressed, type StreamGate } from '../../../cluster/transport/peer/stream-gate.ts';
 import { type Credentials, parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
 import type { Log } from '../../plugin-api/log.ts';

@@ -14,10 +14,10 @@ import {
   type sendUnaryData,
   type UntypedHandleCall,
 } from '@grpc/grpc-js';
-import { GuardedListener, type StrangerBounds } from '../../../cluster/drivers/peer/guarded-listener.ts';
-import { keepGrpcQuiet } from '../../../cluster/drivers/peer/quiet-grpc.ts';
-import { gateStreams } from '../../../cluster/drivers/peer/stream-gate.ts';
-import { ListenerCredentials } from '../../../cluster/drivers/peer/tls.ts';
+import { GuardedListener, type StrangerBounds } from '../../../cluster/transport/peer/guarded-listener.ts';
+import { keepGrpcQuiet } from '../../../cluster/transport/peer/quiet-grpc.ts';
+import { gateStreams } from '../../../cluster/transport/peer/stream-gate.ts';
+import { ListenerCredentials } from '../../../cluster/transport/peer/tls.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { type AdminMethodDefinition, bytesOf, cellToMessage, type Fields, loadAdminMethods } from '../admin-codec.ts';

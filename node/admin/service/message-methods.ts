@@ -1,7 +1,7 @@
 /** The methods of the admin service for peeks and transfers. */
 
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import { type Fields, flagOf, numberOf, textField, textsOf } from '../admin-codec.ts';
 import { peekedJson } from '../messages/content.ts';
 import {

@@ -5,7 +5,7 @@
  * counted on the node that leads it. An exchange is counted on the nodes of its publishers.
  */
 import type { ExchangeCounters } from '../../broker/exchange/exchange.ts';
-import type { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
+import type { ChannelCounters, ConnectionCounters } from '../../broker/front-end/front-end.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 
 /** One number per column. */

@@ -4,7 +4,7 @@
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
-import type { ClientConnection } from '../../broker/front-end.ts';
+import type { ClientConnection } from '../../broker/front-end/front-end.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import { connectionOf, selectConnections } from '../connection-operations.ts';
 import type { HistoryTimes } from './history-times.ts';

@@ -7,8 +7,8 @@
 import { availableParallelism } from 'node:os';
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapCodeStatistics } from 'node:v8';
-import type { Churn } from '../../broker/churn.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
+import type { Churn } from '../../broker/sessions/churn.ts';
 import type { NodeStatus } from '../node-status.ts';
 import type { PluginOperations } from '../plugin-operations.ts';
 import type { HistoryTimes } from './history-times.ts';

@@ -16,7 +16,7 @@ import type {
   ConnectionCounters,
   ConnectionRegistry,
   EndedCounters,
-} from '../../broker/front-end.ts';
+} from '../../broker/front-end/front-end.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueCounters } from '../../broker/queue/queue.ts';
 import { layouts } from './layouts.ts';

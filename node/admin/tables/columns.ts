@@ -17,10 +17,8 @@ import type {
 import type { FeatureStatus } from '../../../cluster/metadata/features.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
-import { exchangeProblem, queueProblem } from '../../broker/definition-problems.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
-import { ledQueueOf } from '../../broker/internal-queues.ts';
+import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end/front-end.ts';
 import { DROP_NAMES, DROPS } from '../../broker/meters/drops.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
 import { countsByPriority, returnedCount } from '../../broker/queue/backlog-figures.ts';
@@ -35,7 +33,9 @@ import {
 } from '../../broker/queue/queue.ts';
 import type { QueueParts } from '../../broker/queue/queue-status.ts';
 import { unknownStatus } from '../../broker/queue/queue-status.ts';
+import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { StreamStatus } from '../../broker/stream/stream.ts';
+import { exchangeProblem, queueProblem } from '../../broker/topology/definition-problems.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
 import type { QueueRow } from '../objects/queue-row.ts';

@@ -2,7 +2,7 @@
  * Limits the sessions and links in the row of an AMQP 1.0 connection. A client can have thousands of links with long
  * names, and the row must fit into one message between nodes.
  */
-import type { SessionStatus } from '../../broker/front-end.ts';
+import type { SessionStatus } from '../../broker/front-end/front-end.ts';
 
 const SESSIONS_MAX = 1000;
 /** Maximum size of the listed links of one connection, as JSON. It is enough for about 2,000 links. */

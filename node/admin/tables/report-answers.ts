@@ -12,8 +12,8 @@
  */
 import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { ConnectionRegistry } from '../../broker/front-end.ts';
-import type { Topology } from '../../broker/topology.ts';
+import type { ConnectionRegistry } from '../../broker/front-end/front-end.ts';
+import type { Topology } from '../../broker/topology/topology.ts';
 import { findConnection, selectConnections } from '../connection-operations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 import type { Cell, LocalRows, LocalTables } from '../table.ts';

@@ -1,5 +1,5 @@
 /** Replaces the figures of copied queues with those of the broker that serves them. */
-import type { CopiedVhost } from '../../broker/copied-vhost.ts';
+import type { CopiedVhost } from '../../broker/topology/copied-vhost.ts';
 import type { Cell, Table } from '../table.ts';
 
 /** Returns whether a column or key of a queue describes its messages or consumers. */

@@ -14,7 +14,12 @@ import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts'
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../../broker/front-end.ts';
+import type {
+  ChannelStatus,
+  ClientConnection,
+  ConnectionRegistry,
+  ConnectionStatus,
+} from '../../broker/front-end/front-end.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
 import { listedUser } from '../access/user-operations.ts';

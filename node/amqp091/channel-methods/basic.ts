@@ -21,6 +21,8 @@ import {
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../proto/base/random-pool.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { REPLY_NAME } from '../../broker/front-end/reply-to.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumer-arguments.ts';
 import {
@@ -30,8 +32,6 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import { REPLY_NAME } from '../../broker/reply-to.ts';
 import { streamConsumingOf } from '../../broker/stream/consuming.ts';
 import { isStream, type StreamConsuming } from '../../broker/stream/stream.ts';
 import type { Channel, ChannelQuestion } from '../channel/channel.ts';

@@ -13,8 +13,8 @@ import {
   type QueuePurge,
   type QueueUnbind,
 } from '../../../proto/amqp091/methods.generated.ts';
+import { REPLY_NAME } from '../../broker/front-end/reply-to.ts';
 import type { Queue, QueueReply } from '../../broker/queue/queue.ts';
-import { REPLY_NAME } from '../../broker/reply-to.ts';
 import type { Channel } from '../channel/channel.ts';
 import { channelError, noQueue } from '../method-errors.ts';
 

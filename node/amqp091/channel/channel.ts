@@ -13,9 +13,9 @@ import { type Method, MethodId } from '../../../proto/amqp091/methods.generated.
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Undecided } from '../../access/access.ts';
 import type { TimerHandle } from '../../base/timers.ts';
-import { ChannelCounters, type ChannelStatus } from '../../broker/front-end.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { ChannelCounters, type ChannelStatus } from '../../broker/front-end/front-end.ts';
 import type { HolderId, Queue, QueueReply } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
 import { LeaderAsker, type LeaderQuestion } from '../../network/consuming/leader-asker.ts';
 import { handleMethod } from '../channel-methods/dispatch.ts';
 import { ChannelConsume } from '../delivery/channel-consume.ts';

@@ -12,9 +12,9 @@ import { type Method, MethodId } from '../../../proto/amqp091/methods.generated.
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { connectionFrame, type ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
-import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../../broker/front-end.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import type { Identity, Session } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../../broker/front-end/front-end.ts';
+import type { Identity, Session } from '../../broker/front-end/session.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { type ClientSocket, connectionName, type SocketListener } from '../../network/client-socket.ts';
 import { connectionStatus } from '../../network/connection-status.ts';

@@ -14,7 +14,7 @@ import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
 import type { ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import { Undecided } from '../../access/access.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import {
   type AcceptedLogin,
   type Credentials,

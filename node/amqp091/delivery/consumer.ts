@@ -5,8 +5,8 @@
  * The channel makes the first subscription itself, so that it sends consume-ok before the first delivery.
  */
 import type { Message } from '../../../proto/entry/message.ts';
+import type { ReplyConsumer, Session } from '../../broker/front-end/session.ts';
 import type { ConsumerSink, HolderId, Queue } from '../../broker/queue/queue.ts';
-import type { ReplyConsumer, Session } from '../../broker/session.ts';
 import {
   type OwnRequest,
   QueueSubscription,

@@ -7,8 +7,8 @@
 
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { Route } from '../../broker/front-end/session.ts';
 import type { Modification, SettleOutcome } from '../../broker/queue/queue.ts';
-import type { Route } from '../../broker/session.ts';
 import { UnsettledEntry } from '../../network/consuming/delivery-tags.ts';
 import {
   TRANSACTION_BYTES_MAX,

@@ -17,15 +17,15 @@ import { decodeProperties, rewriteProperties } from '../../../proto/amqp091/prop
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
-import type { Router } from '../exchange/router.ts';
+import { type PublisherSink, PublishResult } from '../front-end/session.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DropCause } from '../meters/drops.ts';
+import { QueueWriter, type QueueWriterContext } from '../publishing/queue-writer.ts';
 import { withCount } from '../queue/carried-count.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
-import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
-import { type PublisherSink, PublishResult } from '../session.ts';
-import type { Topology } from '../topology.ts';
+import type { Router } from '../topology/router.ts';
+import type { Topology } from '../topology/topology.ts';
 import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
 import { PatientLetters } from './patient-letters.ts';
 

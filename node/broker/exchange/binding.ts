@@ -5,7 +5,7 @@
  */
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
-import type { QueueDestination } from '../vhost.ts';
+import type { QueueDestination } from '../topology/vhost.ts';
 import type { Exchange } from './exchange.ts';
 
 /** The target of a binding. */

@@ -7,8 +7,8 @@
  */
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
-import { isEqualValue } from '../field-values.ts';
-import { Refusal } from '../refusal.ts';
+import { isEqualValue } from '../base/field-values.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { Binding } from './binding.ts';
 import type { BindingTable, ExchangeType } from './exchange.ts';
 import type { Matches } from './matches.ts';

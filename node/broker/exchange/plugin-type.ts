@@ -11,8 +11,8 @@ import { compareBindings } from '../../../cluster/metadata/binding-order.ts';
 import type { BindingDefinition, ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type * as api from '../../plugin-api/exchange.ts';
+import { preconditionFailed } from '../base/refusal.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
-import { preconditionFailed } from '../refusal.ts';
 import type { Binding } from './binding.ts';
 import { createIndex } from './binding-index.ts';
 import {

@@ -5,7 +5,7 @@
  *
  * Source: RabbitMQ's rabbit_exchange_type_invalid.
  */
-import { preconditionFailed, type Refusal } from '../refusal.ts';
+import { preconditionFailed, type Refusal } from '../base/refusal.ts';
 import { type BindingTable, cannotRoute, type Exchange, type ExchangeType, type TableContext } from './exchange.ts';
 
 export class UnknownExchangeType implements ExchangeType {

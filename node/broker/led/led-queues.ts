@@ -1,6 +1,6 @@
 /**
  * The replicated queues that this node leads. They are created and ended when replication reports a change of
- * leadership. All clients reach them through `remote/`, after asking this class whether the queue is ready.
+ * leadership. All clients reach them through `serving/`, after asking this class whether the queue is ready.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -9,12 +9,12 @@ import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-l
 import { Bound } from '../../../cluster/replication/bound.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
+import type { QueueClient } from '../proxy/queue-client.ts';
 import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
 import { LocalQueue } from '../queue/local-queue.ts';
 import { type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
-import type { QueueClient } from '../remote/queue-client.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
 import { LedQueue, type NodeState } from './led-queue.ts';
 

@@ -6,7 +6,7 @@
 import { formatString } from '../../../proto/amqp091/erlang-term.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
-import { valueText } from '../field-values.ts';
+import { valueText } from '../base/field-values.ts';
 
 /** Returns RabbitMQ's error term for an invalid value, or null for a valid one. */
 export type Check = (value: FieldValue, all: FieldTable) => string | null;

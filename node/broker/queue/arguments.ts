@@ -15,8 +15,8 @@ import { stricterLimit, WORK_KEYS } from '../../../cluster/metadata/work-keys.ts
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
-import { differenceText, isEquivalent, valueText } from '../field-values.ts';
-import { preconditionFailed, type Refusal } from '../refusal.ts';
+import { differenceText, isEquivalent, valueText } from '../base/field-values.ts';
+import { preconditionFailed, type Refusal } from '../base/refusal.ts';
 import {
   anything,
   boolean,

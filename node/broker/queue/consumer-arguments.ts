@@ -5,7 +5,7 @@
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { queueText } from '../../../proto/base/resource-text.ts';
-import { preconditionFailed } from '../refusal.ts';
+import { preconditionFailed } from '../base/refusal.ts';
 import { notNegative } from './argument-checks.ts';
 import { type QueueSettings, type QueueTypeName, RABBIT_TYPE_NAMES } from './arguments.ts';
 import type { SubscribeRequest } from './queue.ts';

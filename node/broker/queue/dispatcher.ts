@@ -6,7 +6,7 @@
  * the message. This is the hot path of consuming: it allocates nothing per delivery.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import { Refusal } from '../refusal.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';

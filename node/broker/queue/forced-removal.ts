@@ -1,5 +1,5 @@
 /** Deletes a queue that has no running leader. A node that has its data drops it when it applies the deletion. */
-import { Refusal } from '../refusal.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { QueueOwner } from './context.ts';
 import type { Queue, QueueReplySink } from './queue.ts';
 

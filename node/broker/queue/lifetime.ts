@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { queueText } from '../../../proto/base/resource-text.ts';
-import { Refusal, UnmetCondition } from '../refusal.ts';
+import { Refusal, UnmetCondition } from '../base/refusal.ts';
 import type { QueueContext, QueueOwner } from './context.ts';
 import type { Queue, QueueReply, QueueReplySink, RemoveConditions } from './queue.ts';
 import type { Waiters } from './waiters.ts';

@@ -16,7 +16,7 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import { Refusal } from '../refusal.ts';
+import { Refusal } from '../base/refusal.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { type BrowseRequest, Browser, type LogRequest } from './browser.ts';
 import { ConsumerCapacity } from './capacity.ts';

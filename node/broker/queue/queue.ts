@@ -22,7 +22,7 @@ import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification, ReleaseCause } from '../../../proto/peer/queue-frames.ts';
-import type { Refusal } from '../refusal.ts';
+import type { Refusal } from '../base/refusal.ts';
 import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from '../stream/stream.ts';
 import type { AsideLimit } from './aside-budget.ts';
 import type { Behaviour } from './behaviour.ts';

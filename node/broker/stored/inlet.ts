@@ -7,13 +7,13 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { StoreOptions } from '../../plugin-api/exchange.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { definitionOf } from '../internal-queues.ts';
 import { PublishOutcome, type PublishSink } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
-import { UnusableQueue } from '../unusable-queue.ts';
-import { QueueDestination } from '../vhost.ts';
+import { UnusableQueue } from '../queue/unusable-queue.ts';
+import { QueueDestination } from '../topology/vhost.ts';
 import type { ExchangeQueues } from './exchange-queues.ts';
+import { definitionOf } from './internal-queues.ts';
 
 /** After a failed declaration, publishes are refused for this long. It exceeds the longest pause between their retries. */
 const UNAVAILABLE_MS = 1000;

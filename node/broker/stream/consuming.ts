@@ -3,9 +3,9 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
-import { valueText } from '../field-values.ts';
+import { valueText } from '../base/field-values.ts';
+import { preconditionFailed } from '../base/refusal.ts';
 import { integerOf } from '../queue/argument-checks.ts';
-import { preconditionFailed } from '../refusal.ts';
 import { STREAM_NAME_BYTES_MAX, type StreamConsuming, type StreamStart } from './stream.ts';
 
 const FILTER_VALUES_MAX = 1000;

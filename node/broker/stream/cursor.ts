@@ -6,9 +6,9 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { filterHash } from '../../../proto/stream/filter.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
 import { GroupMember } from './group-member.ts';
 import { type LeaderCalls, nullIfRefused } from './leader-calls.ts';
 import type { Borrower } from './loans.ts';

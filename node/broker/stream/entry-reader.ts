@@ -9,7 +9,7 @@ import {
 } from '../../../proto/stream/entry.ts';
 import type { StoredEntry } from '../../../storage/replicas/replica-store.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
-import { Refusal } from '../refusal.ts';
+import { Refusal } from '../base/refusal.ts';
 
 export interface WholeEntry {
   /** The position of its first part. */

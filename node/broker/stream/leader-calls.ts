@@ -3,10 +3,10 @@
  * everything that this node's clients have published or stored before. Fetches go to this node's replica if possible.
  */
 import type { Message } from '../../../proto/entry/message.ts';
-import { notFound } from '../declare/names.ts';
+import { notFound } from '../base/names.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
 import { type HolderId, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
 import {
   type Answers,
   type Fetched,

@@ -6,7 +6,7 @@
  * piece give it back, and a connection that does not read is closed.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { ClientConnection, ConnectionRegistry } from '../front-end.ts';
+import type { ClientConnection, ConnectionRegistry } from '../front-end/front-end.ts';
 import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 
 /** Limit of all lent pieces. Two are always allowed, so that a single stuck reader stops nobody. */

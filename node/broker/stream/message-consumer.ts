@@ -4,8 +4,8 @@
  */
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { CancelReason, ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
 import { ChunkWalk, codec } from './chunk-messages.ts';
 import { Cursor } from './cursor.ts';
 import type { LeaderCalls } from './leader-calls.ts';

@@ -4,8 +4,8 @@ import { unnamedBatch } from '../../../proto/stream/batch.ts';
 import { readChunk } from '../../../proto/stream/chunk.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
+import { Refusal } from '../base/refusal.ts';
 import { PublishOutcome } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
 import { EntryReader } from './entry-reader.ts';
 import { carrierOf, type Upstream } from './questions.ts';
 

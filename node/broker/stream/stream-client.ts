@@ -9,6 +9,7 @@ import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
+import { Refusal } from '../base/refusal.ts';
 import { type QueueSettings, streamSettings } from '../queue/arguments.ts';
 import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
@@ -25,7 +26,6 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
 import { Appender, type AppenderOwner } from './appender.ts';
 import { Cursor } from './cursor.ts';
 import { type CallsOwner, LeaderCalls } from './leader-calls.ts';

@@ -1,5 +1,5 @@
 /**
- * A stream that this node leads. Only StreamClients call it, directly or through `remote/`: each published message
+ * A stream that this node leads. Only StreamClients call it, directly or through `serving/`: each published message
  * carries one batch, a subscription only registers a reader, and chunks are read by questions.
  *
  * Until the content is recovered, all calls wait in their order. There is one object per epoch.
@@ -11,6 +11,7 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
+import { Refusal, UnmetCondition } from '../base/refusal.ts';
 import { effectiveSettings, type QueueSettings, streamSettings } from '../queue/arguments.ts';
 import type { DeadlineItem, QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
@@ -30,7 +31,6 @@ import {
 } from '../queue/queue.ts';
 import { unknownStatus } from '../queue/queue-status.ts';
 import { QUESTION_MS_MAX } from '../queue/waiters.ts';
-import { Refusal, UnmetCondition } from '../refusal.ts';
 import { leaseMsOf } from './groups.ts';
 import {
   type Answers,

@@ -4,7 +4,7 @@
  * Source: the output of rabbitmqctl 3.10 for a cluster of two nodes, one of them stopped.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { votersMissingText } from '../../../cluster/drivers/missing-voters.ts';
+import { votersMissingText } from '../../../cluster/raft-driver/missing-voters.ts';
 import { type Fields, flagOf, mapOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';

@@ -5,7 +5,7 @@
  * Source: rabbitmq-diagnostics 3.13.
  */
 
-import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
+import { parsePeerAddress } from '../../../cluster/transport/peer/address.ts';
 import { type Fields, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
 import { hostOfListener, portsPassed } from '../../admin/port-check.ts';

@@ -8,7 +8,7 @@
  *   4. the default port, on the host in the name, unless only --data-dir is given
  */
 import { resolve } from 'node:path';
-import { addressText, parsePeerAddress, USUAL_PEER_PORT } from '../../../cluster/drivers/peer/address.ts';
+import { addressText, parsePeerAddress, USUAL_PEER_PORT } from '../../../cluster/transport/peer/address.ts';
 import { type NodeRecord, parseRecord, RECORD_FILE_NAME } from '../../admin/reach/node-records.ts';
 import { shortHostName } from '../../base/node-name.ts';
 import { LinkFault } from '../admin-link.ts';

@@ -2,8 +2,9 @@
  * Declares the settings of clusters. Keys that begin with `cluster.` are our own, because RabbitMQ uses
  * Erlang's own flags for these matters.
  */
-import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
+
 import type { NodeTags } from '../../../cluster/metadata/definitions.ts';
+import { parsePeerAddress } from '../../../cluster/transport/peer/address.ts';
 import { family, scalar } from '../setting.ts';
 import { boolean, filledText, integer, oneOf, port, type ValueType } from '../values.ts';
 import { kubernetesSettings } from './kubernetes.ts';

@@ -3,7 +3,7 @@
  * number of descriptors in use. It checks every second, and clears a warning after ten seconds without a shortage.
  */
 import { closeSync, openSync, readdirSync, statSync } from 'node:fs';
-import type { DescriptorLimits } from '../../../cluster/drivers/peer/descriptors.ts';
+import type { DescriptorLimits } from '../../../cluster/transport/peer/descriptors.ts';
 import type { Warnings } from '../../alarms/warnings.ts';
 import type { Repeater } from '../../base/repeaters.ts';
 import type { ConnectionRoom, Shortage } from './connection-room.ts';

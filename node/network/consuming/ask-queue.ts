@@ -1,8 +1,8 @@
 /** Questions to a queue as promises. They are meant for the control plane. */
 
 import type { TimerHandle, Timers } from '../../base/timers.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
 import { LeaderAsker, type QueueLookUp } from './leader-asker.ts';
 
 /** Asks once, and resolves with the reply. */

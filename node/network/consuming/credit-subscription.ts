@@ -8,6 +8,7 @@
  * Source: AMQP 1.0, section 2.6.7 (flow control); replication rule 47.
  */
 import type { Message } from '../../../proto/entry/message.ts';
+import type { Session } from '../../broker/front-end/session.ts';
 import {
   type CreditQuestion,
   FAILURE,
@@ -16,7 +17,6 @@ import {
   type Queue,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
-import type { Session } from '../../broker/session.ts';
 import { type OwnRequest, QueueSubscription, type SubscriptionContext } from './queue-subscription.ts';
 
 export abstract class CreditSubscription extends QueueSubscription {

@@ -8,9 +8,9 @@
 
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Timers } from '../../base/timers.ts';
+import { NodeDownRefusal, Refusal } from '../../broker/base/refusal.ts';
+import type { Session } from '../../broker/front-end/session.ts';
 import { type Queue, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../../broker/queue/queue.ts';
-import { NodeDownRefusal, Refusal } from '../../broker/refusal.ts';
-import type { Session } from '../../broker/session.ts';
 
 /** Repetitions of a question, and the pause between them. After about 5 s, the queue counts as unavailable. */
 const MOVED_RETRIES_MAX = 100;

@@ -9,6 +9,8 @@
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Timers } from '../../base/timers.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import type { Session } from '../../broker/front-end/session.ts';
 import type {
   CancelReason,
   ConsumerSink,
@@ -19,8 +21,6 @@ import type {
   SettleOutcome,
   SubscribeRequest,
 } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import type { Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../connection-status.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { LeaderAsker, type LeaderQuestion } from './leader-asker.ts';

@@ -5,7 +5,7 @@
  * need no system call. The end of the stream is reported after the last packet, because many clients publish and then
  * close without waiting.
  */
-import type { ConnectionCounters } from '../../broker/front-end.ts';
+import type { ConnectionCounters } from '../../broker/front-end/front-end.ts';
 import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { INPUT_BYTES_PER_TURN, ReadingGate, type ReadingGateOwner } from './reading-gate.ts';

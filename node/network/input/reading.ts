@@ -9,7 +9,7 @@
  */
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
-import { type ReadTarget, readInto } from '../../../cluster/drivers/peer/socket/read-into.ts';
+import { type ReadTarget, readInto } from '../../../cluster/transport/peer/socket/read-into.ts';
 
 export interface ReadTaker {
   onData(chunk: Buffer): void;

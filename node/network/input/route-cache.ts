@@ -10,7 +10,7 @@
 import { randomInt } from 'node:crypto';
 import { equalsRange } from '../../../proto/base/equals-range.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
-import type { Route } from '../../broker/session.ts';
+import type { Route } from '../../broker/front-end/session.ts';
 
 /**
  * Routes that all channels of a connection cache together: at most about 12 MB. Further routes are not cached,

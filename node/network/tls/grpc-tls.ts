@@ -5,7 +5,7 @@
  * strictly, because it replaces a file that works.
  */
 
-import type { ListenerTls } from '../../../cluster/drivers/peer/tls.ts';
+import type { ListenerTls } from '../../../cluster/transport/peer/tls.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { Warnings } from '../../alarms/warnings.ts';
 import type { WatchedTls } from './node-tls.ts';

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { type ConnectionOptions, checkServerIdentity, type PeerCertificate } from 'node:tls';
-import { readPem } from '../../../cluster/drivers/peer/pem.ts';
+import { readPem } from '../../../cluster/transport/peer/pem.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 
 type SecureOptions = Pick<

@@ -15,7 +15,7 @@ import {
   type SecureContextOptions,
   type SecureVersion,
 } from 'node:tls';
-import { readPem as readPemFile } from '../../../cluster/drivers/peer/pem.ts';
+import { readPem as readPemFile } from '../../../cluster/transport/peer/pem.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { conversionHint, pemBlocks, pemText } from '../../../proto/x509/pem.ts';
 import type { Secret } from '../../config/secret.ts';

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { type CertificateNames, certificateNames } from '../../../proto/x509/certificate-names.ts';
 import { MalformedDer } from '../../../proto/x509/der.ts';
-import type { TlsStatus } from '../../broker/front-end.ts';
+import type { TlsStatus } from '../../broker/front-end/front-end.ts';
 
 interface PeerCertificate {
   readonly names: CertificateNames;

@@ -4,10 +4,10 @@
  */
 import { whenDecided } from '../../access/access.ts';
 import { ConfirmedPublisher } from '../../admin/messages/confirmed-publisher.ts';
-import type { AlarmListener, ChannelStatus } from '../../broker/front-end.ts';
-import { MessageValidator } from '../../broker/message-validator.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import { PublishResult, type Session } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import type { AlarmListener, ChannelStatus } from '../../broker/front-end/front-end.ts';
+import { PublishResult, type Session } from '../../broker/front-end/session.ts';
+import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { CHANNEL_NUMBER, type OwnStatus, runningState, SingleChannelClient } from '../../network/connection-status.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { PluginConnection } from './connection.ts';

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { type LoginTarget, whenDecided } from '../../access/access.ts';
 import type { TimerHandle } from '../../base/timers.ts';
-import { Refusal, UnansweredRefusal } from '../../broker/refusal.ts';
+import { Refusal, UnansweredRefusal } from '../../broker/base/refusal.ts';
 import type { Accepted } from '../../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { connectionName, SocketTransport } from '../../network/client-socket.ts';

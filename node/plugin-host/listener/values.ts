@@ -5,9 +5,9 @@ import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import { fieldsOf } from '../../broker/exchange/plugin-route.ts';
 import { SettleOutcome } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
 import type { Delivery, Fields, OutgoingMessage } from '../../plugin-api/index.ts';
 
 /** As in AMQP 0-9-1, whose clients must be able to read every name. */

@@ -1,6 +1,6 @@
 /** Asks the leader of a queue, which may be another node than the task's, whether its consumers wait for messages. */
 import type { Broker } from '../../broker/broker.ts';
-import { ledQueueOf } from '../../broker/internal-queues.ts';
+import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { TaskContext } from './context.ts';
 
 export type DemandQuestion = { readonly queueId: number };

@@ -5,7 +5,7 @@ import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { Binding } from '../../broker/exchange/binding.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import { copyOfBinding, publicExchange } from '../../broker/exchange/plugin-type.ts';
-import { MessageValidator } from '../../broker/message-validator.ts';
+import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import type { Inlet } from '../../broker/stored/inlet.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { bodyOf, encoded, shortText } from '../listener/values.ts';

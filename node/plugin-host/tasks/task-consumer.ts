@@ -12,7 +12,7 @@ import {
   type QueueReply,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
-import type { QueueDestination } from '../../broker/vhost.ts';
+import type { QueueDestination } from '../../broker/topology/vhost.ts';
 import type { TaskDelivery } from '../../plugin-api/index.ts';
 import { invalid, outcomeOf } from '../listener/values.ts';
 import type { TaskRun } from './task-run.ts';

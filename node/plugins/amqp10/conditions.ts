@@ -1,6 +1,6 @@
 /** Translates the broker's refusals into the error conditions of AMQP 1.0. */
 import { Amqp10Error, type Condition } from '../../../proto/amqp10/errors.ts';
-import { Refusal, type RefusalKind } from '../../broker/refusal.ts';
+import { Refusal, type RefusalKind } from '../../broker/base/refusal.ts';
 
 const CONDITIONS: Readonly<Record<RefusalKind, Condition>> = {
   'not-found': 'not-found',

@@ -3,10 +3,10 @@
  */
 
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
-import type { LoginEvent } from '../../broker/client-events.ts';
-import type { ConnectionStatus } from '../../broker/front-end.ts';
+import type { LoginEvent } from '../../broker/front-end/client-events.ts';
+import type { ConnectionStatus } from '../../broker/front-end/front-end.ts';
+import type { Identity } from '../../broker/front-end/session.ts';
 import type { SubscribeRequest } from '../../broker/queue/queue.ts';
-import type { Identity } from '../../broker/session.ts';
 import { addressTerm, argumentsOf, type BrokerEvent, event } from './event.ts';
 
 export function loginEvent(login: LoginEvent): BrokerEvent {

@@ -8,11 +8,11 @@
 import type { Change } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
-import type { AnnouncedMessage, Announcer } from '../../broker/announcer.ts';
-import type { ClientEventListener, ClientEvents, LoginEvent } from '../../broker/client-events.ts';
-import type { AlarmBoard, AlarmListener, ClientConnection } from '../../broker/front-end.ts';
+import type { ClientEventListener, ClientEvents, LoginEvent } from '../../broker/front-end/client-events.ts';
+import type { AlarmBoard, AlarmListener, ClientConnection } from '../../broker/front-end/front-end.ts';
+import type { Identity } from '../../broker/front-end/session.ts';
+import type { AnnouncedMessage, Announcer } from '../../broker/publishing/announcer.ts';
 import type { SubscribeRequest } from '../../broker/queue/queue.ts';
-import type { Identity } from '../../broker/session.ts';
 import { channelEvent, connectionEvent, consumerEvent, loginEvent } from './client-event-values.ts';
 import { eventsOfChange } from './definition-events.ts';
 import { type BrokerEvent, event } from './event.ts';

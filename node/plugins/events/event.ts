@@ -10,7 +10,7 @@ import { type FieldTable, type FieldValue, fieldTypeName } from '../../../proto/
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { hiddenFields } from '../../admin/hidden-values.ts';
-import { isReadable } from '../../broker/readable-properties.ts';
+import { isReadable } from '../../broker/base/readable-properties.ts';
 
 /** Maximum size of one header. It keeps an event within a usual frame, and below `TABLE_VALUES_MAX` values. */
 const HEADER_BYTES_MAX = 16_000;

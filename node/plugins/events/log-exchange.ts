@@ -4,7 +4,7 @@
  *
  * Source: log exchange of RabbitMQ 3.13.7.
  */
-import type { AnnouncedMessage, Announcer } from '../../broker/announcer.ts';
+import type { AnnouncedMessage, Announcer } from '../../broker/publishing/announcer.ts';
 import type { LogLevel } from '../../config/settings/log.ts';
 import { plainText } from '../../logging/log.ts';
 import type { Log, LogFields } from '../../plugin-api/log.ts';

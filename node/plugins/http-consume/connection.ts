@@ -3,8 +3,8 @@
  * it like any other connection, for example when its user is deleted or its token expires.
  */
 
-import type { ChannelStatus } from '../../broker/front-end.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import type { ChannelStatus } from '../../broker/front-end/front-end.ts';
 import { type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
 import type { HttpConsumer } from './consumer.ts';
 import type { ConsumeContext } from './context.ts';

@@ -7,10 +7,10 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { TimerHandle } from '../../base/timers.ts';
-import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { ChannelCounters, ConnectionCounters } from '../../broker/front-end/front-end.ts';
+import type { Session } from '../../broker/front-end/session.ts';
 import { type HolderId, type Queue, type ReleaseCause, SettleOutcome } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import type { Session } from '../../broker/session.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
 import { QueueSubscription } from '../../network/consuming/queue-subscription.ts';
 import type { ConsumeContext } from './context.ts';

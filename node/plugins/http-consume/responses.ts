@@ -9,8 +9,8 @@ import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import type { PayloadEncoding } from '../../admin/messages/content.ts';
 import { deliveryFields, messageJson, messageJsonPieces, PIECE_BYTES } from '../../admin/messages/message-json.ts';
 import type { Slices } from '../../base/slices.ts';
+import type { Refusal } from '../../broker/base/refusal.ts';
 import { behaviourOf } from '../../broker/queue/behaviour.ts';
-import type { Refusal } from '../../broker/refusal.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { tokenText } from './tokens.ts';
 

@@ -1,7 +1,7 @@
 /** The routes for HTTP consumers: event streams, long polls and acknowledgements. See docs/protocols/http-consuming.md. */
 
 import type { JsonObject } from '../../../proto/base/json.ts';
-import { Refusal, type RefusalKind } from '../../broker/refusal.ts';
+import { Refusal, type RefusalKind } from '../../broker/base/refusal.ts';
 import { encodingOf } from '../../http/message-requests.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../http/route.ts';
 import type { ConsumeRequest, Outcome, QueueAccess, Settlement } from './operations.ts';

@@ -10,8 +10,8 @@
 
 import { isOnlySilent } from '../../../cluster/metadata/state.ts';
 import { REPORT_TIMEOUT_MS, type Report } from '../../admin/peers/peer-questions.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import { type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
-import { Refusal } from '../../broker/refusal.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { type ConsumeContext, QUESTION_SUBJECT } from './context.ts';

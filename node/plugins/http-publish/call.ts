@@ -8,8 +8,8 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Undecided } from '../../access/access.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import { PublishResult } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { PublishResult } from '../../broker/front-end/session.ts';
 import type { HttpClient } from './client.ts';
 import type { HttpConnection } from './connection.ts';
 import { HttpRefusal, httpRefusalOf, tooLarge, unauthorized } from './http-refusal.ts';

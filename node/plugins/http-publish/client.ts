@@ -6,10 +6,16 @@
 
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
-import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.ts';
-import { MessageValidator } from '../../broker/message-validator.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end/front-end.ts';
+import {
+  type Publisher,
+  type PublisherSink,
+  PublishResult,
+  type Route,
+  type Session,
+} from '../../broker/front-end/session.ts';
+import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { CHANNEL_NUMBER, type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
 import { identityOf, reportLogin } from '../../network/login.ts';
 import type { HttpConnection } from './connection.ts';

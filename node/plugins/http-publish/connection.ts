@@ -7,7 +7,7 @@
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { whenDecided } from '../../access/access.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { Accepted } from '../../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { connectionName, SocketTransport, type Transport } from '../../network/client-socket.ts';

@@ -1,6 +1,6 @@
 /** The answers to requests that are not published: a status, and an explanation in the JSON of the management API. */
 import { STATUS_CODES } from 'node:http';
-import type { Refusal, RefusalKind } from '../../broker/refusal.ts';
+import type { Refusal, RefusalKind } from '../../broker/base/refusal.ts';
 
 /** Maximum length of an explanation, which may quote the request. */
 const REASON_LENGTH_MAX = 1000;

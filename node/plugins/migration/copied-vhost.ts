@@ -1,7 +1,7 @@
 /** Gives the API and warrenctl the counts of a vhost that the old broker serves. The callers check who may see them. */
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { JsonObject } from '../../../proto/base/json.ts';
-import type { CopiedVhost } from '../../broker/copied-vhost.ts';
+import type { CopiedVhost } from '../../broker/topology/copied-vhost.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import type { Failover } from './failover.ts';
 import { stored } from './plan.ts';

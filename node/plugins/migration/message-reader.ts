@@ -13,7 +13,7 @@ import type { BasicDeliver } from '../../../proto/amqp091/methods.generated.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Run } from '../../../proto/stream/batch.ts';
-import { MessageValidator } from '../../broker/message-validator.ts';
+import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { codec } from '../../broker/stream/chunk-messages.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { LinkedBroker } from '../../plugin-host/links/broker.ts';

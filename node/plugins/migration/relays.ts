@@ -10,9 +10,9 @@
  * This file is always loaded. The first client at a door loads these files of `relay/`.
  */
 import { OnDemand } from '../../base/on-demand.ts';
-import { SHUTDOWN_TEXT } from '../../broker/front-end.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import type { Identity } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import { SHUTDOWN_TEXT } from '../../broker/front-end/front-end.ts';
+import type { Identity } from '../../broker/front-end/session.ts';
 import type { Relay } from '../../network/relay.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { Failover, type SourceNode } from './failover.ts';

@@ -1,6 +1,6 @@
 /** Translates refusals of the broker into reason codes (MQTT 5, section 2.4). */
 import { MqttError, ReasonCode } from '../../../proto/mqtt/errors.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import { LoginRefused, REFUSED_LOGIN_TEXT } from '../../network/login.ts';
 
 /**

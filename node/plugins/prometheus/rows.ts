@@ -8,12 +8,12 @@
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
-import type { ChannelStatus, ClientConnection } from '../../broker/front-end.ts';
-import { ledQueueOf } from '../../broker/internal-queues.ts';
+import type { ChannelStatus, ClientConnection } from '../../broker/front-end/front-end.ts';
 import { DEFAULT_PROTOCOL } from '../../broker/meters/broker-meters.ts';
 import { oldestMessageMs } from '../../broker/queue/backlog-figures.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
+import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Labels } from '../../plugin-api/metric.ts';
 import type { MetricSources } from './sources.ts';
 

@@ -9,9 +9,9 @@ import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp
 import { type ResourceKind, resourceText } from '../../../proto/base/resource-text.ts';
 import { Code, StreamError } from '../../../proto/stream/frames.ts';
 import { type PermissionKind, whenDecided } from '../../access/access.ts';
-import { checkPermission, permissionRefusal } from '../../broker/declare/permissions.ts';
-import { Refusal } from '../../broker/refusal.ts';
-import type { Session } from '../../broker/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import type { Session } from '../../broker/front-end/session.ts';
+import { checkPermission, permissionRefusal } from '../../broker/publishing/permissions.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';
 import type { StreamContext } from './context.ts';

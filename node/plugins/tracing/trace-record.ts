@@ -6,7 +6,7 @@
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { propertiesTable, type TracedMessage } from '../../broker/firehose.ts';
+import { propertiesTable, type TracedMessage } from '../../broker/publishing/firehose.ts';
 import type { Trace } from './trace.ts';
 
 const NEW_LINE = Buffer.from('\n');

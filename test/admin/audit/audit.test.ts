@@ -13,7 +13,7 @@ import { GrpcLink } from '../../../node/cli/grpc-link.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import type { LogFields } from '../../../node/plugin-api/log.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';
-import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
+import { certificates } from '../../cluster/transport/support/tls-certificates.ts';
 
 const clock = { monotonicMs: () => 0, wallMs: () => 0 };
 const entries: LogFields[] = [];

@@ -6,7 +6,7 @@ import {
   type ConnectionState,
   explainConnection,
 } from '../../../node/admin/explain/connection/explain-connection.ts';
-import type { SessionStatus } from '../../../node/broker/front-end.ts';
+import type { SessionStatus } from '../../../node/broker/front-end/front-end.ts';
 
 function channel(change: Partial<ChannelState>): Pick<ConnectionState, 'channels'> {
   const idle = { number: 3, consumers: 1, unsettled: 0, unconfirmed: 0, uncommitted: 0, globalPrefetch: 0 };

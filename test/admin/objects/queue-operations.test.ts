@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QueueOperations } from '../../../node/admin/objects/queue-operations.ts';
+import { Refusal, UnmetCondition } from '../../../node/broker/base/refusal.ts';
+import { decodeReply, encodeReply } from '../../../node/broker/calls/questions.ts';
 import type { Queue, QueueReplySink } from '../../../node/broker/queue/queue.ts';
-import { Refusal, UnmetCondition } from '../../../node/broker/refusal.ts';
-import { decodeReply, encodeReply } from '../../../node/broker/remote/questions.ts';
 
 test('a purge waits up to 5 s for a new leader', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });

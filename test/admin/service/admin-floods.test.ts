@@ -8,7 +8,7 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
-import { Flooded } from '../../cluster/drivers/support/flooded.ts';
+import { Flooded } from '../../cluster/transport/support/flooded.ts';
 import {
   callHeaders,
   calls,
@@ -21,7 +21,7 @@ import {
   preface,
   resets,
   times,
-} from '../../cluster/drivers/support/raw-http2.ts';
+} from '../../cluster/transport/support/raw-http2.ts';
 import { MIB, ProcessMemory } from '../../limits/support/process-memory.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';

@@ -11,7 +11,7 @@ import { AdminAuth } from '../../../node/admin/service/admin-auth.ts';
 import { AdminServer, type AdminTls } from '../../../node/admin/service/admin-server.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';
-import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
+import { certificates } from '../../cluster/transport/support/tls-certificates.ts';
 
 type Answer = { readonly code: status; readonly reply: Fields | null };
 type Ping = (authorization: string | null) => Promise<Answer>;

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
-import { deriveKey, makeProof } from '../../../cluster/drivers/peer-auth.ts';
+import { deriveKey, makeProof } from '../../../cluster/transport/peer-auth.ts';
 import {
   type AdminMethodDefinition,
   type Fields,

@@ -2,17 +2,17 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { noRights } from '../../../node/access/access.ts';
-import { Churn } from '../../../node/broker/churn.ts';
-import { BrokerConnectionRegistry } from '../../../node/broker/connection-registry.ts';
 import { type Exchange, ExchangeCounters } from '../../../node/broker/exchange/exchange.ts';
 import {
   ChannelCounters,
   type ClientConnection,
   ConnectionCounters,
   type OpenChannel,
-} from '../../../node/broker/front-end.ts';
+} from '../../../node/broker/front-end/front-end.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import { QueueCounters } from '../../../node/broker/queue/queue.ts';
+import { Churn } from '../../../node/broker/sessions/churn.ts';
+import { BrokerConnectionRegistry } from '../../../node/broker/sessions/connection-registry.ts';
 
 export interface FakeQueue {
   readonly counters: QueueCounters;

@@ -8,7 +8,7 @@ import { AdminServer } from '../../../node/admin/service/admin-server.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { SystemClock } from '../../../proto/base/clock.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';
-import { reportTo } from '../../cluster/drivers/support/flooded.ts';
+import { reportTo } from '../../cluster/transport/support/flooded.ts';
 
 const auth = new AdminAuth('cookie', new SystemClock(), randomBytes);
 const place = { host: '127.0.0.1', port: 0, isStrict: true, tls: null, strangers: adminStrangers };

@@ -1,11 +1,10 @@
 /** A fake broker, socket and clock, with which a test drives a connection frame by frame and controls the time. */
 import type { Access, AuthResult, Rights } from '../../../node/access/access.ts';
 import type { TimerHandle, Timers } from '../../../node/base/timers.ts';
-import { ClientEvents } from '../../../node/broker/client-events.ts';
-import type { BrokerForFrontEnds, ClientConnection } from '../../../node/broker/front-end.ts';
-import { PeerAlarms } from '../../../node/broker/peer-alarms.ts';
-import type { HolderId, Queue } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
+import { PeerAlarms } from '../../../node/broker/alarms/peer-alarms.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { ClientEvents } from '../../../node/broker/front-end/client-events.ts';
+import type { BrokerForFrontEnds, ClientConnection } from '../../../node/broker/front-end/front-end.ts';
 import {
   type DeclareQueue,
   type Identity,
@@ -15,7 +14,8 @@ import {
   type ReplyConsumer,
   type Route,
   type Session,
-} from '../../../node/broker/session.ts';
+} from '../../../node/broker/front-end/session.ts';
+import type { HolderId, Queue } from '../../../node/broker/queue/queue.ts';
 import type { ClientSocket, SocketListener } from '../../../node/network/client-socket.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { walkRoute } from '../../../node/admin/explain/route/route-walk.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { FAULT_LINE_INTERVAL_MS } from '../../../node/broker/exchange/fault-log.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
-import { PublishResult } from '../../../node/broker/session.ts';
+import { PublishResult } from '../../../node/broker/front-end/session.ts';
 import type { Binding, BindingTable, ExchangeType, Route } from '../../../node/plugin-api/exchange.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { binding } from '../../cluster/builders.ts';

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
@@ -12,7 +13,6 @@ import {
   queueArguments,
   queueTypeOf,
 } from '../../../node/broker/queue/arguments.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { definitionOf, tableOf } from '../../support/queues/test-bench.ts';
 

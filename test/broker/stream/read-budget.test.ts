@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import type { ClientConnection } from '../../../node/broker/front-end.ts';
+import type { ClientConnection } from '../../../node/broker/front-end/front-end.ts';
 import type { SubscribeRequest } from '../../../node/broker/queue/queue.ts';
 import { LENT_BYTES_MAX } from '../../../node/broker/stream/loans.ts';
 import { ReadBudget, WINDOW_BYTES_MIN, WINDOWS_BYTES_MAX } from '../../../node/broker/stream/read-budget.ts';

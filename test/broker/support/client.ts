@@ -1,4 +1,7 @@
 /** A test client of one broker. It publishes, consumes and sends requests to queues, and records all answers. */
+
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import type { Publisher, PublishResult } from '../../../node/broker/front-end/session.ts';
 import type {
   ConsumerSink,
   Queue,
@@ -6,8 +9,6 @@ import type {
   QueueReplySink,
   SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
-import type { Publisher, PublishResult } from '../../../node/broker/session.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { message } from './messages.ts';
 import { RecordingSink, type World } from './world.ts';

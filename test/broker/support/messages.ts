@@ -1,7 +1,7 @@
 /** Creates messages for tests from a body and named properties. */
 
-import { MessageValidator } from '../../../node/broker/message-validator.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { MessageValidator } from '../../../node/broker/publishing/message-validator.ts';
 import { encodeProperties, NO_PROPERTIES, type Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';

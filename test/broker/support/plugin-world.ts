@@ -1,8 +1,8 @@
 /** A broker with fake queues and all features, for tests of the exchange types of plugins. */
 import assert from 'node:assert/strict';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
-import { PublishResult, type Route } from '../../../node/broker/session.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { PublishResult, type Route } from '../../../node/broker/front-end/session.ts';
 import type { ExchangeType } from '../../../node/plugin-api/exchange.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';

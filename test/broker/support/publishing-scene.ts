@@ -1,6 +1,6 @@
 /** A publisher in a broker with fake queues. */
-import { Refusal } from '../../../node/broker/refusal.ts';
-import type { Publisher, PublishResult, Route, Session } from '../../../node/broker/session.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import type { Publisher, PublishResult, Route, Session } from '../../../node/broker/front-end/session.ts';
 import type { FakeQueue } from './fake-queue.ts';
 import { type MessageOptions, message } from './messages.ts';
 import { queueRequest, RecordingSink, World } from './world.ts';

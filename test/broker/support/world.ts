@@ -10,12 +10,18 @@ import { MetadataPolicySource } from '../../../cluster/policy-source.ts';
 import type { PermissionKind, Rights } from '../../../node/access/access.ts';
 import { Broker } from '../../../node/broker/broker.ts';
 import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
-import type { PolicySource } from '../../../node/broker/policies.ts';
+import type {
+  DeclareExchange,
+  DeclareQueue,
+  Identity,
+  PublisherSink,
+  Session,
+} from '../../../node/broker/front-end/session.ts';
+import { RemotePeers } from '../../../node/broker/peers/remote-peers.ts';
 import type { QueueContext } from '../../../node/broker/queue/context.ts';
 import type { EffectivePolicy } from '../../../node/broker/queue/live-queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
-import { RemotePeers } from '../../../node/broker/remote/remote-peers.ts';
-import type { DeclareExchange, DeclareQueue, Identity, PublisherSink, Session } from '../../../node/broker/session.ts';
+import type { PolicySource } from '../../../node/broker/topology/policies.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';

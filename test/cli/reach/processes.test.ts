@@ -11,7 +11,7 @@ import { bytesOf } from '../../../node/admin/admin-codec.ts';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
-import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
+import { certificates } from '../../cluster/transport/support/tls-certificates.ts';
 import { freePort } from '../../support/broker/ports.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
-import { detectTunnel } from '../../../cluster/drivers/peer/tool-tunnel.ts';
+import { detectTunnel } from '../../../cluster/transport/peer/tool-tunnel.ts';
 
 function detect(...parts: readonly string[]): Promise<string> {
   const socket = new Duplex({ read() {}, write: (_bytes, _encoding, done) => done() });

@@ -1,10 +1,10 @@
 /** A member of a raft group with a simulated disk and event loop, and the exchange of messages between members. */
 import assert from 'node:assert/strict';
-import { RaftStoreRows } from '../../../cluster/drivers/raft-store-rows.ts';
 import { foundingEntry } from '../../../cluster/raft/port-conversion.ts';
 import { RaftGroup } from '../../../cluster/raft/raft-group.ts';
 import type { CommittedEntry, RaftMessage } from '../../../cluster/raft/raft-group-api.ts';
 import { type Membership, RaftLog } from '../../../cluster/raft/raft-log.ts';
+import { RaftStoreRows } from '../../../cluster/raft-driver/raft-store-rows.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { type SimDisk, SimRaftStore } from '../sim-raft-store.ts';
 

@@ -7,13 +7,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { COMMAND_CHARS_MAX } from '../../../cluster/drivers/proposals.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { changedMembership } from '../../../cluster/raft/membership.ts';
 import { Message, MessageType } from '../../../cluster/raft/port.ts';
 import { PROPOSAL_CHARS_MAX, PROPOSALS_MAX } from '../../../cluster/raft/raft-group.ts';
 import type { Membership } from '../../../cluster/raft/raft-log.ts';
 import { toShape } from '../../../cluster/raft/raft-wire.ts';
+import { COMMAND_CHARS_MAX } from '../../../cluster/raft-driver/proposals.ts';
 import { encodeRaftMessage } from '../../../proto/peer/raft-frames.ts';
 import { SimDisk } from '../sim-raft-store.ts';
 import { converse, Member } from './member.ts';

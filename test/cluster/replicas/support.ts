@@ -1,12 +1,13 @@
 /**
  * Metadata with nodes A, B and C. Commands are applied when the test says so.
  */
-import type { ProposalSink } from '../../../cluster/drivers/proposals.ts';
+
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { MetadataListener } from '../../../cluster/metadata-client.ts';
+import type { ProposalSink } from '../../../cluster/raft-driver/proposals.ts';
 import type { ReplicationMetadata } from '../../../cluster/replicas/options.ts';
 import { node, putVhost, queue } from '../builders.ts';
 

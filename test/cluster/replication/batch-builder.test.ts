@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WHOLE_BYTES_MAX } from '../../../cluster/drivers/peer/outbox.ts';
+import { WHOLE_BYTES_MAX } from '../../../cluster/transport/peer/outbox.ts';
 import { PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
 import { encodeBatch } from '../../../proto/peer/replication-frames.ts';
 import { SplitFrame } from '../../../proto/peer/split-frame.ts';

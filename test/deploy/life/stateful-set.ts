@@ -7,7 +7,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ConfigMap, PodSpec } from 'kubernetes-types/core/v1.js';
 import { patiently } from '../../chaos/patiently.ts';
-import { certificates } from '../../cluster/drivers/support/tls-certificates.ts';
+import { certificates } from '../../cluster/transport/support/tls-certificates.ts';
 import { type KubernetesApi, startKubernetesApi, statefulSet } from '../../support/kubernetes-api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { type Image, imitateImage } from '../support/image.ts';

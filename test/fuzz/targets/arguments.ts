@@ -1,6 +1,7 @@
 /** Fuzzes the arguments of queues, consumers and bindings. Every table is accepted, or refused with an error text. */
 import assert from 'node:assert/strict';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { checkHeadersBinding, headersPattern, isMatch } from '../../../node/broker/exchange/headers.ts';
 import {
   checkQueueArguments,
@@ -10,7 +11,6 @@ import {
   queueTypeOf,
 } from '../../../node/broker/queue/arguments.ts';
 import { readConsumerArguments } from '../../../node/broker/queue/consumer-arguments.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { decodeTable, encodeTable } from '../../../proto/amqp091/field-table-codec.ts';
 import * as build from '../../cluster/builders.ts';

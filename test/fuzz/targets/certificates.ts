@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { certificateNames } from '../../../proto/x509/certificate-names.ts';
 import { MalformedDer } from '../../../proto/x509/der.ts';
 import { revocableCertificate, revocationList } from '../../../proto/x509/revocation-list.ts';
-import { certificates as samples } from '../../cluster/drivers/support/tls-certificates.ts';
+import { certificates as samples } from '../../cluster/transport/support/tls-certificates.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 
 export const certificates: Target = {

@@ -1,7 +1,7 @@
 /** Fuzzes the MQTT parser, and the conversion of AMQP properties for MQTT subscribers. */
 import assert from 'node:assert/strict';
-import { MessageValidator } from '../../../node/broker/message-validator.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { MessageValidator } from '../../../node/broker/publishing/message-validator.ts';
 import { plainQosOf, publicationOf } from '../../../node/plugins/mqtt/mapping/from-message.ts';
 import { messageOf } from '../../../node/plugins/mqtt/mapping/to-message.ts';
 import { TopicMapping } from '../../../node/plugins/mqtt/mapping/topic-mapping.ts';

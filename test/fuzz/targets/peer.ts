@@ -1,12 +1,12 @@
 /** Fuzzes the streams of a link, which other nodes and any client of the cluster port can write to. */
 import assert from 'node:assert/strict';
-import { PeerInbox } from '../../../cluster/drivers/peer/inbox.ts';
-import { LinkCodec, type LinkMessage, type PeerCard } from '../../../cluster/drivers/peer/link-codec.ts';
-import { MESSAGE_HEADER_BYTES, writeSum } from '../../../cluster/drivers/peer/outbox.ts';
 import { PEER_FRAME_BYTES_MAX, PeerChannel } from '../../../cluster/peer-network.ts';
+import { PeerInbox } from '../../../cluster/transport/peer/inbox.ts';
+import { LinkCodec, type LinkMessage, type PeerCard } from '../../../cluster/transport/peer/link-codec.ts';
+import { MESSAGE_HEADER_BYTES, writeSum } from '../../../cluster/transport/peer/outbox.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { decodeRelayed, encodeRelayed, RelayPeersFrame } from '../../../proto/peer/relay-frames.ts';
-import { readSocketBytes, socketBytes } from '../../cluster/drivers/support/socket-bytes.ts';
+import { readSocketBytes, socketBytes } from '../../cluster/transport/support/socket-bytes.ts';
 import { Random } from '../core/random.ts';
 import { isTaken, REFUSED, refusedOr, seedOf, type Target } from '../core/target.ts';
 

@@ -3,8 +3,8 @@
  * and runs the message validator.
  */
 import assert from 'node:assert/strict';
-import { MessageValidator } from '../../../node/broker/message-validator.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { MessageValidator } from '../../../node/broker/publishing/message-validator.ts';
 import {
   decodeProperties,
   encodeProperties,

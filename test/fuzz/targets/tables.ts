@@ -7,7 +7,7 @@ import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
 import { FieldReader } from '../../../node/admin/definitions/fields.ts';
 import { amqPlainCredentials, plainCredentials } from '../../../node/amqp091/connection/sasl.ts';
-import { isEquivalent, valueText } from '../../../node/broker/field-values.ts';
+import { isEquivalent, valueText } from '../../../node/broker/base/field-values.ts';
 import { argumentMembers, definitionsText, parseDefinitions } from '../../../proto/amqp091/definitions-json.ts';
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';

@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { readPem } from '../../../cluster/drivers/peer/pem.ts';
+import { readPem } from '../../../cluster/transport/peer/pem.ts';
 import { GrpcTls } from '../../../node/network/tls/grpc-tls.ts';
 import { openssl } from '../../support/certificates.ts';
 import { authority, server } from './support/tls-node.ts';

@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { type Channel, type ChannelModel, type ConsumeMessage, connect } from 'amqplib';
 import type { BrokerOperations } from '../../../node/admin/operations.ts';
-import { WAITING_MAX } from '../../../node/broker/announcer.ts';
+import { WAITING_MAX } from '../../../node/broker/publishing/announcer.ts';
 import { type StartNodeOptions, startNode } from '../../../node/index.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';

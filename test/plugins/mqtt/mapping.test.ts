@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { generate } from 'mqtt-packet';
-import { MessageValidator } from '../../../node/broker/message-validator.ts';
+import { MessageValidator } from '../../../node/broker/publishing/message-validator.ts';
 import { PART_BUFFER_BYTES } from '../../../node/network/output/buffer-pool.ts';
 import { plainQosOf, publicationOf } from '../../../node/plugins/mqtt/mapping/from-message.ts';
 import { messageOf, messageOfPublish } from '../../../node/plugins/mqtt/mapping/to-message.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerQuestions } from '../../../node/admin/peers/peer-questions.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
 import { Compaction } from '../../../node/plugins/mqtt/retained/compaction.ts';
 import { Quota } from '../../../node/plugins/mqtt/retained/quota.ts';
 import { encodeDeletion, summaryOf } from '../../../node/plugins/mqtt/retained/record.ts';

@@ -4,10 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Churn } from '../../../node/broker/churn.ts';
-import { BrokerConnectionRegistry } from '../../../node/broker/connection-registry.ts';
-import { ChannelCounters, type ClientConnection, ConnectionCounters } from '../../../node/broker/front-end.ts';
+import {
+  ChannelCounters,
+  type ClientConnection,
+  ConnectionCounters,
+} from '../../../node/broker/front-end/front-end.ts';
 import { BrokerMeters } from '../../../node/broker/meters/broker-meters.ts';
+import { Churn } from '../../../node/broker/sessions/churn.ts';
+import { BrokerConnectionRegistry } from '../../../node/broker/sessions/connection-registry.ts';
 import type { MetricSources } from '../../../node/plugins/prometheus/sources.ts';
 import { TotalsReader } from '../../../node/plugins/prometheus/totals.ts';
 

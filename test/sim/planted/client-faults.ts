@@ -3,8 +3,8 @@
  */
 import type { PlantedFault } from './fault.ts';
 
-const QUEUE = 'node/broker/remote/queue-client.js';
-const SERVED = 'node/broker/remote/served-peer.js';
+const QUEUE = 'node/broker/proxy/queue-client.js';
+const SERVED = 'node/broker/serving/served-peer.js';
 
 export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
@@ -30,24 +30,24 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'settles without an answer are sent again to the next leader (rule 33)',
-    file: 'node/broker/remote/remote-holders.js',
+    file: 'node/broker/proxy/remote-holders.js',
     from: "this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));",
     to: '',
-    by: { test: 'broker/remote/queue-client.test.js' },
+    by: { test: 'broker/peers/queue-client.test.js' },
   },
   {
     name: 'a leader is asked once whether it leads',
     file: QUEUE,
     from: 'number !== this.leadQuestions',
     to: 'this.leader.session !== session',
-    by: { test: 'broker/remote/next-leader.test.js' },
+    by: { test: 'broker/peers/next-leader.test.js' },
   },
   {
     name: 'a channel that is closing begins no consumer',
     file: QUEUE,
     from: 'this.parked.drop(holder);',
     to: '',
-    by: { test: 'broker/remote/next-leader.test.js' },
+    by: { test: 'broker/peers/next-leader.test.js' },
   },
   {
     name: 'clients claim their deliveries before the rest is ready (rule 36)',
@@ -61,7 +61,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: 'if (isRepeated && led.hasTaken(publisherId, sequence))',
     to: 'if (false)',
-    by: { test: 'broker/remote/served-repeats.test.js' },
+    by: { test: 'broker/peers/served-repeats.test.js' },
   },
   {
     name: 'nothing is confirmed before the log has passed it (rule 8)',
@@ -79,10 +79,10 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the clients of a restarted node are served',
-    file: 'node/broker/remote/remote-peers.js',
+    file: 'node/broker/peers/remote-peers.js',
     from: 'if (served !== undefined && served.session !== null)',
     to: 'if (false)',
-    by: { test: 'broker/remote/queue-client.test.js' },
+    by: { test: 'broker/peers/queue-client.test.js' },
   },
   {
     name: 'a dead letter that may have been sent before is marked',
@@ -96,35 +96,35 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: 'holder.keepOnly(held, isComplete);',
     to: ';',
-    by: { test: 'broker/remote/queue-client.test.js' },
+    by: { test: 'broker/peers/queue-client.test.js' },
   },
   {
     name: 'a request for a message names its epoch (rule 3)',
     file: 'node/broker/led/led-queue.js',
     from: 'claim !== undefined && claim.epoch === item.epoch',
     to: 'claim !== undefined',
-    by: { test: 'broker/remote/given-again.test.js' },
+    by: { test: 'broker/peers/given-again.test.js' },
   },
   {
     name: 'an ack of a lost message does not settle a new one at its position (rule 3)',
-    file: 'node/broker/remote/served-holder.js',
+    file: 'node/broker/serving/served-holder.js',
     from: 'if (held.get(position) !== epoch)',
     to: 'if (!held.has(position))',
-    by: { test: 'broker/remote/given-again.test.js' },
+    by: { test: 'broker/peers/given-again.test.js' },
   },
   {
     name: 'a repeated publish is confirmed when the first one is committed (rule 20)',
     file: SERVED,
     from: 'if (!publisher.pending.has(sequence))',
     to: 'if (true)',
-    by: { test: 'broker/remote/served-repeats.test.js' },
+    by: { test: 'broker/peers/served-repeats.test.js' },
   },
   {
     name: 'the deliveries that clients report include unanswered settles (rule 33)',
-    file: 'node/broker/remote/remote-holder.js',
+    file: 'node/broker/proxy/remote-holder.js',
     from: ', ...unanswered]',
     to: ']',
-    by: { test: 'broker/remote/queue-client.test.js' },
+    by: { test: 'broker/peers/queue-client.test.js' },
   },
   {
     name: 'a settle is answered when it is committed (rule 33)',
@@ -138,7 +138,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: QUEUE,
     from: 'former.removeHolder(id);',
     to: ';',
-    by: { test: 'broker/remote/next-leader.test.js' },
+    by: { test: 'broker/peers/next-leader.test.js' },
   },
   {
     name: 'publishes for a former epoch of the same leader are refused (rule 34)',
@@ -152,14 +152,14 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: 'led?.clientNodes.has(this) === true ? led : null',
     to: 'led ?? null',
-    by: { test: 'broker/remote/served-repeats.test.js' },
+    by: { test: 'broker/peers/served-repeats.test.js' },
   },
   {
     name: 'nothing is delivered on a new link before clients have reported their deliveries (rule 35)',
     file: SERVED,
     from: 'holder.isAttached = false;\n            holder.updateFlow();',
     to: '',
-    by: { test: 'broker/remote/queue-client.test.js' },
+    by: { test: 'broker/peers/queue-client.test.js' },
   },
   {
     name: 'messages that a former leader may have delivered are redelivered (rule 36)',
@@ -180,7 +180,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: 'holder.endSubscription();',
     to: ';',
-    by: { test: 'broker/remote/cancel-and-links.test.js' },
+    by: { test: 'broker/peers/cancel-and-links.test.js' },
   },
   {
     name: 'the last cancel is answered when its auto-delete queue is deleted',
@@ -198,21 +198,21 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a former leader cannot delete its queue as unused (rule 46)',
-    file: 'node/broker/queue-owner.js',
+    file: 'node/broker/sessions/queue-owner.js',
     from: 'versionCheck(current)',
     to: 'null',
-    by: { test: 'broker/queue-owner.test.js' },
+    by: { test: 'broker/sessions/queue-owner.test.js' },
   },
   {
     name: 'credit is sent again after a repeated subscription (rule 47)',
-    file: 'node/broker/remote/remote-holders.js',
+    file: 'node/broker/proxy/remote-holders.js',
     from: 'this.holders.get(id)?.sink?.onResubscribed?.(id);',
     to: '',
     by: { lives: 'credits' },
   },
   {
     name: 'the leader counts deliveries from the last subscription (rule 47)',
-    file: 'node/broker/remote/served-holder.js',
+    file: 'node/broker/serving/served-holder.js',
     from: 'this.creditBase = this.deliveredCount;',
     to: '',
     by: { lives: 'credits' },
@@ -275,24 +275,24 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'direct replies are sent again on the next link (rule 58)',
-    file: 'node/broker/remote/remote-peers.js',
+    file: 'node/broker/peers/remote-peers.js',
     from: 'this.replies.repeat(session);',
     to: '',
-    by: { test: 'broker/remote/silent-nodes.test.js' },
+    by: { test: 'broker/peers/silent-nodes.test.js' },
   },
   {
     name: 'clients wait for the queues of a silent node (rule 59)',
-    file: 'node/broker/remote/remote-peers.js',
+    file: 'node/broker/peers/remote-peers.js',
     from: 'this.isDown && this.context()?.isOnlySilent(this.nodeId) === false',
     to: 'this.isDown',
     by: { test: 'sim/silences.test.js' },
   },
   {
     name: 'a leader keeps the consumers of a silent node (rule 59)',
-    file: 'node/broker/remote/remote-peers.js',
+    file: 'node/broker/peers/remote-peers.js',
     from: 'served?.onSilent();',
     to: 'served?.end();',
-    by: { test: 'broker/remote/silent-nodes.test.js' },
+    by: { test: 'broker/peers/silent-nodes.test.js' },
   },
   {
     name: 'a new leader deletes no queue as unused while a node is silent (rule 59)',

@@ -70,7 +70,7 @@ export const DAMAGE_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'no vote goes to a log that lacks what a linked voter has applied (rule 17)',
-    file: 'cluster/drivers/metadata-driver.js',
+    file: 'cluster/raft-driver/metadata-driver.js',
     from: 'this.votes.admits(message, this.group)',
     to: 'true',
     by: { test: 'sim/older-copies.test.js' },

@@ -24,10 +24,10 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a node is a witness only when its metadata is applied here (rule 57)',
-    file: 'cluster/drivers/witnesses.js',
+    file: 'cluster/membership/witnesses.js',
     from: 'witness.ahead.appliedIndex > appliedIndex',
     to: 'false',
-    by: { test: 'cluster/drivers/witnesses.test.js' },
+    by: { test: 'cluster/membership/witnesses.test.js' },
   },
   {
     name: 'a higher bound applies only when it is committed (rule 36)',
@@ -73,7 +73,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a node pauses its consumers before it closes their connections (rule 60)',
-    file: 'node/broker/wind-down.js',
+    file: 'node/broker/publishing/wind-down.js',
     from: 'holders.setPaused(true);',
     to: ';',
     by: { test: 'sim/wind-down.test.js' },

@@ -1,31 +1,31 @@
-/** Rules of the links between nodes: `cluster/drivers`. */
+/** Rules of the links between nodes: `cluster/transport`. */
 import type { PlantedFault } from './fault.ts';
 
 export const LINK_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a relayed link ends when the relay has lost its link with the other node (rule 22)',
-    file: 'cluster/drivers/relay/relayed-links.js',
+    file: 'cluster/transport/relay/relayed-links.js',
     from: 'this.end(line, gone === nodeId);',
     to: '',
-    by: { test: 'cluster/drivers/relayed-links.test.js' },
+    by: { test: 'cluster/transport/relayed-links.test.js' },
   },
   {
     name: 'a link is used only after full packets have arrived in both directions',
-    file: 'cluster/drivers/peer/adoption.js',
+    file: 'cluster/transport/peer/adoption.js',
     from: ' || !link.isProved',
     to: '',
-    by: { test: 'cluster/drivers/peer-lossy.test.js' },
+    by: { test: 'cluster/transport/peer-lossy.test.js' },
   },
   {
     name: 'a closed port shortens a failover only if all linked members have found it closed',
-    file: 'cluster/drivers/node-states.js',
+    file: 'cluster/membership/node-states.js',
     from: 'if (!this.mayBeHeard(nodeId))',
     to: 'if (true)',
     by: { test: 'sim/failover.test.js' },
   },
   {
     name: 'a queue leaves the large lane only after its records (decision 0038)',
-    file: 'node/broker/remote/peer-session.js',
+    file: 'node/broker/calls/peer-session.js',
     from: 'leavesAt <= large.takenCount',
     to: 'true',
     by: { lives: 'brokers' },

@@ -1,5 +1,5 @@
 /**
- * Rules of the metadata, the drivers and the disks: `cluster/metadata`, `cluster/drivers`,
+ * Rules of the metadata, the drivers and the disks: `cluster/metadata`, `cluster/raft-driver`, `cluster/membership`,
  * `cluster/replicas`, `storage`.
  */
 import type { PlantedFault } from './fault.ts';
@@ -88,7 +88,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a node has no role before its registration is applied (rule 17)',
-    file: 'cluster/drivers/registration.js',
+    file: 'cluster/raft-driver/registration.js',
     from: 'this.ask(command, () => this.finish(null));',
     to: '{ this.ask(command, () => {}); this.finish(null); }',
     by: { lives: 'replicas' },
@@ -98,7 +98,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     file: 'cluster/metadata/apply-node.js',
     from: 'before !== null && node.incarnation <= before.incarnation',
     to: 'false',
-    by: { test: 'cluster/drivers/metadata-driver.test.js' },
+    by: { test: 'cluster/raft-driver/metadata-driver.test.js' },
   },
   {
     name: 'it is refused however often it was started (rule 17)',
@@ -109,21 +109,21 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a start is on disk before it may be registered (rule 17)',
-    file: 'cluster/drivers/registration.js',
+    file: 'cluster/raft-driver/registration.js',
     from: 'this.starts.save(starts, () => {',
     to: '((_, done) => done())(starts, () => {',
     by: { test: 'sim/older-copies.test.js' },
   },
   {
     name: 'a disk that returns does not vote before it has met nodes that may know better (rule 17)',
-    file: 'cluster/drivers/cluster-member.js',
+    file: 'cluster/membership/cluster-member.js',
     from: 'this.linkingTicks = this.unknownPeers.length === 0 ? LINKING_TICKS : UNKNOWN_PEERS_TICKS;',
     to: 'this.resume();',
     by: { test: 'sim/older-copies.test.js' },
   },
   {
     name: 'a disk that has lost acknowledged writes never votes again (rule 17)',
-    file: 'cluster/drivers/raft-store-rows.js',
+    file: 'cluster/raft-driver/raft-store-rows.js',
     from: 'raftRows?.has(LOST_WRITES_KEY) === true',
     to: 'false',
     by: { test: 'sim/older-copies.test.js' },
@@ -144,7 +144,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'another disk with a known name removes the former one (rule 18)',
-    file: 'cluster/drivers/member-reconciler.js',
+    file: 'cluster/membership/member-reconciler.js',
     from: 'if (former !== null) {',
     to: 'if (false) {',
     by: { test: 'sim/joining.test.js' },
@@ -165,10 +165,10 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the previous link ends first (rule 22)',
-    file: 'cluster/drivers/peer-links.js',
+    file: 'cluster/transport/peer-links.js',
     from: "before?.end('replaced'",
     to: "if (false) before.end('replaced'",
-    by: { test: 'cluster/drivers/peer-links-broken.test.js' },
+    by: { test: 'cluster/transport/peer-links-broken.test.js' },
   },
   {
     name: 'an open sync is marked on disk (rule 26)',
@@ -228,21 +228,21 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a lease ends before other nodes act on it (rule 39)',
-    file: 'cluster/drivers/liveness.js',
+    file: 'cluster/membership/liveness.js',
     from: 'nowMs - lease.sinceMs < this.nodeTimeoutMs / 2',
     to: 'nowMs - lease.sinceMs < this.nodeTimeoutMs * 2',
     by: { test: 'sim/membership.test.js' },
   },
   {
     name: 'only a majority renews a lease (rule 39)',
-    file: 'cluster/drivers/liveness.js',
+    file: 'cluster/membership/liveness.js',
     from: 'isAnyPairMajority(membership) ? number',
     to: 'true ? number',
     by: { test: 'sim/liveness.test.js' },
   },
   {
     name: 'a repeated heartbeat grants a lease from an `alive` that is later than its majority (rule 39)',
-    file: 'cluster/drivers/liveness.js',
+    file: 'cluster/membership/liveness.js',
     from: 'heardMs === null || firstSent === null',
     to: 'true',
     by: { test: 'sim/liveness.test.js' },

@@ -1,9 +1,9 @@
 /**
  * The metadata of a cluster node, as a part of a simulated process.
  */
-import { ClusterMember } from '../../../cluster/drivers/cluster-member.ts';
-import { StartRefused } from '../../../cluster/drivers/start-refused.ts';
+import { ClusterMember } from '../../../cluster/membership/cluster-member.ts';
 import type { Change } from '../../../cluster/metadata/definitions.ts';
+import { StartRefused } from '../../../cluster/raft-driver/start-refused.ts';
 import { putVhost } from '../../cluster/builders.ts';
 import { SimRaftStore } from '../../cluster/sim-raft-store.ts';
 import type { NodePart, Process } from './sim-node.ts';

@@ -1,7 +1,7 @@
 /** Three simulated brokers with one queue that node a leads, and clients that a test controls step by step. */
 import { FEATURE_LEVEL, featureLevelOf } from '../../../cluster/metadata/features.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
 import { message } from '../../broker/support/messages.ts';
 import { FakeConsumer, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { BrokerWorld } from './broker-world.ts';

@@ -4,10 +4,10 @@
  */
 
 import type { Timers } from '../../../node/base/timers.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { Broker } from '../../../node/broker/broker.ts';
+import type { Session } from '../../../node/broker/front-end/session.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
-import type { Session } from '../../../node/broker/session.ts';
 import { LeaderAsker } from '../../../node/network/consuming/leader-asker.ts';
 import { FakeRights } from '../../broker/support/world.ts';
 import type { BrokerPart } from './broker-part.ts';

@@ -7,7 +7,7 @@
  * An active member begins at the stored offset. It stores its offset after each chunk, and when it must stop.
  */
 import assert from 'node:assert/strict';
-import { Refusal } from '../../../node/broker/refusal.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { ChunkReader, ChunkSink, Stream } from '../../../node/broker/stream/stream.ts';
 import type { BrokerWorld } from './broker-world.ts';
 import type { SimConnection } from './sim-connection.ts';

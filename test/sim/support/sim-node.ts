@@ -4,8 +4,9 @@
  *
  * All actions of a process use `post`. A killed process does nothing more, and a paused one continues later.
  */
-import { RelayedLinks } from '../../../cluster/drivers/relay/relayed-links.ts';
+
 import { RunningTime, TIME_TICK_MS } from '../../../cluster/time/running-time.ts';
+import { RelayedLinks } from '../../../cluster/transport/relay/relayed-links.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { TimeNote } from '../../../storage/directory/time-notes.ts';

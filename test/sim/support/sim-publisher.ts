@@ -2,8 +2,13 @@
  * A program that publishes to queues of a simulated cluster and waits for confirms. When its node dies, it
  * connects to another one and publishes all unconfirmed messages again.
  */
-import { Refusal } from '../../../node/broker/refusal.ts';
-import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../node/broker/session.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import {
+  type Publisher,
+  type PublisherSink,
+  PublishResult,
+  type Route,
+} from '../../../node/broker/front-end/session.ts';
 import { message } from '../../broker/support/messages.ts';
 import type { Random } from '../../fuzz/core/random.ts';
 import { bodyOf, Copy, ID_MARK, type Ledger, type QueuePlan } from './ledger.ts';

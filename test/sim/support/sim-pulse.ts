@@ -2,8 +2,8 @@
  * A client that keeps one publish in flight to one queue, through one node, and
  * records the longest time it waited for a confirm.
  */
-import { Refusal } from '../../../node/broker/refusal.ts';
-import { type Publisher, type PublisherSink, PublishResult } from '../../../node/broker/session.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { type Publisher, type PublisherSink, PublishResult } from '../../../node/broker/front-end/session.ts';
 import { message } from '../../broker/support/messages.ts';
 import type { SimConnection } from './sim-connection.ts';
 

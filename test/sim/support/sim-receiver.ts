@@ -2,8 +2,9 @@
  * A simulated client that consumes with credit, using the CreditSubscription of the front-end. It changes its credit at
  * random times, and asks for drains and echoes. A CreditAccount checks what it gets.
  */
+
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { type Queue, SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
 import { CreditSubscription } from '../../../node/network/consuming/credit-subscription.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';

@@ -10,8 +10,8 @@
  */
 import assert from 'node:assert/strict';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { PublishOutcome, type PublishSink } from '../../../node/broker/queue/queue.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
 import type { ChunkReader, Stream } from '../../../node/broker/stream/stream.ts';
 import { appendOf, textsOf } from '../../broker/stream/scene.ts';
 import type { Random } from '../../fuzz/core/random.ts';

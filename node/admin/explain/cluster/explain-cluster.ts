@@ -13,7 +13,7 @@ import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { Slices } from '../../../base/slices.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';

@@ -8,7 +8,7 @@ import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { UnknownExchangeType } from '../../../broker/exchange/unknown-type.ts';
 import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { isRunning } from '../../peers/cluster-operations.ts';
 import type { ExplainParts } from '../explain-parts.ts';
 import type { Finding } from '../finding.ts';

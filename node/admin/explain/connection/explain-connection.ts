@@ -3,7 +3,7 @@
  */
 
 import { count, duration } from '../../../base/words.ts';
-import type { SessionStatus } from '../../../broker/front-end.ts';
+import type { SessionStatus } from '../../../broker/front-end/front-end.ts';
 import { explainAlarms, type NodeAlarmState } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { explainLinks } from './explain-links.ts';

@@ -1,6 +1,6 @@
 /** Explains why the sessions and links of an AMQP 1.0 connection transfer no messages. Pure. */
 import { count, duration } from '../../../base/words.ts';
-import type { SessionStatus } from '../../../broker/front-end.ts';
+import type { SessionStatus } from '../../../broker/front-end/front-end.ts';
 import { SLOW_MS } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 

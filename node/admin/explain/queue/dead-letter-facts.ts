@@ -3,7 +3,7 @@
  */
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { storingSteps, walkRoute } from '../route/route-walk.ts';
 import type { DeadLetterTarget } from './queue-state.ts';
 

@@ -5,7 +5,7 @@
  * message TTL do not count: they are often delay queues, whose dead letters need a consumer.
  */
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 
 export class DeadLetterStores {
   private readonly vhost: Vhost;

@@ -7,11 +7,11 @@ import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadat
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
 import { isObject } from '../../../../proto/base/json.ts';
-import { queueProblem } from '../../../broker/definition-problems.ts';
 import { queueArguments, streamSettings } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import { queueProblem } from '../../../broker/topology/definition-problems.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
 import { overridesArgument } from '../../objects/queue-settings.ts';
 import { isMinority } from '../../objects/replica-rows.ts';

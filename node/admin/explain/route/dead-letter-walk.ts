@@ -3,7 +3,7 @@
  * that its dead letters reach. The headers that dead-lettering adds depend on its reason, and are not considered.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import type { DeadLetterWalk } from '../walk-types.ts';
 import { walkRoute } from './route-walk.ts';
 

@@ -2,7 +2,7 @@
 import type { Slices } from '../../../base/slices.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { UNROUTABLE_KEYS_MAX, type UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
-import type { Vhost } from '../../../broker/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import type { Viewer } from '../finding.ts';
 import type { ExchangeState, MissedKey } from './explain-exchange.ts';
 import { nearBinding } from './near-binding.ts';

@@ -6,7 +6,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import type { Binding } from '../../../broker/exchange/binding.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { Matches } from '../../../broker/exchange/matches.ts';
-import type { QueueDestination, Vhost } from '../../../broker/vhost.ts';
+import type { QueueDestination, Vhost } from '../../../broker/topology/vhost.ts';
 import type { StoreOptions } from '../../../plugin-api/exchange.ts';
 import type { RouteStep, RouteWalk, StepBinding } from '../walk-types.ts';
 

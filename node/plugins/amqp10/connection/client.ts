@@ -13,9 +13,9 @@ import type {
   ClientConnection,
   ConnectionCounters,
   ConnectionStatus,
-} from '../../../broker/front-end.ts';
-import { MessageValidator } from '../../../broker/message-validator.ts';
-import type { Identity, Session } from '../../../broker/session.ts';
+} from '../../../broker/front-end/front-end.ts';
+import type { Identity, Session } from '../../../broker/front-end/session.ts';
+import { MessageValidator } from '../../../broker/publishing/message-validator.ts';
 import { connectionStatus, runningState } from '../../../network/connection-status.ts';
 import { endingOf } from '../../../network/consuming/endings.ts';
 import { UnfinishedShare } from '../../../network/input/unfinished-contents.ts';

@@ -9,7 +9,7 @@ import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { headerValueOf } from '../../../../proto/amqp10/header-values.ts';
 import { type Pair, stringOrSymbol, type Value } from '../../../../proto/amqp10/values.ts';
 import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { streamConsumingOf } from '../../../broker/stream/consuming.ts';
 import type { StreamConsuming } from '../../../broker/stream/stream.ts';
 import { both, compilePropertyFilter } from './property-filter.ts';

@@ -7,7 +7,7 @@
 import { codeOf, composite, fieldsOf } from '../../../../proto/amqp10/composites.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { Descriptor, lookUp, pairsOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { openSource, openTarget, type TerminusRequest } from '../nodes/termini.ts';
 import type { Amqp10Session } from '../session/session.ts';
 import { ConsumingLink } from './consuming-link.ts';

@@ -13,9 +13,9 @@ import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import { hasParts } from '../../../../proto/entry/entry-codec.ts';
 import { type Message, NO_PARTS, partsOf, SectionFlag } from '../../../../proto/entry/message.ts';
-import type { MessageValidator } from '../../../broker/message-validator.ts';
-import { isReadable } from '../../../broker/readable-properties.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { isReadable } from '../../../broker/base/readable-properties.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { MessageValidator } from '../../../broker/publishing/message-validator.ts';
 
 /** One per connection, reused for each message. */
 export class IncomingMessage {

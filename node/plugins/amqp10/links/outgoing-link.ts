@@ -7,7 +7,7 @@
 import { type Flow, remaining } from '../../../../proto/amqp10/delivery-frames.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import type { OutgoingLinkStatus } from '../../../broker/front-end.ts';
+import type { OutgoingLinkStatus } from '../../../broker/front-end/front-end.ts';
 import type { Amqp10Session } from '../session/session.ts';
 import { type Attach, Link } from './link.ts';
 

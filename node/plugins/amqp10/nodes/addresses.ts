@@ -8,7 +8,7 @@
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { SHORT_STRING_BYTES_MAX } from '../../../../proto/amqp10/header-values.ts';
-import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/declare/names.ts';
+import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/base/names.ts';
 
 export interface QueueAddress {
   readonly kind: 'queue';

@@ -5,7 +5,7 @@ import { headerValueOf } from '../../../../proto/amqp10/header-values.ts';
 import { lookUp, type Pair, pairsOf, stringOrSymbol, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
-import type { Session } from '../../../broker/session.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
 import type { FrontEndContext } from '../../../network/front-end-context.ts';
 import { invalid, shortName } from './addresses.ts';
 

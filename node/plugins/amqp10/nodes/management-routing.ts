@@ -7,7 +7,7 @@ import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { pairsOfTable } from '../../../../proto/amqp10/header-values.ts';
 import { typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { argumentsHash } from '../../../admin/objects/properties-key.ts';
-import type { BindingRequest } from '../../../broker/session.ts';
+import type { BindingRequest } from '../../../broker/front-end/session.ts';
 import { decodedName, invalid } from './addresses.ts';
 import { type ManagementClient, mapOf, NO_CONTENT, RequestBody, type Response } from './management-request.ts';
 

@@ -11,7 +11,7 @@ import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { encodeValues, writeValue } from '../../../../proto/amqp10/value-writer.ts';
 import { Descriptor, described, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { ByteWriter } from '../../../../proto/base/byte-writer.ts';
-import { Refusal, type RefusalKind } from '../../../broker/refusal.ts';
+import { Refusal, type RefusalKind } from '../../../broker/base/refusal.ts';
 import { invalid } from './addresses.ts';
 import { deleteQueue, getQueue, purgeQueue, putQueue } from './management-queues.ts';
 import { type ManagementClient, mapOf, NO_CONTENT, type Response, wrongType } from './management-request.ts';

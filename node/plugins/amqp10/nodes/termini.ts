@@ -9,11 +9,11 @@ import { type Composite, composite } from '../../../../proto/amqp10/composites.t
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { Descriptor, described, pairsOf, stringOrSymbol, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { whenDecided } from '../../../access/access.ts';
-import { notFound } from '../../../broker/declare/names.ts';
-import { checkPermission } from '../../../broker/declare/permissions.ts';
+import { notFound } from '../../../broker/base/names.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
+import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { Session } from '../../../broker/session.ts';
 import { isStream, type StreamConsuming } from '../../../broker/stream/stream.ts';
 import { consumingOf } from '../filters/source-filters.ts';
 import { addressOfQueue, declaredName, invalid, parseSource, parseTarget, type QueueAddress } from './addresses.ts';

@@ -29,7 +29,7 @@ import {
   type ChannelStatus,
   type OpenChannel,
   type SessionStatus,
-} from '../../../broker/front-end.ts';
+} from '../../../broker/front-end/front-end.ts';
 import { channelStatus } from '../../../network/connection-status.ts';
 import { endingOf } from '../../../network/consuming/endings.ts';
 import type { Amqp10Client } from '../connection/client.ts';

@@ -9,7 +9,7 @@ import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
 import { TABLE_DEPTH_MAX, TABLE_VALUES_MAX } from '../../../../proto/amqp091/field-table-codec.ts';
 import { fieldTable } from '../../../../proto/amqp091/plain-table.ts';
 import { encodeProperties, NO_PROPERTIES, type Properties } from '../../../../proto/amqp091/properties.ts';
-import { isReadable } from '../../../broker/readable-properties.ts';
+import { isReadable } from '../../../broker/base/readable-properties.ts';
 import { badRequest } from '../http-refusal.ts';
 import { jsonObjectOf } from './json.ts';
 

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { ClusterSurvey } from '../../../admin/objects/cluster-survey.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import type { History, ObjectKind, StatisticsOperations } from '../../../admin/statistics/operations.ts';
-import type { CopiedVhost, CopiedVhosts } from '../../../broker/copied-vhost.ts';
+import type { CopiedVhost, CopiedVhosts } from '../../../broker/topology/copied-vhost.ts';
 import { flagOf, isWanted, type Wanted } from '../../../http/list-query.ts';
 import { ApiError, notFound } from '../../../http/route.ts';
 import { counterFields, historyOf } from '../../../http/statistics-json.ts';

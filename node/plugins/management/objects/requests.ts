@@ -11,8 +11,8 @@ import { isObject, type JsonObject, type JsonValue } from '../../../../proto/bas
 import { whenDecided } from '../../../access/access.ts';
 import type { UserDeclarations } from '../../../admin/objects/user-declarations.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/declare/names.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/base/names.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { flagOf } from '../../../http/list-query.ts';
 import { ApiError, type ApiRequest, badRequest, notAuthorised } from '../../../http/route.ts';
 

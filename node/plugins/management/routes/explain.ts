@@ -10,7 +10,7 @@ import type { Explanation, Finding, Viewer } from '../../../admin/explain/findin
 import type { RouteWalk } from '../../../admin/explain/walk-types.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { removeWithoutLoss } from '../../../admin/peers/node-removal.ts';
-import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/declare/names.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/base/names.ts';
 import { parseJson } from '../../../http/json-input.ts';
 import {
   type Answer,

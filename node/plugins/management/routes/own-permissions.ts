@@ -1,7 +1,7 @@
 /** Returns the permissions of the logged-in user, from any backend. The web UI uses them to disable buttons. */
 import { whenDecided } from '../../../access/access.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/declare/names.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/base/names.ts';
 import { type ApiUser, badRequest, json, type Route } from '../../../http/route.ts';
 
 const PERMISSIONS = ['configure', 'write', 'read'] as const;

@@ -6,7 +6,7 @@
  */
 import { type LoginTarget, noRights, type SecondOpinion, whenDecided } from '../../../access/access.ts';
 import { OWN_CLUSTER_TEXT } from '../../../amqp091/server-properties.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { CALLER_HEADER } from '../../../http/route.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import type { FrontEndContext } from '../../../network/front-end-context.ts';

@@ -6,7 +6,7 @@ import { FIELD_BYTES_MAX, varintBytes, writeVarint } from '../../../../proto/mqt
 import { disconnectPacket } from '../../../../proto/mqtt/packet-writer.ts';
 import { PacketType } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties } from '../../../../proto/mqtt/properties.ts';
-import { SHUTDOWN_TEXT } from '../../../broker/front-end.ts';
+import { SHUTDOWN_TEXT } from '../../../broker/front-end/front-end.ts';
 import { CALLER_HEADER } from '../../../http/route.ts';
 import type { MqttGreeting } from '../../../network/relay.ts';
 import { type Dialect, type PasswordCredentials, unrelayable } from './dialect.ts';

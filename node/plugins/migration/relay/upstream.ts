@@ -1,5 +1,5 @@
 /** A socket to the old broker, during the login there. Every fault is an `Unreachable`. */
-import { descriptorOf } from '../../../../cluster/drivers/peer/descriptors.ts';
+import { descriptorOf } from '../../../../cluster/transport/peer/descriptors.ts';
 import { errorText } from '../../../../proto/base/error-text.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
 import { type ClientSocket, endsOf, type SocketListener, TcpClientSocket } from '../../../network/client-socket.ts';

@@ -7,8 +7,8 @@
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { type AckType, type Connect, type Disconnect, PacketType } from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
-import { type ChannelStatus, SHUTDOWN_TEXT } from '../../../broker/front-end.ts';
-import type { Session } from '../../../broker/session.ts';
+import { type ChannelStatus, SHUTDOWN_TEXT } from '../../../broker/front-end/front-end.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
 import { type OwnStatus, runningState, SingleChannelClient } from '../../../network/connection-status.ts';
 import type { MqttContext } from '../context.ts';
 import { Deliveries } from '../delivery/deliveries.ts';

@@ -23,8 +23,8 @@ import {
   packetName,
 } from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { Identity } from '../../../broker/session.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { Identity } from '../../../broker/front-end/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { ProtocolInput } from '../../../network/input/protocol-input.ts';
 import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';

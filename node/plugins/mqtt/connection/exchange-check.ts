@@ -5,8 +5,8 @@
 import { EMPTY_TABLE } from '../../../../proto/amqp091/field-table.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { Publisher, Session } from '../../../broker/session.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { Publisher, Session } from '../../../broker/front-end/session.ts';
 import type { ConnectionLog } from '../../../network/front-end-context.ts';
 
 /** Already logged when it is thrown. */

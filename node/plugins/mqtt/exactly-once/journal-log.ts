@@ -8,7 +8,7 @@
 import { randomInt } from 'node:crypto';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import type { InternalQueues, InternalWriter } from '../../../broker/internal-queues.ts';
+import { type Identity, type PublisherSink, PublishResult } from '../../../broker/front-end/session.ts';
 import {
   type CancelReason,
   type ConsumerSink,
@@ -16,7 +16,7 @@ import {
   type Queue,
   SettleOutcome,
 } from '../../../broker/queue/queue.ts';
-import { type Identity, type PublisherSink, PublishResult } from '../../../broker/session.ts';
+import type { InternalQueues, InternalWriter } from '../../../broker/stored/internal-queues.ts';
 import { replyTo } from '../../../network/consuming/ask-queue.ts';
 import type { Journal, JournalRow } from './journal.ts';
 import { type JournalRecord, JournalTable, RecordKind, readRecord, recordMessage } from './journal-records.ts';

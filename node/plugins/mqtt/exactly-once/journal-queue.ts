@@ -3,8 +3,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
-import type { InternalQueues } from '../../../broker/internal-queues.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { InternalQueues } from '../../../broker/stored/internal-queues.ts';
 import { replyTo } from '../../../network/consuming/ask-queue.ts';
 
 const RETRY_MS = 100;

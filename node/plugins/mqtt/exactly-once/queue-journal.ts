@@ -3,8 +3,8 @@
  * the queue. Changes wait here until it is open.
  */
 import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { Identity } from '../../../broker/session.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { Identity } from '../../../broker/front-end/session.ts';
 import type { Journal, JournalRow } from './journal.ts';
 import { type JournalBroker, JournalLog } from './journal-log.ts';
 import { keepTrying } from './journal-queue.ts';

@@ -3,8 +3,8 @@
  * connection parses, checks permissions, routes and chooses packet ids. The state decides when each packet may be sent.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
-import type { Session } from '../../../broker/session.ts';
 
 export interface ExactlyOnceRequest {
   readonly broker: Session;

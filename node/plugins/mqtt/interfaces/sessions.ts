@@ -3,8 +3,8 @@
  * subscriptions and the will. The connection owns the socket, and consumes from the queues that the session gives it.
  */
 import type { Qos, Will } from '../../../../proto/mqtt/packets.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
-import type { Session } from '../../../broker/session.ts';
 
 export interface SessionRequest {
   /** The client's access to the broker. After a successful `open`, `ConnectedSession.close` closes it. */

@@ -16,7 +16,7 @@ import { type Message, plainMessage } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { PublishView, Will } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties, NO_MQTT_PROPERTIES } from '../../../../proto/mqtt/properties.ts';
-import { REPLY_NAME } from '../../../broker/reply-to.ts';
+import { REPLY_NAME } from '../../../broker/front-end/reply-to.ts';
 import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
 import { Header, isMappingHeader, PLAIN_PROPERTIES, QOS_2_HEADER } from './headers.ts';
 import { KEY_BYTES_MAX, TopicMapping } from './topic-mapping.ts';

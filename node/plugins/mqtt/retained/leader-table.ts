@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ReplicatedQueueLog } from '../../../../cluster/replicas/replicated-queue-log.ts';
 import { hasParts } from '../../../../proto/entry/entry-codec.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import { DeadlineHeap } from '../../../broker/deadlines.ts';
+import { DeadlineHeap } from '../../../broker/base/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { ConsumerSink, HolderId } from '../../../broker/queue/queue.ts';

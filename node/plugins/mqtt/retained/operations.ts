@@ -3,7 +3,7 @@ import { filterProblem } from '../../../../proto/mqtt/topics.ts';
 import { ANSWER_MS } from '../../../admin/messages/waiting.ts';
 import { AdminRefusal } from '../../../base/admin-refusal.ts';
 import { within } from '../../../base/within.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import type { RecordSummary } from './record.ts';
 import type { RetainedStore } from './retained-store.ts';
 

@@ -6,9 +6,9 @@
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import type { InternalQueues, InternalWriter } from '../../../broker/internal-queues.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import { type PublisherSink, PublishResult } from '../../../broker/session.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import { type PublisherSink, PublishResult } from '../../../broker/front-end/session.ts';
+import type { InternalQueues, InternalWriter } from '../../../broker/stored/internal-queues.ts';
 import type { RetainSink } from '../interfaces/retained.ts';
 import { RETAINED_QUEUE } from '../interfaces/retained.ts';
 

@@ -7,8 +7,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../../access/access.ts';
-import { checkPermission } from '../../../broker/declare/permissions.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import type { SessionClient, SessionEnding, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';

@@ -3,8 +3,8 @@ import type { Command, CommandReply } from '../../../../cluster/metadata/command
 import { type MetadataClient, MetadataUnavailable } from '../../../../cluster/metadata-client.ts';
 import type { MessageTime } from '../../../../proto/base/clock.ts';
 import type { PeerQuestions } from '../../../admin/peers/peer-questions.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import type { Broker } from '../../../broker/broker.ts';
-import { Refusal } from '../../../broker/refusal.ts';
 import type { ConnectionLog } from '../../../network/front-end-context.ts';
 import type { TopicMapping } from '../mapping/topic-mapping.ts';
 import type { RetainedStore } from '../retained/retained-store.ts';

@@ -8,8 +8,8 @@ import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metad
 import { durableQueueArguments } from '../../../../cluster/metadata/subscription-queue.ts';
 import { fieldTable } from '../../../../proto/amqp091/plain-table.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
-import { Refusal } from '../../../broker/refusal.ts';
 import type { MessageSource, SessionRequest } from '../interfaces/sessions.ts';
 import { propose, type SessionsContext } from './context.ts';
 

@@ -4,7 +4,7 @@
  */
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { hasFeature, needsFeature } from '../../../../cluster/metadata/features.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import type { SessionRequest } from '../interfaces/sessions.ts';
 import { propose, type SessionsContext } from './context.ts';
 import { storedWillOf } from './will.ts';

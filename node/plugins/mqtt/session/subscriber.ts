@@ -8,9 +8,9 @@ import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/defin
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
 import { sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { filterOf } from '../../../broker/exchange/mqtt/filters.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
-import { Refusal } from '../../../broker/refusal.ts';
 import type {
   MessageSource,
   SessionClient,

@@ -17,8 +17,8 @@ import {
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
-import { checkPermission } from '../../../broker/declare/permissions.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import type { MessageSource, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { SessionsContext } from './context.ts';
 

@@ -1,5 +1,5 @@
 /** The metrics of a connection and of a channel. Source of the names: RabbitMQ 3.13.7. */
-import type { ChannelStatus } from '../../../broker/front-end.ts';
+import type { ChannelStatus } from '../../../broker/front-end/front-end.ts';
 import { type ObjectMetric, objectCounter, objectGauge } from '../object-metric.ts';
 import type { ChannelRow, ConnectionRow } from '../rows.ts';
 import type { Totals } from '../totals.ts';

@@ -7,8 +7,8 @@
  */
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
-import type { ChannelStatus } from '../../../broker/front-end.ts';
-import type { Session } from '../../../broker/session.ts';
+import type { ChannelStatus } from '../../../broker/front-end/front-end.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
 import { type OwnStatus, runningState, SingleChannelClient } from '../../../network/connection-status.ts';
 import type { StompContext } from '../context.ts';
 import { subscribe, unsubscribe } from '../delivery/subscribing.ts';

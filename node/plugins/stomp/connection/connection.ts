@@ -12,8 +12,8 @@ import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts'
 import { Undecided, whenDecided } from '../../../access/access.ts';
 import { RABBITMQ_VERSION } from '../../../amqp091/server-properties.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { Identity } from '../../../broker/session.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { Identity } from '../../../broker/front-end/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { ProtocolInput } from '../../../network/input/protocol-input.ts';
 import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';

@@ -11,8 +11,8 @@
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import { StompError } from '../../../../proto/stomp/errors.ts';
-import type { ChannelCounters } from '../../../broker/front-end.ts';
-import { PublishResult } from '../../../broker/session.ts';
+import type { ChannelCounters } from '../../../broker/front-end/front-end.ts';
+import { PublishResult } from '../../../broker/front-end/session.ts';
 import type { StompConnection } from './connection.ts';
 
 /** Estimated memory of waiting receipts above which the client's input is not read. */

@@ -2,9 +2,9 @@
 import { EMPTY_TABLE } from '../../../../proto/amqp091/field-table.ts';
 import { invalidHeader, StompError } from '../../../../proto/stomp/errors.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
+import type { DeclareQueue } from '../../../broker/front-end/session.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
-import { Refusal } from '../../../broker/refusal.ts';
-import type { DeclareQueue } from '../../../broker/session.ts';
 import { streamConsumingOf } from '../../../broker/stream/consuming.ts';
 import { isStream } from '../../../broker/stream/stream.ts';
 import { askQueue } from '../../../network/consuming/ask-queue.ts';

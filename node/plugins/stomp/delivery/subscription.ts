@@ -3,9 +3,9 @@
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { behaviourOf } from '../../../broker/queue/behaviour.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
-import { Refusal } from '../../../broker/refusal.ts';
 import type { StreamConsuming } from '../../../broker/stream/stream.ts';
 import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
 import { QueueSubscription } from '../../../network/consuming/queue-subscription.ts';

@@ -8,9 +8,9 @@ import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import { delay } from '../../../base/timers.ts';
-import type { AlarmListener } from '../../../broker/front-end.ts';
+import { preconditionFailed, Refusal } from '../../../broker/base/refusal.ts';
+import type { AlarmListener } from '../../../broker/front-end/front-end.ts';
 import { type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
-import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import {
   SETTLES_PER_TURN_MAX,

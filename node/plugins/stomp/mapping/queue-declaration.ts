@@ -12,7 +12,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import type { FieldTable, FieldValue } from '../../../../proto/amqp091/field-table.ts';
 import { StompError } from '../../../../proto/stomp/errors.ts';
-import type { DeclareQueue } from '../../../broker/session.ts';
+import type { DeclareQueue } from '../../../broker/front-end/session.ts';
 import type { Destination } from './destination.ts';
 import { booleanHeader, type Headers, integerHeader, shortHeader } from './header-values.ts';
 

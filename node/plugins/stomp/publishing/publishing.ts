@@ -8,11 +8,11 @@
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
-import type { AlarmListener } from '../../../broker/front-end.ts';
-import { MessageValidator } from '../../../broker/message-validator.ts';
-import type { PeerBlock } from '../../../broker/peer-alarms.ts';
-import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
-import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
+import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
+import { preconditionFailed, Refusal } from '../../../broker/base/refusal.ts';
+import type { AlarmListener } from '../../../broker/front-end/front-end.ts';
+import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/front-end/session.ts';
+import { MessageValidator } from '../../../broker/publishing/message-validator.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
 import type { StompClient } from '../connection/client.ts';

@@ -8,8 +8,8 @@ import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import { delay } from '../../../base/timers.ts';
-import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
-import type { Route } from '../../../broker/session.ts';
+import { preconditionFailed, Refusal } from '../../../broker/base/refusal.ts';
+import type { Route } from '../../../broker/front-end/session.ts';
 import { INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
 import {
   TRANSACTION_BYTES_MAX,

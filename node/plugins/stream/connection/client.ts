@@ -5,9 +5,9 @@
  *   Connection -> Publishing -> Stream.append        ChunkReader -> Subscription -> Outbox
  */
 import { Code, type FrameReader, FrameWriter, Key, RESPONSE } from '../../../../proto/stream/frames.ts';
-import { checkPermission } from '../../../broker/declare/permissions.ts';
-import type { ChannelStatus } from '../../../broker/front-end.ts';
-import type { Session } from '../../../broker/session.ts';
+import type { ChannelStatus } from '../../../broker/front-end/front-end.ts';
+import type { Session } from '../../../broker/front-end/session.ts';
+import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import type { Stream } from '../../../broker/stream/stream.ts';
 import { type OwnStatus, runningState, SingleChannelClient } from '../../../network/connection-status.ts';
 import { PROTOCOL, type StreamContext } from '../context.ts';

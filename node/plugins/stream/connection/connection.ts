@@ -9,7 +9,7 @@ import { FrameParser, type FrameSink, tooLarge } from '../../../../proto/stream/
 import { Code, FrameReader, FrameWriter, Key, RESPONSE, StreamError } from '../../../../proto/stream/frames.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
-import { Refusal, type RefusalKind } from '../../../broker/refusal.ts';
+import { Refusal, type RefusalKind } from '../../../broker/base/refusal.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { ProtocolInput } from '../../../network/input/protocol-input.ts';
 import { ProtocolConnection, printable } from '../../../network/protocol-connection.ts';

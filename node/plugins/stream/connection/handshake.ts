@@ -6,7 +6,7 @@ import { Code, type FrameReader, FrameWriter, Key, malformed, RESPONSE } from '.
 import { whenDecided } from '../../../access/access.ts';
 import { amqPlainCredentials, plainCredentials } from '../../../amqp091/connection/sasl.ts';
 import { RABBITMQ_VERSION } from '../../../amqp091/server-properties.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import {
   type AcceptedLogin,
   type Credentials,

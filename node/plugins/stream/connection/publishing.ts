@@ -11,12 +11,12 @@ import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts'
 import { chunkEntryRecords } from '../../../../proto/stream/chunk.ts';
 import { readPublish } from '../../../../proto/stream/frame-parser.ts';
 import { Code, FrameWriter, Key, StreamError } from '../../../../proto/stream/frames.ts';
-import { permissionRefusal } from '../../../broker/declare/permissions.ts';
-import type { AlarmListener } from '../../../broker/front-end.ts';
+import type { PeerAlarmWatcher } from '../../../broker/alarms/peer-alarms.ts';
+import type { Refusal } from '../../../broker/base/refusal.ts';
+import type { AlarmListener } from '../../../broker/front-end/front-end.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
-import type { PeerAlarmWatcher } from '../../../broker/peer-alarms.ts';
+import { permissionRefusal } from '../../../broker/publishing/permissions.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';
-import type { Refusal } from '../../../broker/refusal.ts';
 import { APPEND_ENTRIES_MAX, type Stream } from '../../../broker/stream/stream.ts';
 import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
 import type { HoldReason } from '../../../network/input/reading-gate.ts';

@@ -8,7 +8,7 @@ import { writeU32BE, writeU48BE } from '../../../../proto/base/integers.ts';
 import type { Chunk } from '../../../../proto/stream/chunk.ts';
 import { Code, type FrameReader, Key, malformed, StreamError } from '../../../../proto/stream/frames.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import type {
   ChunkReader,
   ChunkSink,

@@ -8,7 +8,7 @@ import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { ActingUser } from '../../../admin/objects/user-declarations.ts';
 import type { Report } from '../../../admin/peers/peer-questions.ts';
 import { AdminRefusal } from '../../../base/admin-refusal.ts';
-import { Refusal } from '../../../broker/refusal.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import { byteSize } from '../../../config/values.ts';
 import type { OperationCall, OperationInput } from '../../../plugin-api/operation.ts';
 import { Client } from '../connection/client.ts';

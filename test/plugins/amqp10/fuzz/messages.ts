@@ -1,6 +1,6 @@
 /** Fuzz targets for the messages of AMQP 1.0 publishers, and for those that other protocols send to its consumers. */
 import assert from 'node:assert/strict';
-import { Refusal } from '../../../../node/broker/refusal.ts';
+import { Refusal } from '../../../../node/broker/base/refusal.ts';
 import { annotated } from '../../../../proto/amqp10/annotate.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';

@@ -1,8 +1,8 @@
 /** The conversion of messages, without a node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MessageStamp } from '../../../../node/broker/message-stamp.ts';
-import { MessageValidator } from '../../../../node/broker/message-validator.ts';
+import { MessageStamp } from '../../../../node/broker/front-end/message-stamp.ts';
+import { MessageValidator } from '../../../../node/broker/publishing/message-validator.ts';
 import { annotated } from '../../../../proto/amqp10/annotate.ts';
 import { CHECKED_BODY_BYTES_MAX } from '../../../../proto/amqp10/outgoing-message.ts';
 import { SECTIONS_BYTES_MAX } from '../../../../proto/amqp10/stored-sections.ts';

@@ -1,8 +1,8 @@
 /** Encoded messages, and their way through the mapping without a node. */
 
 import assert from 'node:assert/strict';
-import { MessageValidator } from '../../../../node/broker/message-validator.ts';
-import { Refusal } from '../../../../node/broker/refusal.ts';
+import { Refusal } from '../../../../node/broker/base/refusal.ts';
+import { MessageValidator } from '../../../../node/broker/publishing/message-validator.ts';
 import type { Outbox } from '../../../../node/network/output/outbox.ts';
 import { IncomingMessage } from '../../../../node/plugins/amqp10/links/incoming-message.ts';
 import { type Composite, composite } from '../../../../proto/amqp10/composites.ts';

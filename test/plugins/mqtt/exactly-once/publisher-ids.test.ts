@@ -1,7 +1,7 @@
 /** Queues discard repeated sequences of idempotent publishers, so no other publisher may get an id in their range. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Refusal } from '../../../../node/broker/refusal.ts';
+import { Refusal } from '../../../../node/broker/base/refusal.ts';
 import { RecordingSink, World } from '../../../broker/support/world.ts';
 import { messageOf } from '../../../support/queues/test-bench.ts';
 

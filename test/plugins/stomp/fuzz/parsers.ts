@@ -1,7 +1,7 @@
 /** Fuzzes the STOMP parser, and the conversion between headers and AMQP properties. */
 import assert from 'node:assert/strict';
-import { MessageValidator } from '../../../../node/broker/message-validator.ts';
-import { Refusal } from '../../../../node/broker/refusal.ts';
+import { Refusal } from '../../../../node/broker/base/refusal.ts';
+import { MessageValidator } from '../../../../node/broker/publishing/message-validator.ts';
 import { parseDestination } from '../../../../node/plugins/stomp/mapping/destination.ts';
 import { headerLinesOf } from '../../../../node/plugins/stomp/mapping/properties.ts';
 import { Address } from '../../../../proto/entry/address.ts';

@@ -14,7 +14,7 @@ import {
 } from '../../../../admin/messages/message-json.ts';
 import type { TakenMessage, TakenMessages } from '../../../../admin/messages/message-operations.ts';
 import { Slices } from '../../../../base/slices.ts';
-import { Refusal } from '../../../../broker/refusal.ts';
+import { Refusal } from '../../../../broker/base/refusal.ts';
 import { asUser, encodingOf, optionalCount, requireKeys } from '../../../../http/message-requests.ts';
 import { ApiError, badRequest, notAuthorised, type Route } from '../../../../http/route.ts';
 

@@ -1,0 +1,144 @@
+/**
+ * Sends signs of life on all links, and ends links that are silent for too long.
+ *
+ * Silence is judged only after the received data was read, because after a pause of this process a late timer fires
+ * before the reads. gRPC's keepalive does not read first, so it is not used for links.
+ *
+ * A node that was silent and came back is probably overloaded. Ending its link adds to its load, because all queues
+ * between the two nodes must synchronise again. That may make the node silent again, so its next link gets a longer
+ * time-out.
+ *
+ * This class also ends links whose bulk connection delivers nothing although the control connection works
+ * (`delivery.ts`).
+ */
+import type { Clock } from '../../../proto/base/clock.ts';
+import type { Timers } from '../../time/timers.ts';
+import type { OwnPauses } from './own-pauses.ts';
+import type { PeerLink } from './peer-link.ts';
+
+const CHECKS_PER_INTERVAL = 3;
+/** How long a node counts as busy after a silence. */
+const BUSY_MS = 60_000;
+/** The factor by which the silence time-out of a busy node grows. The result is still below the node time-out. */
+const BUSY_FACTOR = 2;
+/** A node counts as heard while its last message is younger than this many `lifeMs`. */
+const HEARD_FACTOR = 1.5;
+
+export interface HealthTimings {
+  /** Interval of signs of life. */
+  readonly lifeMs: number;
+  /** How long a link may be silent. */
+  readonly silenceMs: number;
+  /** How long the bulk connection may deliver nothing while data is outstanding. */
+  readonly stalledMs: number;
+}
+
+export class LinkHealth {
+  private readonly clock: Clock;
+  private readonly timings: HealthTimings;
+  private readonly linkByNode: ReadonlyMap<string, PeerLink>;
+  private readonly pauses: OwnPauses;
+  /** By node: the last time that a link to it ended because of silence. */
+  private readonly silentAtMs = new Map<string, number>();
+  /** By node: when a link with it last ended because its bulk connection delivered nothing. */
+  private readonly stalledAtMs = new Map<string, number>();
+  private stopChecks: (() => void) | null = null;
+
+  constructor(clock: Clock, timings: HealthTimings, linkByNode: ReadonlyMap<string, PeerLink>, pauses: OwnPauses) {
+    this.pauses = pauses;
+    this.clock = clock;
+    this.timings = timings;
+    this.linkByNode = linkByNode;
+  }
+
+  start(timers: Timers): void {
+    this.stopChecks = timers.every(this.timings.lifeMs / CHECKS_PER_INTERVAL, (checks) => this.check(checks));
+  }
+
+  stop(): void {
+    this.stopChecks?.();
+    this.stopChecks = null;
+  }
+
+  /** @param checks the number of checks that this one stands for */
+  private check(checks = 1): void {
+    this.pauses.onTimer(this.timings.lifeMs / CHECKS_PER_INTERVAL);
+    const nowMs = this.clock.monotonicMs();
+    for (const link of this.linkByNode.values()) {
+      link.keepAlive(CHECKS_PER_INTERVAL, checks);
+      link.checkDelivery(nowMs - link.lastHeardMs < HEARD_FACTOR * this.timings.lifeMs, checks);
+      // Judge later, so that data that has already arrived is read first.
+      if (this.isSilent(link) || this.isStalled(link)) setImmediate(() => this.judge(link));
+    }
+  }
+
+  private judge(link: PeerLink): void {
+    if (this.stopChecks === null || !link.isUp) return;
+    const { name, nodeId } = link.card;
+    if (this.isSilent(link)) {
+      const ms = this.silenceMsOf(nodeId);
+      const cause = this.pauses.overloadWithin(ms) ?? 'it is overloaded, paused or cut off';
+      link.end('silence', `nothing was heard of ${name} for ${ms} ms: ${cause}`);
+    } else if (this.isStalled(link)) {
+      const ms = this.stalledMsOf(nodeId);
+      const cause = this.causeOfLoss(name, ms, 'a firewall dropped it or large packets are lost (check the MTU)');
+      link.end('lossy', `the bulk connection has delivered nothing for ${ms} ms: ${cause}`);
+    }
+  }
+
+  /** Explains why data of node `name` has not arrived for `ms`. Only that node knows whether it is overloaded. */
+  causeOfLoss(name: string, ms: number, networkCause: string): string {
+    return this.pauses.overloadWithin(ms) ?? `unless the log of ${name} reports overload, ${networkCause}`;
+  }
+
+  private isSilent(link: PeerLink): boolean {
+    return this.clock.monotonicMs() - link.lastHeardMs > this.silenceMsOf(link.card.nodeId);
+  }
+
+  private isStalled(link: PeerLink): boolean {
+    const checkMs = this.timings.lifeMs / CHECKS_PER_INTERVAL;
+    return link.stalledChecks * checkMs >= this.stalledMsOf(link.card.nodeId);
+  }
+
+  /** Records that a link with `nodeId` has ended because of silence, whichever end noticed it. */
+  onSilence(nodeId: string): void {
+    this.note(this.silentAtMs, nodeId);
+  }
+
+  /**
+   * Call it when the bulk connection with `nodeId` delivered nothing. The connection may only be slow, so the next one
+   * gets more time.
+   */
+  onStalled(nodeId: string): void {
+    this.note(this.stalledAtMs, nodeId);
+  }
+
+  /**
+   * Takes back the extra time of `onStalled`. Call it when the probes show that the bulk connection was not slow, but
+   * that no full packet reaches the node.
+   */
+  onLossy(nodeId: string): void {
+    this.stalledAtMs.delete(nodeId);
+  }
+
+  private note(times: Map<string, number>, nodeId: string): void {
+    const nowMs = this.clock.monotonicMs();
+    for (const [other, atMs] of times) if (nowMs - atMs >= BUSY_MS) times.delete(other);
+    times.set(nodeId, nowMs);
+  }
+
+  /** Returns how long the link with this node may be silent. */
+  silenceMsOf(nodeId: string): number {
+    return this.timings.silenceMs * this.factorOf(this.silentAtMs, nodeId);
+  }
+
+  /** Returns how long the bulk connection with this node may deliver nothing. */
+  stalledMsOf(nodeId: string): number {
+    return this.timings.stalledMs * this.factorOf(this.stalledAtMs, nodeId);
+  }
+
+  private factorOf(times: ReadonlyMap<string, number>, nodeId: string): number {
+    const atMs = times.get(nodeId) ?? Number.NEGATIVE_INFINITY;
+    return this.clock.monotonicMs() - atMs < BUSY_MS ? BUSY_FACTOR : 1;
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Keeps the memory and disk alarms that block publishers, and notifies listeners (behaviour 150). Several sources can
+ * raise the alarm of one resource. The alarm ends when all sources have cleared it.
+ */
+import { ChurnSet } from '../../../proto/base/churn-set.ts';
+import type { AlarmBoard, AlarmListener } from '../front-end/front-end.ts';
+
+export type AlarmedResource = 'memory' | 'disk';
+
+/** Returns the text for connection.blocked, or null if no alarm is raised. */
+export function lowOn(isRaised: (resource: AlarmedResource) => boolean): string | null {
+  const raised = (['memory', 'disk'] as const).filter(isRaised);
+  return raised.length === 0 ? null : `low on ${raised.join(' & ')}`;
+}
+
+export class BrokerAlarmBoard implements AlarmBoard {
+  private readonly sources: Readonly<Record<AlarmedResource, Set<string>>> = { memory: new Set(), disk: new Set() };
+  private readonly listeners = new ChurnSet<AlarmListener>();
+  private current: string | null = null;
+  private isCritical = false;
+
+  get reason(): string | null {
+    return this.current;
+  }
+
+  get isMemoryCritical(): boolean {
+    return this.isCritical;
+  }
+
+  setMemoryCritical(isCritical: boolean): void {
+    if (isCritical === this.isCritical) return;
+    this.isCritical = isCritical;
+    this.tell();
+  }
+
+  isRaised(resource: AlarmedResource): boolean {
+    return this.sources[resource].size > 0;
+  }
+
+  raise(resource: AlarmedResource, source: string): void {
+    this.sources[resource].add(source);
+    this.update();
+  }
+
+  clear(resource: AlarmedResource, source: string): void {
+    this.sources[resource].delete(source);
+    this.update();
+  }
+
+  subscribe(listener: AlarmListener): void {
+    this.listeners.add(listener);
+  }
+
+  unsubscribe(listener: AlarmListener): void {
+    this.listeners.delete(listener);
+  }
+
+  private update(): void {
+    const reason = lowOn((resource) => this.isRaised(resource));
+    if (reason === this.current) return;
+    this.current = reason;
+    this.tell();
+  }
+
+  private tell(): void {
+    for (const listener of [...this.listeners]) listener.onAlarm(this.current);
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Knows the alarms of the other nodes, and which queues they block. A queue is blocked by any alarm of its leader, and
+ * by the alarm of a replica in sync that lacks room for more messages. The alarms of this node are in alarm-board.ts;
+ * they block all its publishers.
+ *
+ * A migration blocks queues in the same way until their backlog has arrived, but only for clients.
+ *
+ * A publisher keeps its messages for a blocked queue on this node (queue-writer.ts), and this class counts them.
+ *
+ * Source: docs/operating/alarms.md.
+ */
+import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
+import { ChurnSet } from '../../../proto/base/churn-set.ts';
+import type { QueueDestination } from '../topology/vhost.ts';
+import { type AlarmedResource, lowOn } from './alarm-board.ts';
+
+/** Above this size of held messages, a publisher that is blocked cannot leave more of them behind when it closes. */
+export const HELD_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The alarm of another node for which a publisher waits. */
+export interface PeerBlock {
+  /** Names the resource and the node. */
+  readonly what: string;
+  /** Wall clock. */
+  readonly sinceMs: number;
+}
+
+export interface PeerAlarmWatcher {
+  /** Called when a queue may have become blocked or free. Must not publish within the call. */
+  onPeerAlarms(): void;
+}
+
+/** Why the queues that a node leads are blocked, and those that it follows. */
+interface Reasons {
+  readonly asLeader: string;
+  readonly asFollower: string | null;
+}
+
+/** The names of queues by their vhost. */
+export type AwaitedBacklogs = ReadonlyMap<string, ReadonlySet<string> | 'all'>;
+
+const AWAITS_BACKLOG = 'waiting for the backlog of a migration';
+
+export class PeerAlarms {
+  /** True if a queue may be blocked. A field, because every publish reads it. */
+  isAny = false;
+  /** The memory of the messages that wait for blocked queues. */
+  heldBytes = 0;
+  private readonly reasons = new Map<string, Reasons>();
+  private backlogs: AwaitedBacklogs = new Map();
+  private readonly watchers = new ChurnSet<PeerAlarmWatcher>();
+  private readonly onNote: (text: string) => void;
+  private isLossReported = false;
+
+  constructor(onNote: (text: string) => void) {
+    this.onNote = onNote;
+  }
+
+  get isFull(): boolean {
+    return this.heldBytes > HELD_BYTES_MAX;
+  }
+
+  get firstAlarm(): string | null {
+    const [first] = this.reasons.values();
+    return first?.asLeader ?? null;
+  }
+
+  /** Replaces the alarms of another node. */
+  set(
+    { nodeId, name, kind }: Pick<NodeDefinition, 'nodeId' | 'name' | 'kind'>,
+    alarms: Readonly<Record<AlarmedResource, boolean>>,
+  ): void {
+    const low = lowOn((resource) => alarms[resource]);
+    if (low === null) this.reasons.delete(nodeId);
+    else {
+      const asLeader = `${low} on node ${name}`;
+      const hasRoom = kind === 'ram' ? !alarms.memory : !alarms.disk;
+      this.reasons.set(nodeId, { asLeader, asFollower: hasRoom ? null : asLeader });
+    }
+    this.onChange();
+  }
+
+  awaitBacklogs(backlogs: AwaitedBacklogs): void {
+    this.backlogs = backlogs;
+    this.onChange();
+  }
+
+  /** Call it when queues were deleted, or their leaders or in-sync sets have changed. */
+  onQueuesChanged(): void {
+    if (this.isAny) this.tell();
+  }
+
+  /** Returns why a queue is blocked, or null. Allocates nothing. */
+  reasonFor(destination: QueueDestination | null, isClient = false): string | null {
+    if (!this.isAny || destination === null || destination.isGone) return null;
+    if (destination.findStore !== null) return this.reasonFor(destination.findStore());
+    const { leader, replication, vhost, name } = destination.queue.definition;
+    const awaited = isClient ? this.backlogs.get(vhost) : undefined;
+    if (awaited === 'all' || awaited?.has(name) === true) return AWAITS_BACKLOG;
+    let reason = this.reasons.get(leader)?.asLeader ?? null;
+    for (let i = 0; reason === null && replication !== null && i < replication.inSync.length; i++) {
+      reason = this.reasons.get(replication.inSync[i]!)?.asFollower ?? null;
+    }
+    return reason;
+  }
+
+  watch(watcher: PeerAlarmWatcher): void {
+    this.watchers.add(watcher);
+  }
+
+  unwatch(watcher: PeerAlarmWatcher): void {
+    this.watchers.delete(watcher);
+  }
+
+  /** Logs, once for each alarm, that held messages were discarded. */
+  reportLoss(reason: string): void {
+    if (this.isLossReported) return;
+    this.isLossReported = true;
+    this.onNote(`${reason}: unconfirmed messages of closed publishers are discarded, because too many are waiting`);
+  }
+
+  private onChange(): void {
+    this.isAny = this.reasons.size + this.backlogs.size > 0;
+    this.isLossReported = false;
+    this.tell();
+  }
+
+  private tell(): void {
+    for (const watcher of [...this.watchers]) watcher.onPeerAlarms();
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Direct reply-to (behaviours 124 to 127). A channel that consumes from `amq.rabbitmq.reply-to` gets an address.
+ * Messages that are published to this address through the default exchange go to the channel without a queue.
+ *
+ * Replies are delivered at most once, as in RabbitMQ. If the client does not read, they are buffered up to a limit and
+ * then dropped. The address contains random bytes, so other clients can't guess it. In a cluster, it ends with the id
+ * of the channel's node, to which other nodes forward replies.
+ */
+
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { Address } from '../../../proto/entry/address.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { ConsumerSink, HolderId } from '../queue/queue.ts';
+import type { ReplyConsumer } from './session.ts';
+
+/** The name from which a client consumes, and which it puts into reply_to. */
+export const REPLY_NAME = 'amq.rabbitmq.reply-to';
+const ADDRESS_PREFIX = `${REPLY_NAME}.`;
+const TOKEN_BYTES = 18;
+
+/** Limits of buffered replies per channel. Most clients wait for only one reply at a time. */
+export const HELD_REPLIES_MAX = 4096;
+export const HELD_REPLY_BYTES_MAX = 8 * 1024 * 1024;
+
+/** Returns whether the name has the form of a reply address. Its consumer need not exist. */
+export function isReplyName(name: string): boolean {
+  return name.startsWith(ADDRESS_PREFIX);
+}
+
+/** The target of a reply, on this node or on another one. */
+export interface ReplyTarget {
+  /** Number of the last routing pass that reached this target. Prevents duplicates. */
+  visit: number;
+  deliver(message: Message): void;
+}
+
+/** Forwards replies to other nodes. */
+export interface DistantReplies {
+  /** The id of this node. */
+  readonly nodeId: string;
+  /** Returns a function that sends replies to a node, or null if they cannot reach it. */
+  senderTo(nodeId: string): ((message: Message) => void) | null;
+}
+
+export class ReplyDestination implements ReplyConsumer, ReplyTarget {
+  readonly address: string;
+  visit = 0;
+  /** The number of replies that were dropped because the client did not read them. */
+  dropped = 0;
+  private readonly directory: ReplyDirectory;
+  private readonly consumer: ConsumerSink;
+  private readonly holder: HolderId;
+  private readonly held = new RingQueue<Message>();
+  private heldBytes = 0;
+  private isOpen = true;
+  private position = 0;
+
+  constructor(directory: ReplyDirectory, address: string, consumer: ConsumerSink, holder: HolderId) {
+    this.directory = directory;
+    this.address = address;
+    this.consumer = consumer;
+    this.holder = holder;
+  }
+
+  deliver(message: Message): void {
+    if (this.isOpen) this.hand(message);
+    else this.buffer(message);
+  }
+
+  setFlow(isOpen: boolean): void {
+    this.isOpen = isOpen;
+    while (this.isOpen && this.held.length > 0) {
+      const message = this.held.shift()!;
+      this.heldBytes -= message.memoryBytes;
+      this.hand(message);
+    }
+  }
+
+  close(): void {
+    this.directory.remove(this);
+    this.held.clear();
+    this.heldBytes = 0;
+    this.isOpen = false;
+  }
+
+  private hand(message: Message): void {
+    this.consumer.onDelivery(this.holder, 0, ++this.position, message, false, 0);
+  }
+
+  private buffer(message: Message): void {
+    const bytes = message.memoryBytes;
+    if (this.held.length >= HELD_REPLIES_MAX || this.heldBytes + bytes > HELD_REPLY_BYTES_MAX) {
+      this.dropped++;
+      return;
+    }
+    message.own();
+    this.held.push(message);
+    this.heldBytes += bytes;
+  }
+}
+
+/** A reply consumer on another node, created for one message. Only that node knows whether it still exists. */
+class DistantReply implements ReplyTarget {
+  visit = 0;
+  private readonly address: string;
+  private readonly send: (message: Message) => void;
+
+  constructor(address: string, send: (message: Message) => void) {
+    this.address = address;
+    this.send = send;
+  }
+
+  deliver(message: Message): void {
+    const { exchange, routingKey } = message.address;
+    // If a CC header selected this target, the routing key is not the reply address.
+    this.send(routingKey === this.address ? message : message.with({ address: new Address(exchange, this.address) }));
+  }
+}
+
+/** Finds reply consumers by address, on this node and on others. */
+export class ReplyDirectory {
+  private readonly byAddress = new Map<string, ReplyDestination>();
+  private readonly random: (bytes: number) => Buffer;
+  private readonly distant: DistantReplies | null;
+
+  /** @param distant null: there are no other nodes */
+  constructor(random: (bytes: number) => Buffer, distant: DistantReplies | null = null) {
+    this.random = random;
+    this.distant = distant;
+  }
+
+  get size(): number {
+    return this.byAddress.size;
+  }
+
+  add(consumer: ConsumerSink, holder: HolderId): ReplyDestination {
+    const token = this.random(TOKEN_BYTES).toString('base64url');
+    const address = `${ADDRESS_PREFIX}${token}${this.distant === null ? '' : `.${this.distant.nodeId}`}`;
+    const destination = new ReplyDestination(this, address, consumer, holder);
+    this.byAddress.set(address, destination);
+    return destination;
+  }
+
+  /** Returns null if the address is unknown on this node and belongs to no node that can be reached. */
+  find(address: string): ReplyTarget | null {
+    const here = this.byAddress.get(address);
+    if (here !== undefined || this.distant === null) return here ?? null;
+    const dot = address.indexOf('.', ADDRESS_PREFIX.length);
+    const nodeId = dot < 0 ? '' : address.slice(dot + 1);
+    const send = nodeId === '' || nodeId === this.distant.nodeId ? null : this.distant.senderTo(nodeId);
+    return send === null ? null : new DistantReply(address, send);
+  }
+
+  /** Delivers a reply from another node. Drops it if its consumer has ended. */
+  deliver(message: Message): void {
+    this.byAddress.get(message.address.routingKey)?.deliver(message);
+  }
+
+  remove(destination: ReplyDestination): void {
+    this.byAddress.delete(destination.address);
+  }
+}

@@ -1,0 +1,232 @@
+/**
+ * The interface between a protocol and the broker, for one client connection. Every protocol uses it, so permissions,
+ * exclusive queues and limits are checked in one place.
+ *
+ * `BrokerSession` (broker-session.ts) implements `Session`, and `BrokerPublisher` (publish.ts) implements `Publisher`.
+ * A protocol implements `PublisherSink`.
+ *
+ * Declarations return promises and reject with a `Refusal`. Publishing, consuming and settling are synchronous and use
+ * `Publisher` and `Queue`. A synchronous method throws `Undecided` while an external backend checks a permission. Such
+ * a call changes nothing, and the caller repeats it after the backend has answered (`whenDecided` in access.ts).
+ */
+import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import type { Address } from '../../../proto/entry/address.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { Rights } from '../../access/access.ts';
+import type { PeerBlock } from '../alarms/peer-alarms.ts';
+import type { Refusal } from '../base/refusal.ts';
+import type { ConsumerSink, Queue, ReleaseCause } from '../queue/queue.ts';
+import type { ClientEvents } from './client-events.ts';
+import type { MessageStamp } from './message-stamp.ts';
+
+/** The authenticated user of a connection, and its vhost. */
+export interface Identity {
+  /** The label of the protocol and its version in metrics. Default: `amqp091`. */
+  readonly protocol?: string;
+  readonly user: string;
+  readonly tags: readonly string[];
+  readonly rights: Rights;
+  readonly vhost: string;
+  /** Node id, incarnation and a counter. Unique in the lifetime of a cluster. */
+  readonly connectionId: string;
+  /** `ip:port -> ip:port`, for logs and lists. */
+  readonly connectionName: string;
+  /** The value of {client_id} in topic permissions, if the protocol has client ids. */
+  readonly clientId?: string;
+}
+
+export interface DeclareExchange {
+  readonly name: string;
+  readonly type: string;
+  readonly isPassive: boolean;
+  readonly isDurable: boolean;
+  readonly isAutoDelete: boolean;
+  readonly isInternal: boolean;
+  readonly arguments: FieldTable;
+}
+
+export interface DeclareQueue {
+  /** With '', the broker generates a name (amq.gen-...). */
+  readonly name: string;
+  /** The client did not choose the name, so it may have the reserved prefix. */
+  readonly isGenerated?: boolean;
+  readonly isPassive: boolean;
+  readonly isDurable: boolean;
+  readonly isExclusive: boolean;
+  readonly isAutoDelete: boolean;
+  readonly arguments: FieldTable;
+}
+
+export interface BindingRequest {
+  readonly source: string;
+  readonly destinationKind: 'queue' | 'exchange';
+  readonly destination: string;
+  readonly routingKey: string;
+  readonly arguments: FieldTable;
+}
+
+/** The result of routing an exchange and a routing key. Only the publisher that returned it may use it. */
+export interface Route {
+  readonly generation: number;
+  /** Shared by all messages of this route. */
+  readonly address: Address;
+}
+
+/** The immediate result of a publish. Only `pending` is followed by a call of the sink. */
+export const PublishResult = {
+  /** At least one queue has not answered yet. `onPublishDone` will report the result. */
+  pending: 0,
+  /** The message was routed, no queue refused it, and it can be confirmed. */
+  accepted: 1,
+  /** A queue refused the message, because it is full or unavailable. Other queues may have accepted it. */
+  rejected: 2,
+  /** No queue matched. The protocol returns the message if it is mandatory, and then confirms it. */
+  unroutable: 3,
+} as const;
+export type PublishResult = (typeof PublishResult)[keyof typeof PublishResult];
+
+export interface PublisherSink {
+  /**
+   * If true, a persistent message waits for a queue without a leader, instead of being rejected, until the publisher is
+   * closed. For protocols that cannot report a rejection.
+   */
+  readonly waitsForLeaders?: boolean;
+  /**
+   * True for a publisher that forwards the messages of another queue. All its messages wait for a queue without a leader, so
+   * that they keep their order. If they go to several queues, they also wait for a full one: a retry would reach them all.
+   */
+  readonly isLink?: boolean;
+  /** True while the client is not told the results of its publishes, and so repeats none after a close. */
+  readonly ignoresResults?: boolean;
+  /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */
+  willRetry?(message: Message): boolean;
+  /**
+   * Called once for each pending publish, when all its queues have answered. Tokens may complete in any order, also
+   * during a later call of `publish`.
+   */
+  onPublishDone(token: number, isAccepted: boolean): void;
+  /**
+   * Back-pressure: with false, the protocol must stop reading publishes from the client until it gets true. Messages
+   * that it has already read may still be published.
+   */
+  onPublisherFlow(isOpen: boolean): void;
+  /**
+   * If a sink has this method, its messages wait on this node while the alarm of another node blocks their queue. The
+   * protocol must then stop reading publishes until it gets null. That call also follows after `Publisher.close`.
+   */
+  onBlocked?(block: PeerBlock | null): void;
+}
+
+/** Publishes the messages of one channel. They reach each queue in the order of the `publish` calls. */
+export interface Publisher {
+  /** Why an exchange has rejected a message as invalid. It stays set, for a protocol that then closes the publisher. */
+  readonly refusal?: Refusal | null;
+  /**
+   * Finds the exchange and its queues, and checks the write permission and the topic permission. This is slow, so cache
+   * the route by the raw bytes of exchange and routing key. A refusal is returned, not thrown.
+   * @param topic for a protocol that derives keys from topics. Bindings with a topic filter match it instead of the key.
+   * @throws Undecided
+   */
+  route(exchange: string, routingKey: string, topic?: string | null): Route | Refusal;
+  /**
+   * Like `route`, without permission checks. Used when a transaction commits a message that `route` has already
+   * allowed.
+   */
+  routeAgain(exchange: string, routingKey: string, topic?: string | null): Route | Refusal;
+  /** Returns false after a change of users, permissions, policies or the topology. Call `route` again then. */
+  isCurrent(route: Route): boolean;
+  /**
+   * Gives a message to the queues of a route. Hot path.
+   * @param route must be current
+   * @param message from `MessageValidator`, with the address of the route (a moved message may keep its former one)
+   * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
+   */
+  publish(route: Route, message: Message, token: number): PublishResult;
+  /**
+   * Returns false if `publish` would find the message unroutable, or would only store copies for tasks.
+   * @param message null if it is not known yet; the result is then true for a route that depends on it
+   */
+  wouldRoute(route: Route, message: Message | null): boolean;
+  /** Returns the alarm of another node that blocks a queue of the message, or null. */
+  alarmFor(route: Route, message: Message): string | null;
+  /** Returns false only if it is certain that no queue of the route stores the message durably. */
+  mayStore(route: Route, message: Message): boolean;
+  /** Stops calls of the sink. Pending messages still go to their queues, except as `HELD_BYTES_MAX` says. */
+  close(): void;
+}
+
+/** A protocol gets a session from `openSession` after the login, and must close it when the connection ends. */
+export interface Session {
+  readonly identity: Identity;
+  /** For the holders that are released. The protocol sets `closed` when the client ends its connection in good order. */
+  releaseCause: ReleaseCause;
+
+  declareExchange(request: DeclareExchange): Promise<void>;
+  deleteExchange(name: string, ifUnused: boolean): Promise<void>;
+  bind(request: BindingRequest): Promise<void>;
+  unbind(request: BindingRequest): Promise<void>;
+
+  /**
+   * Declares a queue and resolves with it. With `isPassive`, only looks it up.
+   * @param gone a queue that an earlier call returned and whose leader has since reported it as deleted. The metadata
+   * of this node may still contain that queue.
+   */
+  declareQueue(request: DeclareQueue, gone?: Queue | null): Promise<Queue>;
+  /**
+   * Returns the queue for a get, consume or purge, after checking the read permission.
+   * @throws Refusal not-found, resource-locked (exclusive to another connection), access-refused, unavailable
+   * @throws Undecided
+   */
+  queueForReading(name: string): Queue;
+  /**
+   * Returns a queue that the user may delete, or null if it does not exist. To delete it, call its `remove`, which
+   * checks if-empty and if-unused.
+   * @throws Refusal, Undecided
+   */
+  queueForDeleting(name: string): Queue | null;
+  /** Looks a queue up without checking permissions. It may be exclusive to another connection. */
+  findQueue(name: string): Promise<Queue | null>;
+  /** Looks a queue up after it answered `moved` or `gone`, first by id, then by name. Returns null if it is deleted. */
+  findAgain(queue: Queue): Queue | null;
+
+  /**
+   * Creates the publisher of one channel.
+   * @param channelNumber appears in traces; 0 if the protocol has no channels
+   */
+  createPublisher(sink: PublisherSink, channelNumber: number): Publisher;
+  /** While this is true, the protocol must call `traceDelivery` for every delivery. */
+  readonly isTraced: boolean;
+  traceDelivery(channelNumber: number, queueName: string, message: Message, isRedelivered: boolean): void;
+  /** Creates the consumer of `amq.rabbitmq.reply-to` for one channel. The caller closes it. */
+  createReplyConsumer(consumer: ConsumerSink, holder: number): ReplyConsumer;
+  /** Returns whether the name is `amq.rabbitmq.reply-to`, or a reply address that can be reached. */
+  isReplyAddress(name: string): boolean;
+
+  /**
+   * Checks that there is enough memory. Call it before creating a long-lived object.
+   * @throws Refusal unavailable if memory is critically low
+   */
+  checkRoom(what: string): void;
+  /** The message interceptors, for `MessageValidator`. Null if none is configured. */
+  readonly stamp: MessageStamp | null;
+  /** The protocol reports its channels and consumers here, for the event exchange. */
+  readonly events: ClientEvents;
+  /** Counts a new channel. @throws Refusal not-allowed if a channel limit is reached (behaviour 147) */
+  openChannel(): void;
+  closeChannel(): void;
+
+  /**
+   * Ends the session and deletes its exclusive queues. Resolves when they are deleted, or when the metadata is
+   * unavailable; the deletion is then retried in the background. The protocol closes its publishers and consumers
+   * itself.
+   */
+  close(): Promise<void>;
+}
+
+export interface ReplyConsumer {
+  /** `amq.rabbitmq.reply-to.TOKEN`. It replaces reply_to in the messages that the channel publishes. */
+  readonly address: string;
+  /** Pauses or resumes deliveries. During a pause, replies are buffered up to a limit, and then dropped. */
+  setFlow(isOpen: boolean): void;
+  close(): void;
+}

@@ -1,0 +1,373 @@
+/**
+ * Connects the queues to the links between nodes. Each other node has two roles. RemotePeer represents it as the leader
+ * of queues that local clients use. ServedPeer represents its clients, which use queues that this node leads.
+ *
+ * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
+ * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
+ */
+import { levelOf } from '../../../cluster/metadata/features.ts';
+import type { PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
+import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
+import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
+import { type QueueAnswerHandler, QueueQuestion, REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import { Loopback } from '../calls/loopback.ts';
+import { PeerSession, type SessionFeatures } from '../calls/peer-session.ts';
+import { decodeReply } from '../calls/questions.ts';
+import { NO_QUEUE, type QueueSession } from '../calls/queue-session.ts';
+import type { DistantReplies } from '../front-end/reply-to.ts';
+import type { QueueClient } from '../proxy/queue-client.ts';
+import type { RemoteAsker, RemoteLeader } from '../proxy/remote-leader.ts';
+import type { DeadlineItem } from '../queue/context.ts';
+import type { CancelReason, HolderId, PublishOutcome, QueueReply } from '../queue/queue.ts';
+import { ServedPeer, type ServedPeerContext } from '../serving/served-peer.ts';
+import { RepliesOut } from './replies-out.ts';
+
+/** Delay before a node that was not ready is asked again whether it leads a queue. */
+const ASK_AGAIN_MS = 50;
+
+/** The services of the broker. */
+export interface RemotePeersContext extends ServedPeerContext {
+  readonly nodeId: string;
+  readonly incarnation: number;
+  /** Returns name@host of a member, or its id if the name is unknown. */
+  nameOf(nodeId: string): string;
+  /** Returns whether the metadata considers the node dead. */
+  isDown(nodeId: string): boolean;
+  /** Returns whether the node is down, but may only be paused or cut off. */
+  isOnlySilent(nodeId: string): boolean;
+}
+
+/** A node that leads queues. */
+class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
+  readonly nodeId: string;
+  session: QueueSession | null = null;
+  isServing = false;
+  readonly replies = new RepliesOut(this, () => this.context()?.hasFeature('kept_deliveries') === true);
+  private readonly context: () => RemotePeersContext | null;
+  private readonly queues = new Map<number, QueueClient>();
+  private readonly holders = new Map<HolderId, QueueClient>();
+  private readonly askers = new Map<number, { readonly queue: QueueClient | null; readonly asker: RemoteAsker }>();
+  /** Queues whose `lead` request must be repeated. Null stands for the request of `askWhetherItServes`. */
+  private readonly again = new Set<QueueClient | null>();
+  private lastRequest = 0;
+
+  constructor(context: () => RemotePeersContext | null, nodeId: string) {
+    this.context = context;
+    this.nodeId = nodeId;
+  }
+
+  get name(): string {
+    return this.context()?.nameOf(this.nodeId) ?? this.nodeId;
+  }
+
+  get isDown(): boolean {
+    return this.session === null && this.context()?.isDown(this.nodeId) === true;
+  }
+
+  get hasEnded(): boolean {
+    return this.isDown && this.context()?.isOnlySilent(this.nodeId) === false;
+  }
+
+  attach(session: QueueSession): void {
+    this.session = session;
+    this.replies.repeat(session);
+    for (const queue of this.queues.values()) queue.onLink();
+    this.askWhetherItServes(session);
+  }
+
+  /**
+   * Asks whether the node accepts requests yet. No publish is sent before it does, because a starting node would answer
+   * `moved`, and the publishes could lose their order.
+   */
+  private askWhetherItServes(session: QueueSession): void {
+    const onAnswer = ({ type }: QueueReply): void => {
+      if (this.session !== session || this.isServing) return;
+      if (type === 'leading') this.onServing(session);
+      else this.askAgain(null);
+    };
+    session.laneOf(NO_QUEUE).requests.onLead(this.ask(null, { onAnswer }), 0, 0);
+  }
+
+  private onServing(session: QueueSession): void {
+    this.isServing = true;
+    for (const queue of this.queues.values()) queue.onLink();
+    session.laneOf(NO_QUEUE).requests.onQuestion(0, 0, QueueQuestion.resumed, 0);
+  }
+
+  detach(): void {
+    this.session = null;
+    this.isServing = false;
+    const askers = [...this.askers.values()];
+    this.askers.clear();
+    for (const queue of this.queues.values()) queue.onLinkDown();
+    for (const { asker } of askers) asker.onAnswer({ type: 'moved' });
+  }
+
+  onEnded(): void {
+    for (const queue of [...this.queues.values()]) queue.onLeaderDown();
+  }
+
+  onOpen(): void {
+    for (const queue of this.queues.values()) queue.letGo();
+  }
+
+  ask(queue: QueueClient | null, asker: RemoteAsker): number {
+    const request = ++this.lastRequest;
+    this.askers.set(request, { queue, asker });
+    return request;
+  }
+
+  endAsks(queue: QueueClient): void {
+    for (const [request, asked] of this.askers) {
+      if (asked.queue !== queue) continue;
+      this.askers.delete(request);
+      asked.asker.onAnswer({ type: 'moved' });
+    }
+  }
+
+  askAgain(queue: QueueClient | null): void {
+    const context = this.context();
+    if (context === null) return;
+    if (this.again.size === 0) context.deadlines.set(this, context.monotonicMs() + ASK_AGAIN_MS);
+    this.again.add(queue);
+  }
+
+  advance(): void {
+    const queues = [...this.again];
+    this.again.clear();
+    for (const queue of queues) {
+      if (queue === null) {
+        if (this.session !== null && !this.isServing) this.askWhetherItServes(this.session);
+      } else if (this.queues.get(queue.id) === queue) queue.onLink();
+    }
+  }
+
+  addHolder(holder: HolderId, queue: QueueClient): void {
+    this.holders.set(holder, queue);
+  }
+
+  removeHolder(holder: HolderId): void {
+    this.holders.delete(holder);
+  }
+
+  addQueue(queue: QueueClient): void {
+    this.queues.set(queue.id, queue);
+  }
+
+  removeQueue(queue: QueueClient): void {
+    this.queues.delete(queue.id);
+  }
+
+  // Answers
+
+  onDelivery(holder: HolderId, item: QueuedMessage, message: Message): void {
+    this.holders.get(holder)?.holders.onDelivery(holder, item, message);
+  }
+
+  onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void {
+    if (queueId === REPLY_QUEUE_ID) this.replies.onArrived(firstSequence);
+    // The outcome comes from a member of the cluster and is not checked.
+    this.queues.get(queueId)?.onPublished(outcome as PublishOutcome, firstSequence, count);
+  }
+
+  onReply(request: number, body: string, got: QueuedMessage | null): void {
+    const asked = this.askers.get(request);
+    this.askers.delete(request);
+    asked?.asker.onAnswer(decodeReply(body, got));
+  }
+
+  onFlow(queueId: number, isOpen: boolean): void {
+    this.queues.get(queueId)?.onLeaderFlow(isOpen);
+  }
+
+  onCancelled(holder: HolderId, reason: string): void {
+    this.holders.get(holder)?.holders.onConsumerCancelled(holder, cancelReasonOf(reason));
+  }
+
+  onCreditAnswer(holder: HolderId, token: number, available: number): void {
+    this.holders.get(holder)?.holders.get(holder)?.sink?.onCreditAnswer?.(holder, token, available);
+  }
+
+  onMark(holder: HolderId, mark: number): void {
+    this.holders.get(holder)?.holders.onMark(holder, mark);
+  }
+
+  onAckTimeout(holder: HolderId, timeoutMs: number): void {
+    this.holders.get(holder)?.holders.onAckTimeout(holder, timeoutMs);
+  }
+
+  onSettled(queueId: number, through: number): void {
+    this.queues.get(queueId)?.holders.onSettled(through);
+  }
+}
+
+const KINDS = [
+  FrameKind.queueRequest,
+  FrameKind.queueAnswer,
+  FrameKind.largeQueueRequest,
+  FrameKind.largeQueueAnswer,
+] as const;
+
+interface Link {
+  readonly session: PeerSession;
+  readonly readers: Readonly<Record<(typeof KINDS)[number], QueueRequestReader | QueueAnswerReader>>;
+}
+
+export class RemotePeers implements PeerListener {
+  private readonly network: PeerNetwork;
+  private readonly turn: TurnQueue;
+  private context: RemotePeersContext | null = null;
+  private readonly boundContext = (): RemotePeersContext | null => this.context;
+  private readonly leaders = new Map<string, RemotePeer>();
+  private readonly served = new Map<string, ServedPeer>();
+  private readonly links = new Map<number, Link>();
+  /** Nodes that were removed from the cluster but still have a link. */
+  private readonly removed = new Set<string>();
+  private isSharing = false;
+
+  /** Subscribes to the network. Create it before the first link is up. */
+  constructor(network: PeerNetwork, turn: TurnQueue) {
+    this.network = network;
+    this.turn = turn;
+    network.subscribe(this);
+    for (const kind of KINDS) {
+      network.handle(kind, {
+        onFrame: (_nodeId, link, frame) => this.links.get(link)?.readers[kind].read(keptFrame(frame)),
+      });
+    }
+  }
+
+  /** Starts to serve. Local clients reach the replicated queues that this node leads through a Loopback. */
+  bind(context: RemotePeersContext): void {
+    this.context = context;
+    const { nodeId, incarnation } = context;
+    for (const known of this.leaders.values()) known.askAgain(null); // retries could not be scheduled before `bind`
+    const leader = this.peer(nodeId);
+    const served = new ServedPeer(this.boundContext, nodeId, incarnation);
+    this.served.set(nodeId, served);
+    const session = new Loopback(this.turn, served, leader);
+    served.attach(session);
+    leader.attach(session);
+  }
+
+  /**
+   * Returns the object that forwards direct replies to other nodes.
+   * @param nodeId the id of this node
+   */
+  repliesOf(nodeId: string): DistantReplies {
+    return { nodeId, senderTo: (to) => this.leaders.get(to)?.replies.sender ?? null };
+  }
+
+  readonly leader = (nodeId: string): RemoteLeader => this.peer(nodeId);
+
+  onLinkUp(peer: PeerIdentity, number: number): void {
+    const { network, turn } = this;
+    const leader = this.peer(peer.nodeId);
+    const served = this.servedPeer(peer);
+    const onOpen = (): void => {
+      leader.onOpen();
+      served.updateFlow();
+    };
+    const session = new PeerSession(network, turn, peer.nodeId, number, onOpen, this.features);
+    const readers = {
+      [FrameKind.queueRequest]: new QueueRequestReader(served),
+      [FrameKind.queueAnswer]: new QueueAnswerReader(leader),
+      [FrameKind.largeQueueRequest]: new QueueRequestReader(served),
+      [FrameKind.largeQueueAnswer]: new QueueAnswerReader(leader),
+    };
+    this.links.set(number, { session, readers });
+    served.attach(session);
+    leader.attach(session);
+  }
+
+  onLinkDown(nodeId: string, number: number): void {
+    const link = this.links.get(number);
+    if (link === undefined) return;
+    this.links.delete(number);
+    link.session.end();
+    this.leaders.get(nodeId)?.detach();
+    this.served.get(nodeId)?.detach();
+    const isRemoved = this.removed.delete(nodeId);
+    if (isRemoved || this.context?.isDown(nodeId) === true) this.onNodeDown(nodeId, isRemoved);
+  }
+
+  /**
+   * Called when a node is considered dead, and again when it has ended. If it still has a link, its clients are served until the link breaks.
+   * @param isRemoved the node has left the cluster
+   */
+  onNodeDown(nodeId: string, isRemoved: boolean): void {
+    const served = this.served.get(nodeId);
+    if (served !== undefined && served.session !== null) {
+      if (isRemoved) this.removed.add(nodeId);
+      return; // this node always has a session with itself
+    }
+    const isOnlySilent = this.context?.isOnlySilent(nodeId) === true;
+    this.context?.led.onNodeDown(nodeId, isOnlySilent);
+    if (isOnlySilent) {
+      served?.onSilent();
+      return;
+    }
+    served?.end();
+    if (isRemoved) this.served.delete(nodeId);
+    this.leaders.get(nodeId)?.replies.clear();
+    // The node may also have been the last in-sync replica of a queue whose leader has ended before.
+    for (const leader of this.leaders.values()) if (leader.hasEnded) leader.onEnded();
+  }
+
+  /** Forgets the holders and publishers of a queue that was deleted or has another leader. */
+  forgetQueue(queueId: number): void {
+    for (const served of this.served.values()) served.forgetQueue(queueId);
+  }
+
+  /** Forgets only the holders, and returns their local ids. */
+  forgetHolders(queueId: number): HolderId[] {
+    return [...this.served.values()].flatMap((served) => served.forgetHolders(queueId));
+  }
+
+  private readonly features: SessionFeatures = {
+    // Hot path. The answer is cached, because a feature stays enabled.
+    mayShare: () => {
+      this.isSharing ||= this.context?.hasFeature('shared_publishes') === true;
+      return this.isSharing;
+    },
+    hasLargeLane: () => this.context?.hasFeature('large_message_lane') === true,
+  };
+
+  private peer(nodeId: string): RemotePeer {
+    let peer = this.leaders.get(nodeId);
+    if (peer === undefined) {
+      peer = new RemotePeer(this.boundContext, nodeId);
+      this.leaders.set(nodeId, peer);
+    }
+    return peer;
+  }
+
+  private servedPeer({ nodeId, incarnation, protocolVersion }: PeerIdentity): ServedPeer {
+    const known = this.served.get(nodeId);
+    if (known !== undefined && known.incarnation === incarnation) return known;
+    known?.end();
+    const served = new ServedPeer(
+      this.boundContext,
+      nodeId,
+      incarnation,
+      protocolVersion >= levelOf('kept_deliveries'),
+    );
+    this.served.set(nodeId, served);
+    return served;
+  }
+}
+
+function cancelReasonOf(text: string): CancelReason {
+  return text === 'queue-deleted' || text === 'failover' ? text : 'unavailable';
+}
+
+/** Messages point into their frame. A small frame is copied, so that it does not keep a block of the link in memory. */
+function keptFrame(frame: Uint8Array): Buffer {
+  const { buffer, byteOffset, length } = frame;
+  return length * 5 >= buffer.byteLength ? Buffer.from(buffer, byteOffset, length) : Buffer.from(frame);
+}

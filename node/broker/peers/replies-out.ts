@@ -1,0 +1,62 @@
+/**
+ * Sends direct replies to the clients of one other node. A reply is kept until that node has it, and sent again on the
+ * next link (rule 58). Publishers cannot be paused, so replies are dropped if too many wait for a slow or broken link.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import type { QueueSession } from '../calls/queue-session.ts';
+import { HELD_REPLY_BYTES_MAX } from '../front-end/reply-to.ts';
+import type { RemoteLeader } from '../proxy/remote-leader.ts';
+
+export class RepliesOut {
+  private readonly node: Pick<RemoteLeader, 'session' | 'hasEnded'>;
+  private readonly isKeeping: () => boolean;
+  /** The replies that the node has not answered. The last one has the number `sequence`. */
+  private readonly kept = new RingQueue<Message>();
+  private sequence = 0;
+  /** The bytes that were accepted since the link became full or broke. */
+  private excessBytes = 0;
+
+  /** @param isKeeping returns whether all nodes answer replies */
+  constructor(node: RepliesOut['node'], isKeeping: () => boolean) {
+    this.node = node;
+    this.isKeeping = isKeeping;
+  }
+
+  /** The function that sends a reply, or null if no reply can reach the node. */
+  get sender(): ((message: Message) => void) | null {
+    return this.node.session !== null || (this.isKeeping() && !this.node.hasEnded) ? this.send : null;
+  }
+
+  private readonly send = (message: Message): void => {
+    const { session } = this.node;
+    if (session?.laneOf(REPLY_QUEUE_ID).isOpen === true) this.excessBytes = 0;
+    else if (this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX) return;
+    else this.excessBytes += message.memoryBytes;
+    this.sequence++;
+    if (this.isKeeping()) this.kept.push(message);
+    if (session === null) message.own();
+    else write(session, this.sequence, message);
+  };
+
+  /** Forgets the replies up to this number. */
+  onArrived(through: number): void {
+    while (this.kept.length > this.sequence - through) this.kept.shift();
+  }
+
+  repeat(session: QueueSession): void {
+    const { kept } = this;
+    for (let i = 0; i < kept.length; i++) write(session, this.sequence - kept.length + 1 + i, kept.at(i));
+  }
+
+  /** Called when the node has ended. */
+  clear(): void {
+    this.kept.clear();
+    this.excessBytes = 0;
+  }
+}
+
+function write(session: QueueSession, sequence: number, message: Message): void {
+  session.laneOf(REPLY_QUEUE_ID, message.bodyBytes).requests.onPublish(REPLY_QUEUE_ID, sequence, false, message, false);
+}

@@ -1,0 +1,482 @@
+/**
+ * The clients' side of a queue that has replicas or that another node leads. Every call goes to the leader, even if
+ * that is this node, and the result comes back through the caller's sink.
+ *
+ * Publishes and settles are kept until the leader has answered them. After a new link or a change of leader, this class
+ * sends them again in order. It also reports which messages its clients hold. Clients only see a pause. Other requests
+ * that were in flight are answered `moved`, and their callers repeat them.
+ *
+ * If the leader is down and no replica can take over, clients wait as long as one of these nodes is only silent. After
+ * that, publishes are refused, and requests get an error that names the node. Consumers go on waiting. The queue can be
+ * deleted in both states.
+ *
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 57, 59.
+ */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { NO_LEADER } from '../../../cluster/metadata/election.ts';
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
+import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
+import type { QueueLane, QueueSession } from '../calls/queue-session.ts';
+import { isTakenOver } from '../calls/taken-over.ts';
+import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
+import type { QueueOwner } from '../queue/context.ts';
+import { removeWithoutLeader } from '../queue/forced-removal.ts';
+import type { EffectivePolicy, LiveQueue } from '../queue/live-queue.ts';
+import type { LocalQueue } from '../queue/local-queue.ts';
+import {
+  type ConsumerSink,
+  type ConsumerStatus,
+  type CreditQuestion,
+  type HolderId,
+  type Modification,
+  PublishOutcome,
+  type PublishSink,
+  type QueueCounters,
+  type QueueReply,
+  type QueueReplySink,
+  type QueueStatus,
+  type ReleaseCause,
+  type RemoveConditions,
+  type SettleOutcome,
+  type SubscribeRequest,
+} from '../queue/queue.ts';
+import { unknownStatus } from '../queue/queue-status.ts';
+import type { StreamQuestion } from '../stream/questions.ts';
+import { ParkedQuestions } from './parked-questions.ts';
+import { RemoteHolders } from './remote-holders.ts';
+import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
+import { RemotePublishes } from './remote-publishes.ts';
+import { countedElsewhere, downRefusal } from './remote-status.ts';
+
+export class QueueClient implements LiveQueue {
+  readonly id: number;
+  definition: QueueDefinition;
+  settings: QueueSettings;
+  /** The local queue, while this node leads it. Only for queues with replicas. */
+  led: (LiveQueue & Partial<Pick<LocalQueue, 'contents' | 'lifetime'>>) | null = null;
+  private readonly leaderOf: LeaderOf;
+  private readonly owner: QueueOwner;
+  readonly hasFeature: (name: FeatureName) => boolean;
+  leader: RemoteLeader;
+  /** Whether the leader has confirmed on the current link that it serves this queue. */
+  private isLeading = false;
+  /** Number of `lead` requests so far. Only the answer to the last one counts. */
+  private leadQuestions = 0;
+  /** Requests that wait for `isLeading`. */
+  private readonly parked = new ParkedQuestions();
+  private readonly publishes = new RemotePublishes(this);
+  /** True while new publishes are kept from the local leader, because it may have been replaced. */
+  private isProbing = false;
+  private readonly heldSinks = new Set<PublishSink>();
+  /** The leader has asked its publishers to stop. */
+  private isLeaderFull = false;
+  readonly holders: RemoteHolders;
+  private isDeleted = false;
+
+  constructor(
+    definition: QueueDefinition,
+    policy: EffectivePolicy,
+    leaderOf: LeaderOf,
+    owner: QueueOwner,
+    hasFeature: (name: FeatureName) => boolean = () => true,
+  ) {
+    this.id = definition.id;
+    this.definition = definition;
+    this.hasFeature = hasFeature;
+    this.settings = effectiveSettings(definition, policy, hasFeature('work_queues'));
+    this.leaderOf = leaderOf;
+    this.owner = owner;
+    this.leader = leaderOf(definition.leader);
+    this.holders = new RemoteHolders(this);
+  }
+
+  /** The queue's counters. They stay 0 if another node leads the queue, because the leader keeps the counters. */
+  get counters(): QueueCounters {
+    return this.led?.counters ?? countedElsewhere;
+  }
+
+  get isLed(): boolean {
+    return this.led !== null;
+  }
+
+  /** The number of ready messages. This count and the next two are 0 if another node leads the queue. */
+  get readyCount(): number {
+    return this.led?.readyCount ?? 0;
+  }
+
+  get delayedCount(): number {
+    return this.led?.delayedCount ?? 0;
+  }
+
+  get unsettledCount(): number {
+    return this.led?.unsettledCount ?? 0;
+  }
+
+  get consumerCount(): number {
+    return this.led?.consumerCount ?? 0;
+  }
+
+  /** This queue's lane of the connection to the leader. Null while it can't be used. */
+  get session(): QueueLane | null {
+    return this.laneFor(0);
+  }
+
+  private laneFor(bodyBytes: number): QueueLane | null {
+    return this.isLeading ? (this.leader.session?.laneOf(this.id, bodyBytes) ?? null) : null;
+  }
+
+  get isUnreachable(): boolean {
+    return this.leader.session === null && this.definition.leader !== NO_LEADER && this.hasFeature('silent_nodes');
+  }
+
+  private get isAway(): boolean {
+    return this.leader.isDown && this.areAllMembers('isDown');
+  }
+
+  private get isUnavailable(): boolean {
+    return this.leader.hasEnded && this.areAllMembers('hasEnded');
+  }
+
+  private areAllMembers(state: 'isDown' | 'hasEnded'): boolean {
+    const { isDurable, replication } = this.definition;
+    // A queue that is not durable gets a leader, or is deleted, soon after its last member has ended (rule 53).
+    if (!isDurable && replication?.inSync.length === 0) return false;
+    return replication?.inSync.every((nodeId) => this.leaderOf(nodeId)[state]) ?? true;
+  }
+
+  // Topology
+
+  start(): void {
+    this.leader.addQueue(this);
+    this.onLink();
+  }
+
+  onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
+    const isMoved = definition.epoch !== this.definition.epoch || definition.leader !== this.definition.leader;
+    this.definition = definition;
+    this.settings = effectiveSettings(definition, policy, this.hasFeature('work_queues'));
+    this.led?.onDefinition(definition, policy);
+    if (isMoved && definition.replication !== null) this.move();
+  }
+
+  /**
+   * Switches to a new leader or epoch, and sends the unanswered publishes, the holders and the settles to that leader.
+   */
+  private move(): void {
+    const former = this.leader;
+    former.removeQueue(this);
+    for (const id of this.holders.ids()) former.removeHolder(id);
+    this.leader = this.leaderOf(this.definition.leader);
+    this.isLeading = false;
+    this.isLeaderFull = false;
+    this.isProbing = false;
+    this.interruptPublishes();
+    for (const id of this.holders.ids()) this.leader.addHolder(id, this);
+    this.leader.addQueue(this);
+    former.endAsks(this);
+    this.holders.cancelOnFailover();
+    if (this.leader.session !== null) this.onLink();
+    else this.onLeaderDown();
+  }
+
+  touch(isDeclared = false): void {
+    this.session?.requests.onQuestion(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
+  }
+
+  onDeleted(): void {
+    if (this.isDeleted) return;
+    // A local leader that has not asked for the deletion was cut off.
+    if (this.isUnreachable || this.led?.lifetime?.isEnding === false) this.interruptPublishes();
+    this.led?.onDeleted();
+    this.isDeleted = true;
+    this.leader.removeQueue(this);
+    this.endPublishes(PublishOutcome.gone);
+    this.holders.endAll('queue-deleted');
+    this.parked.runAll();
+  }
+
+  // Publishing
+
+  publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
+    if (this.isDeleted) return PublishOutcome.gone;
+    if (this.isUnavailable) return PublishOutcome.unavailable;
+    const session = this.laneFor(message.bodyBytes);
+    if (session !== null && !this.isProbing) this.probeIfUnsure();
+    const isAccepted = this.publishes.add(message, sink, token, this.isProbing ? null : session);
+    if (this.isFull(session)) this.pausePublisher(sink);
+    return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+  }
+
+  /**
+   * Keeps publishes from a local leader without witnesses until it has committed something. Its successor would have to
+   * mark them as redelivered (rule 22). Sessions and internal queues rely on the order of publishes and settles.
+   */
+  private probeIfUnsure(): void {
+    const lookAhead = this.led?.contents?.lookAhead;
+    if (lookAhead?.isLeading !== false || isTakenOver(this.definition, null)) return;
+    this.isProbing = true;
+    this.interruptPublishes();
+    lookAhead.probe({ onBarrier: () => this.endProbing() });
+  }
+
+  private endProbing(): void {
+    const { session } = this;
+    if (!this.isProbing || session === null) return;
+    this.publishes.sendUnsent(session.requests);
+    this.isProbing = false;
+  }
+
+  /** The end of a subscription queue is no failure of its publishers, so their messages still count as routed. */
+  private interruptPublishes(): void {
+    if (!isSubscriptionQueue(this.definition)) this.publishes.onInterrupted();
+  }
+
+  get hasPublishes(): boolean {
+    return this.publishes.span > 0;
+  }
+
+  hurry(): void {
+    if (this.definition.replication !== null) this.session?.requests.onQuestion(0, this.id, QueueQuestion.hurry, 0);
+  }
+
+  private isFull(session: QueueLane | null): boolean {
+    // The limit of `publishes` protects a link. A stream has a higher one, which lets its commits overlap (appender.ts).
+    const isOverLimit = this.publishes.isFull && !(this.isLed && this.definition.type === 'stream');
+    return this.isLeaderFull || isOverLimit || session?.isOpen === false;
+  }
+
+  private pausePublisher(sink: PublishSink): void {
+    if (this.heldSinks.has(sink)) return;
+    this.heldSinks.add(sink);
+    sink.onFlow(this, false);
+  }
+
+  /** Resumes the paused publishers if there is room. */
+  letGo(): void {
+    if (this.heldSinks.size === 0 || (!this.isDeleted && this.isFull(this.session))) return;
+    const sinks = [...this.heldSinks];
+    this.heldSinks.clear();
+    for (const sink of sinks) sink.onFlow(this, true);
+  }
+
+  /** Handles the leader's answer to `count` publishes. */
+  onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
+    // A replicated queue keeps these publishes for the next leader. A stream moves only if it becomes replicated.
+    const { replication, type } = this.definition;
+    if (outcome === PublishOutcome.moved && (replication !== null || type === 'stream')) return;
+    this.publishes.answer(outcome, firstSequence, count);
+    this.letGo();
+  }
+
+  onLeaderFlow(isOpen: boolean): void {
+    this.isLeaderFull = !isOpen;
+    if (isOpen) this.letGo();
+  }
+
+  private endPublishes(outcome: PublishOutcome): void {
+    this.publishes.endAll(outcome);
+    this.isLeaderFull = false;
+    this.letGo();
+  }
+
+  // Consuming
+
+  subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
+    if (this.isGone(sink, token)) return;
+    if (!this.canAsk(sink, token, request.holder, () => this.subscribe(request, consumer, sink, token))) return;
+    const holder = this.holders.open(request.holder);
+    holder.request = request;
+    holder.sink = consumer;
+    holder.isFlowOpen = true;
+    this.holders.sendSubscribe(
+      request.holder,
+      holder,
+      this.asker(sink, token, (reply) => {
+        if (reply.type !== 'subscribed') this.holders.drop(request.holder);
+      }),
+    );
+  }
+
+  cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
+    const { session } = this;
+    const known = this.holders.get(holder);
+    if (this.isDeleted || session === null) {
+      // No leader has to be asked: nothing is delivered without a link, and an ended subscription is not repeated.
+      known?.endSubscription();
+      sink.onQueueReply(this, token, { type: 'cancelled' });
+      return;
+    }
+    // Until the leader answers, the client still gets the deliveries that preceded the cancel.
+    const asker = this.asker(sink, token, () => known?.endSubscription(), { type: 'cancelled' });
+    session.requests.onCancel(this.leader.ask(this, asker), this.id, holder);
+  }
+
+  setFlow(holder: HolderId, isOpen: boolean): void {
+    this.holders.setFlow(holder, isOpen);
+  }
+
+  setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
+    this.session?.requests.onCredit(holder, limit, question);
+  }
+
+  get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
+    if (this.isGone(sink, token)) return;
+    const { session } = this;
+    if (!this.canAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token)) || session === null) return;
+    this.holders.open(holder);
+    const asker = this.asker(sink, token, (reply) => this.holders.onGetAnswer(holder, isAutoAck, reply));
+    session.requests.onGet(this.leader.ask(this, asker), this.id, holder, isAutoAck);
+  }
+
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
+    this.holders.settle(holder, epoch, position, outcome, change);
+  }
+
+  release(holder: HolderId, cause?: ReleaseCause): void {
+    this.parked.drop(holder);
+    this.holders.release(holder, cause);
+  }
+
+  // Questions
+
+  counts(sink: QueueReplySink, token: number): void {
+    this.question(QueueQuestion.counts, 0, sink, token);
+  }
+
+  purge(sink: QueueReplySink, token: number): void {
+    this.question(QueueQuestion.purge, 0, sink, token);
+  }
+
+  remove({ ifUnused, ifEmpty }: RemoveConditions, sink: QueueReplySink, token: number): void {
+    const flags = (ifUnused ? REMOVE_IF_UNUSED : 0) | (ifEmpty ? REMOVE_IF_EMPTY : 0);
+    // Only the leader can check conditions. If it is merely cut off, it may even have consumers.
+    if (flags === 0 && !this.isDeleted && this.isAway) removeWithoutLeader(this, this.owner, sink, token);
+    else this.question(QueueQuestion.remove, flags, sink, token);
+  }
+
+  barrier(sink: QueueReplySink, token: number): void {
+    this.question(QueueQuestion.barrier, 0, sink, token);
+  }
+
+  ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
+    if (this.isGone(sink, token)) return;
+    const { session } = this;
+    if (!this.canAsk(sink, token, null, () => this.ask(holder, question, sink, token)) || session === null) return;
+    const request = this.leader.ask(this, this.asker(sink, token, null));
+    session.requests.onAsk(request, this.id, holder, JSON.stringify(question));
+  }
+
+  private question(question: QueueQuestion, flags: number, sink: QueueReplySink, token: number): void {
+    if (this.isGone(sink, token)) return;
+    const { session } = this;
+    if (!this.canAsk(sink, token, null, () => this.question(question, flags, sink, token)) || session === null) return;
+    session.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
+  }
+
+  /**
+   * Returns whether the leader can be asked now. If not, this method calls `again` later or answers the sink with
+   * `moved`.
+   */
+  private canAsk(sink: QueueReplySink, token: number, holder: HolderId | null, again: () => void): boolean {
+    this.endProbing(); // the answer must include earlier publishes
+    if (this.session !== null) return true;
+    if (this.leader.session !== null) this.parked.add(holder, again);
+    else sink.onQueueReply(this, token, { type: 'moved' });
+    return false;
+  }
+
+  /**
+   * Returns the object that passes the leader's answer to `sink`.
+   * @param onLost the reply to use instead of `moved`
+   */
+  private asker(
+    sink: QueueReplySink,
+    token: number,
+    before: ((reply: QueueReply) => void) | null,
+    onLost: QueueReply | null = null,
+  ): RemoteAsker {
+    return {
+      onAnswer: (reply) => {
+        const told = reply.type === 'moved' && onLost !== null ? onLost : reply;
+        before?.(told);
+        sink.onQueueReply(this, token, told);
+      },
+    };
+  }
+
+  private isGone(sink: QueueReplySink, token: number): boolean {
+    if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
+    else if (this.isUnavailable)
+      sink.onQueueReply(this, token, { type: 'refused', refusal: downRefusal(this.definition, this.leader.name) });
+    else return false;
+    return true;
+  }
+
+  status(): QueueStatus {
+    if (this.led !== null) return this.led.status();
+    return unknownStatus(this.isAway);
+  }
+
+  consumers(): readonly ConsumerStatus[] {
+    return this.led?.consumers() ?? [];
+  }
+
+  // The link
+
+  /** Called when a link to the leader is up, and when that node begins to serve. */
+  onLink(): void {
+    const { session } = this.leader;
+    // Resume only once per link. A second resume would make the leader requeue the deliveries that are in flight.
+    if (session === null || this.isDeleted || this.isLeading) return;
+    if (this.definition.replication === null) {
+      if (this.leader.isServing) this.begin(session);
+      return;
+    }
+    const number = ++this.leadQuestions;
+    const asker = {
+      onAnswer: (reply: QueueReply): void => {
+        if (this.isDeleted || number !== this.leadQuestions) return;
+        if (reply.type === 'leading') this.begin(session);
+        else this.leader.askAgain(this);
+      },
+    };
+    session.laneOf(this.id).requests.onLead(this.leader.ask(this, asker), this.id, this.definition.epoch);
+  }
+
+  onLinkDown(): void {
+    this.isLeading = false;
+    this.interruptPublishes();
+    this.parked.runAll();
+  }
+
+  private begin(session: QueueSession): void {
+    this.isLeading = true;
+    this.resume(session.laneOf(this.id));
+    // For queues without replicas, RemotePeer sends one `resumed` for all.
+    if (this.definition.replication !== null) {
+      session.laneOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
+    }
+    this.parked.runAll();
+  }
+
+  /**
+   * Repeats what the leader may not know: first publishes, then holders, then settles. Even large messages stay in the
+   * current lane, so that the `resumed` of RemotePeer cannot overtake the holders.
+   */
+  private resume({ requests }: QueueLane): void {
+    this.isLeaderFull = false; // a full leader reports that again
+    this.publishes.repeat(requests);
+    this.holders.repeat(requests);
+    this.letGo();
+  }
+
+  /** Fails publishes if no node can lead the queue. */
+  onLeaderDown(): void {
+    if (!this.isUnavailable) return;
+    this.endPublishes(PublishOutcome.unavailable);
+    this.holders.onUnavailable();
+  }
+}

@@ -1,0 +1,296 @@
+/**
+ * The consumers and basic.get channels of this node in one QueueClient, with the
+ * messages that they hold and the settles that the leader has not confirmed.
+ *
+ * This state outlives a link and a leader: `repeat` sends the whole state again (replication rules 33 to 35).
+ * Deliveries without acknowledgement from another node are settled when they arrive (rule 58).
+ */
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
+import { isTakenOver } from '../calls/taken-over.ts';
+import {
+  type CancelReason,
+  FAILURE,
+  type HolderId,
+  type Modification,
+  type QueueReply,
+  type ReleaseCause,
+  SettleOutcome,
+  type SubscribeRequest,
+} from '../queue/queue.ts';
+import { isRejectRetried } from '../queue/returns.ts';
+import type { QueueClient } from './queue-client.ts';
+import { RemoteHolder } from './remote-holder.ts';
+import type { RemoteAsker } from './remote-leader.ts';
+import { RemoteSettles } from './remote-settles.ts';
+
+/** Above this number of unanswered settles, consumers without acknowledgements use up their windows and wait. */
+export const UNANSWERED_SETTLES_MAX = 100_000;
+
+export class RemoteHolders {
+  private readonly queue: QueueClient;
+  private readonly holders = new Map<HolderId, RemoteHolder>();
+  private readonly settles: RemoteSettles;
+  /** The epochs of the messages whose acknowledgements the last `repeat` has sent, by position. */
+  private accepted: Map<number, number> | null = null;
+  /** True while the node prepares to close its clients. */
+  private isPaused = false;
+
+  constructor(queue: QueueClient) {
+    this.queue = queue;
+    this.settles = new RemoteSettles(queue.id);
+  }
+
+  ids(): Iterable<HolderId> {
+    return this.holders.keys();
+  }
+
+  get(id: HolderId): RemoteHolder | undefined {
+    return this.holders.get(id);
+  }
+
+  get isIdle(): boolean {
+    return this.holders.size === 0 && this.settles.count === 0;
+  }
+
+  get hasUnsettled(): boolean {
+    return [...this.holders.values()].some(({ held }) => held.size > 0);
+  }
+
+  /** Pauses or resumes all consumers, whatever their own flow is. */
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused;
+    for (const [id, { isFlowOpen }] of [...this.holders]) this.sendFlow(id, isFlowOpen);
+  }
+
+  private sendFlow(id: HolderId, isOpen: boolean): void {
+    this.queue.session?.requests.onFlow(this.queue.id, id, isOpen && !this.isPaused);
+  }
+
+  sendSubscribe(id: HolderId, holder: RemoteHolder, asker: RemoteAsker): void {
+    const { session } = this.queue;
+    const { request } = holder;
+    if (session === null || request === null) {
+      asker.onAnswer({ type: 'moved' });
+      return;
+    }
+    holder.mark = 0; // the leader begins a new window
+    holder.settlesOnArrival = request.isAutoAck && session.publishHere === undefined;
+    session.requests.onSubscribe({
+      request: this.queue.leader.ask(this.queue, asker),
+      queueId: this.queue.id,
+      holder: id,
+      isAutoAck: request.isAutoAck,
+      isExclusive: request.isExclusive,
+      priority: request.priority,
+      prefetch: request.prefetch,
+      ackTimeoutMs: request.ackTimeoutMs,
+      isFlowOpen: holder.isFlowOpen && !this.isPaused,
+      hasCredit: request.hasCredit === true,
+      consumerTag: request.consumerTag,
+      description: JSON.stringify(request.description),
+      held: holder.list(this.settles.of(id)),
+      isComplete: this.isComplete(holder),
+      wasActive: holder.wasActive && this.queue.hasFeature('silent_nodes'),
+    });
+  }
+
+  private isComplete(holder: RemoteHolder): boolean {
+    return !holder.mayHaveRequeued && this.queue.hasFeature('kept_deliveries');
+  }
+
+  setFlow(holder: HolderId, isOpen: boolean): void {
+    const known = this.holders.get(holder);
+    if (known === undefined || known.isFlowOpen === isOpen) return;
+    known.isFlowOpen = isOpen;
+    this.sendFlow(holder, isOpen);
+    if (known.mark !== 0) this.onMark(holder, known.mark);
+  }
+
+  /** Returns a mark to the leader, as soon as the consumer can take more. */
+  onMark(id: HolderId, mark: number): void {
+    const holder = this.holders.get(id);
+    if (holder === undefined) return;
+    const isOpen = holder.isFlowOpen && !(holder.settlesOnArrival && this.settles.count > UNANSWERED_SETTLES_MAX);
+    holder.mark = isOpen ? 0 : mark;
+    if (isOpen) this.queue.session?.requests.onMark(id, mark);
+  }
+
+  /** Handles a delivery from the leader. */
+  onDelivery(id: HolderId, item: QueuedMessage, message: Message): void {
+    const holder = this.holders.get(id);
+    const { request, sink } = holder ?? {};
+    if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
+      return;
+    const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
+    holder.wasActive = true;
+    if (isRedelivered && this.absorb(id, holder, request, item)) return;
+    if (!request.isAutoAck) holder.hold(epoch, position, deliveryCount);
+    else if (holder.settlesOnArrival) {
+      const isUnwanted = sink.isEnded === true && this.queue.hasFeature('kept_deliveries');
+      this.send(id, epoch, position, isUnwanted ? SettleOutcome.unsent : SettleOutcome.accept);
+      if (isUnwanted) return;
+    }
+    sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+  }
+
+  /**
+   * A leader that was elected while this node was silent delivers messages again that clients of this node have.
+   * Returns true if the consumer holds the message or a client has acknowledged it, so that it is not passed on.
+   */
+  private absorb(id: HolderId, holder: RemoteHolder, request: SubscribeRequest, item: QueuedMessage): boolean {
+    const { epoch, position } = item;
+    const isHeld = holder.held.get(position) === epoch;
+    if (!isHeld && this.accepted?.get(position) !== epoch) return false;
+    // The leader has used up credit for the delivery, so a consumer with credit must see it.
+    if (request.hasCredit === true || isTakenOver(this.queue.definition, request.description.user)) return false;
+    if (isHeld) holder.hold(epoch, position, item.deliveryCount);
+    else this.send(id, epoch, position, SettleOutcome.accept);
+    return true;
+  }
+
+  /** Handles the answer to a `get`, before the client sees it. */
+  onGetAnswer(id: HolderId, isAutoAck: boolean, reply: QueueReply): void {
+    const holder = this.holders.get(id);
+    // If the answer was lost, `repeat` tells the leader that its message did not arrive.
+    if (holder === undefined || reply.type === 'moved') return;
+    if (reply.type === 'got') {
+      if (!isAutoAck) holder.hold(reply.epoch, reply.position, reply.deliveryCount);
+      else if (this.queue.session?.publishHere === undefined) {
+        this.send(id, reply.epoch, reply.position, SettleOutcome.accept);
+      }
+    }
+    if (holder.isIdle) this.release(id);
+  }
+
+  private send(id: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
+    this.settles.add(id, epoch, position, outcome, this.queue.session?.requests ?? null);
+  }
+
+  onConsumerCancelled(id: HolderId, reason: CancelReason): void {
+    const holder = this.holders.get(id);
+    const sink = holder?.sink;
+    if (holder === undefined || sink === null || sink === undefined) return;
+    holder.endSubscription();
+    sink.onCancelled(id, reason);
+  }
+
+  /** Called when the leader has requeued all messages of this holder. */
+  onAckTimeout(id: HolderId, timeoutMs: number): void {
+    const holder = this.holders.get(id);
+    holder?.clear();
+    holder?.sink?.onAckTimeout(id, timeoutMs);
+  }
+
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
+    if (outcome === SettleOutcome.reject && isRejectRetried(this.queue.settings, change)) {
+      this.settle(holder, epoch, position, SettleOutcome.requeue, FAILURE); // only this can be repeated (rule 33)
+      return;
+    }
+    const known = this.holders.get(holder);
+    if (known === undefined || known.held.get(position) !== epoch) return;
+    const deliveryCount = known.take(position);
+    const requests = this.queue.session?.requests ?? null;
+    const isUnknown = outcome === SettleOutcome.unsent && !this.queue.hasFeature('amqp_1_0');
+    const sent = isUnknown ? SettleOutcome.requeue : outcome;
+    this.settles.add(holder, epoch, position, sent, requests, change && this.readable(change), deliveryCount);
+  }
+
+  /** Returns the part of a change that every leader can read, and can apply again after a repetition. */
+  private readable(change: Modification): Modification | undefined {
+    const { queue } = this;
+    if (queue.hasFeature('work_queues')) return change;
+    if (queue.definition.type !== 'quorum' || !queue.hasFeature('amqp_1_0')) return undefined;
+    return { isFailed: change.isFailed, annotations: change.annotations };
+  }
+
+  onSettled(through: number): void {
+    const wasFull = this.settles.count > UNANSWERED_SETTLES_MAX;
+    this.settles.answer(through);
+    if (wasFull) for (const [id, { mark }] of this.holders) if (mark !== 0) this.onMark(id, mark);
+  }
+
+  open(id: HolderId): RemoteHolder {
+    let holder = this.holders.get(id);
+    if (holder === undefined) {
+      holder = new RemoteHolder();
+      this.holders.set(id, holder);
+      this.queue.leader.addHolder(id, this.queue);
+    }
+    return holder;
+  }
+
+  drop(id: HolderId): boolean {
+    this.queue.leader.removeHolder(id);
+    return this.holders.delete(id);
+  }
+
+  release(id: HolderId, cause?: ReleaseCause): void {
+    const { session } = this.queue;
+    const isReadable = session?.publishHere !== undefined || this.queue.hasFeature('held_messages');
+    if (this.drop(id)) session?.requests.onRelease(this.queue.id, id, isReadable ? cause : undefined);
+  }
+
+  endAll(reason: CancelReason): void {
+    for (const [id, holder] of [...this.holders]) {
+      const { sink } = holder;
+      this.drop(id);
+      sink?.onCancelled(id, reason);
+    }
+    this.settles.clear();
+  }
+
+  /** Cancels the consumers that do not wait for the return of the queue's node (rule 59). */
+  onUnavailable(): void {
+    const { definition } = this.queue;
+    if (isTakenOver(definition, null)) this.endAll('unavailable');
+    for (const [id, { request, sink }] of [...this.holders]) {
+      if (request === null || !(request.isCancelledOnFailover || isTakenOver(definition, request.description.user)))
+        continue;
+      this.drop(id);
+      sink?.onCancelled(id, 'unavailable');
+    }
+  }
+
+  /** Cancels the consumers that subscribed with x-cancel-on-ha-failover. */
+  cancelOnFailover(): void {
+    for (const [id, { request }] of [...this.holders]) {
+      if (request?.isCancelledOnFailover === true) this.onConsumerCancelled(id, 'failover');
+    }
+  }
+
+  /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
+  repeat(requests: QueueRequestHandler): void {
+    this.accepted = this.settles.count === 0 ? null : this.settles.accepted();
+    const requeuing = this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
+    for (const [id, holder] of this.holders) {
+      holder.mayHaveRequeued ||= requeuing.has(id);
+      holder.sink?.onResubscribing?.(id);
+      if (holder.request !== null) this.sendSubscribe(id, holder, this.resubscriber(id, holder));
+      else requests.onAttach(this.queue.id, id, holder.list(this.settles.of(id)), this.isComplete(holder));
+    }
+    this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));
+    for (const [id, { isIdle }] of this.holders) if (isIdle) this.release(id);
+  }
+
+  private resubscriber(id: HolderId, holder: RemoteHolder): RemoteAsker {
+    return {
+      onAnswer: (reply) => {
+        if (reply.type === 'subscribed') {
+          holder.mayHaveRequeued = false;
+          holder.wasActive = false;
+          this.holders.get(id)?.sink?.onResubscribed?.(id);
+          return;
+        }
+        const isLinked = this.queue.leader.session !== null;
+        // Without a link, or for a replicated queue, the subscription is repeated on the next link or to the next
+        // leader. Otherwise the leader is not ready yet: the consumer is cancelled, and its channel subscribes again.
+        if (reply.type === 'moved') {
+          if (isLinked && this.queue.definition.replication === null) this.onConsumerCancelled(id, 'failover');
+        } else if (reply.type === 'gone') this.onConsumerCancelled(id, 'queue-deleted');
+        else this.onConsumerCancelled(id, 'unavailable');
+      },
+    };
+  }
+}

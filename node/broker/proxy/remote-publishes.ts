@@ -1,0 +1,175 @@
+/**
+ * Publishes of this node's clients to a queue that another node leads, kept by
+ * sequence until the leader has answered them.
+ *
+ * The publishes are stored in a ring of parallel arrays, at slot `sequence & mask`. An object per publish and queue
+ * would make garbage collection the largest cost of a fan-out.
+ */
+import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
+import type { QueueLane } from '../calls/queue-session.ts';
+import { isTakenOver } from '../calls/taken-over.ts';
+import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
+
+/**
+ * Publishers are paused when the unanswered publishes exceed one of these limits. The limits are low because the acks
+ * of this node's consumers wait behind the publishes on the link.
+ */
+const PENDING_COUNT_MAX = 16_384;
+const PENDING_BYTES_MAX = 1024 * 1024;
+
+const SLOTS_MIN = 8;
+const SLOTS_KEPT_WHEN_EMPTY = 1024;
+
+class Slots {
+  readonly mask: number;
+  /**
+   * The message of each slot, or null once the publish is answered. A message points into the frame in which it was
+   * sent, so that only one copy is kept.
+   */
+  readonly messages: (Message | null)[];
+  readonly sinks: (PublishSink | null)[];
+  readonly tokens: Float64Array;
+  /** `Message.isRepeated` at the time of the publish. That field can change later. */
+  readonly repeated: Uint8Array;
+
+  /** @param count 0 or a power of two */
+  constructor(count: number) {
+    this.mask = count - 1;
+    this.messages = new Array<Message | null>(count).fill(null);
+    this.sinks = new Array<PublishSink | null>(count).fill(null);
+    this.tokens = new Float64Array(count);
+    this.repeated = new Uint8Array(count);
+  }
+
+  set(sequence: number, message: Message | null, sink: PublishSink | null, token: number, isRepeated: boolean): void {
+    const slot = sequence & this.mask;
+    this.messages[slot] = message;
+    this.sinks[slot] = sink;
+    this.tokens[slot] = token;
+    this.repeated[slot] = isRepeated ? 1 : 0;
+  }
+}
+
+const NO_SLOTS = new Slots(0);
+
+export class RemotePublishes {
+  private readonly queue: Queue;
+  private slots = NO_SLOTS;
+  /** The oldest unanswered publish; `nextSequence` if there is none. */
+  private firstSequence = 1;
+  private nextSequence = 1;
+  /** The publishes from this one on have reached no leader, so none of them can be stored twice (rule 22). */
+  private unsentSequence = 1;
+  /** The publishes before this one have waited for a link or a leader. Infinity while that lasts. */
+  private waitedBelow = 0;
+  private bytes = 0;
+
+  constructor(queue: Queue) {
+    this.queue = queue;
+  }
+
+  get isFull(): boolean {
+    return this.bytes > PENDING_BYTES_MAX || this.span > PENDING_COUNT_MAX;
+  }
+
+  /** Slots in use, gaps included. */
+  get span(): number {
+    return this.nextSequence - this.firstSequence;
+  }
+
+  /**
+   * Keeps and sends a publish.
+   * @param lane null while the publish has to wait
+   * @returns true if a queue of this node has accepted the message at once. The sink is not called then
+   */
+  add(message: Message, sink: PublishSink, token: number, lane: QueueLane | null): boolean {
+    if (this.span > this.slots.mask) this.grow();
+    const sequence = this.nextSequence++;
+    message.lentParts = NO_PARTS; // keep its buffers out of the pool: the message may be sent again after its delivery
+    this.slots.set(sequence, message, sink, token, message.isRepeated);
+    this.bytes += message.memoryBytes;
+    const { id } = this.queue;
+    if (lane === null) {
+      message.own();
+      return false;
+    }
+    this.unsentSequence = this.nextSequence;
+    if (lane.publishHere === undefined) lane.requests.onPublish(id, sequence, false, message, message.isRepeated);
+    else if (lane.publishHere(id, sequence, message)) return this.forget(sequence);
+    return false;
+  }
+
+  /** Passes on the leader's answer to `count` publishes, except for those that were already answered. */
+  answer(outcome: PublishOutcome, firstSequence: number, count: number): void {
+    for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) this.tell(sequence, outcome);
+  }
+
+  /** Answers all pending publishes with `outcome`. */
+  endAll(outcome: PublishOutcome): void {
+    while (this.span > 0) this.tell(this.firstSequence, outcome);
+  }
+
+  /** Called when the link or the leader is lost. `sendUnsent` ends the wait. */
+  onInterrupted(): void {
+    this.waitedBelow = Number.POSITIVE_INFINITY;
+  }
+
+  /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
+  repeat(writer: QueueRequestHandler): void {
+    // If another node may have taken over the publisher's work, the leader must see that even unsent publishes are late.
+    const unsentSequence = isTakenOver(this.queue.definition, null) ? this.nextSequence : this.unsentSequence;
+    for (let sequence = this.firstSequence; sequence < unsentSequence; sequence++) this.send(writer, sequence, true);
+    this.unsentSequence = unsentSequence;
+    this.sendUnsent(writer);
+  }
+
+  /** Sends the publishes that no leader has seen, including those that are added during this call. */
+  sendUnsent(writer: QueueRequestHandler): void {
+    this.waitedBelow = Math.min(this.waitedBelow, this.nextSequence);
+    while (this.unsentSequence < this.nextSequence) this.send(writer, this.unsentSequence++, false);
+  }
+
+  private send(writer: QueueRequestHandler, sequence: number, isRepeated: boolean): void {
+    const message = this.unanswered(sequence);
+    if (message === null) return;
+    const isSecond = this.slots.repeated[sequence & this.slots.mask] === 1;
+    writer.onPublish(this.queue.id, sequence, isRepeated, message, isSecond);
+  }
+
+  private unanswered(sequence: number): Message | null {
+    if (sequence < this.firstSequence || sequence >= this.nextSequence) return null;
+    return this.slots.messages[sequence & this.slots.mask] ?? null;
+  }
+
+  private tell(sequence: number, outcome: PublishOutcome): void {
+    const { mask, sinks, tokens } = this.slots;
+    const sink = sinks[sequence & mask];
+    // A queue may have been deleted because this node was away. Its publishers must not take that for a confirm.
+    const told = outcome === PublishOutcome.gone && sequence < this.waitedBelow ? PublishOutcome.unavailable : outcome;
+    if (this.forget(sequence)) sink!.onPublished(this.queue, tokens[sequence & mask]!, told);
+  }
+
+  /** Returns false if the publish was already answered. */
+  private forget(sequence: number): boolean {
+    const message = this.unanswered(sequence);
+    if (message === null) return false;
+    const { mask, messages, sinks } = this.slots;
+    const slot = sequence & mask;
+    messages[slot] = null;
+    sinks[slot] = null;
+    this.bytes -= message.memoryBytes;
+    while (this.span > 0 && messages[this.firstSequence & mask] === null) this.firstSequence++;
+    if (this.span === 0 && mask >= SLOTS_KEPT_WHEN_EMPTY) this.slots = NO_SLOTS;
+    return true;
+  }
+
+  private grow(): void {
+    const { mask, messages, sinks, tokens, repeated } = this.slots;
+    this.slots = new Slots(Math.max(SLOTS_MIN, (mask + 1) * 2));
+    for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
+      const slot = sequence & mask;
+      this.slots.set(sequence, messages[slot] ?? null, sinks[slot] ?? null, tokens[slot]!, repeated[slot] === 1);
+    }
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * Creates a Message from published content, for every protocol. Scans the raw properties once and validates them:
+ *
+ *   reply_to amq.rabbitmq.reply-to -> the channel's reply address   behaviours 125, 126
+ *   user_id                        -> must be the connection's user behaviour 103
+ *   expiration                     -> a number of milliseconds      behaviour 102
+ *   CC and BCC                     -> further routing keys          behaviour 104
+ *
+ * Hot path: most messages need no change, and then nothing is decoded or copied. Each channel has its own
+ * instance.
+ */
+import { type FieldTable, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
+import { decodeHeaders, type Properties, rewriteProperties } from '../../../proto/amqp091/properties.ts';
+import { PropertyScan, scanProperties } from '../../../proto/amqp091/property-scan.ts';
+import type { Address } from '../../../proto/entry/address.ts';
+import { bodyTailOf, contentBytesOf } from '../../../proto/entry/body-layout.ts';
+import { joinContent, Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import { preconditionFailed, Refusal } from '../base/refusal.ts';
+import type { MessageStamp } from '../front-end/message-stamp.ts';
+import { REPLY_NAME } from '../front-end/reply-to.ts';
+
+const PERSISTENT = 2;
+const IMPERSONATOR = 'impersonator';
+
+export class MessageValidator {
+  /** The address that replaces reply_to. Null unless the channel has a reply consumer. */
+  replyAddress: string | null = null;
+  private readonly user: string;
+  private readonly isImpersonator: boolean;
+  private readonly stamp: MessageStamp | null;
+  /** Reused for each message. Created on first use, because many channels never publish. */
+  private scan: PropertyScan | null = null;
+
+  /** @param stamp null: no headers are added */
+  constructor(user: string, tags: readonly string[], stamp: MessageStamp | null = null) {
+    this.user = user;
+    this.stamp = stamp;
+    this.isImpersonator = tags.includes(IMPERSONATOR);
+  }
+
+  /**
+   * Returns the message, or the reason why it is refused.
+   * @param bytes not copied: the Message refers to them, see `Message.own`
+   * @param isFramed true if the ranges are inside the complete content frames as they came from the socket
+   * @throws AmqpError 501 if the properties are malformed, which only an AMQP 0-9-1 client can cause
+   */
+  admit(
+    address: Address,
+    bytes: Buffer,
+    propertiesStart: number,
+    propertiesEnd: number,
+    bodyStart: number,
+    bodyEnd: number,
+    bodyTail: readonly Buffer[],
+    bodyBytes: number,
+    isFramed: boolean,
+  ): Message | Refusal {
+    if (this.stamp !== null) {
+      const properties = this.stamp.propertiesOf(bytes, propertiesStart, propertiesEnd);
+      const sections = bytes.subarray(propertiesEnd, isFramed ? propertiesEnd : bodyStart);
+      bytes = joinContent(properties, sections, bytes.subarray(bodyStart, bodyEnd));
+      propertiesStart = 0;
+      propertiesEnd = properties.length;
+      bodyStart = propertiesEnd + sections.length;
+      bodyEnd = bytes.length;
+      isFramed = false;
+    }
+    this.scan ??= new PropertyScan();
+    const scan = this.scan;
+    scanProperties(bytes, propertiesStart, propertiesEnd, scan);
+    let admission = UNCHANGED;
+    if (
+      scan.replyToStart >= 0 ||
+      scan.userIdStart >= 0 ||
+      scan.expirationProblem !== null ||
+      scan.hasCc ||
+      scan.hasBcc
+    ) {
+      const checked = this.check(bytes, scan);
+      if (checked instanceof Refusal) return checked;
+      admission = checked;
+    }
+    const message = new Message(
+      address,
+      admission.extraRoutingKeys,
+      scan.deliveryMode === PERSISTENT,
+      scan.priority,
+      scan.expirationMs,
+      bytes,
+      propertiesStart,
+      propertiesEnd,
+      bodyStart,
+      bodyEnd,
+      bodyTail,
+      bodyBytes,
+      isFramed,
+    );
+    if (admission.properties === null) return message;
+    return message.with({ properties: rewriteProperties(bytes, propertiesStart, propertiesEnd, admission.properties) });
+  }
+
+  /**
+   * Like `admit`, for properties and a body `[start, end)` that arrive separately. Neither may be changed afterwards.
+   * @throws Refusal
+   */
+  admitParts(address: Address, properties: Buffer, body: Buffer, start = 0, end = body.length): Message {
+    const bytes = contentBytesOf(properties, body, start, end);
+    const at = properties.length;
+    const message = this.admit(
+      address,
+      bytes,
+      0,
+      at,
+      at,
+      bytes.length,
+      bodyTailOf(body, start, end),
+      end - start,
+      false,
+    );
+    if (message instanceof Refusal) throw message;
+    return message;
+  }
+
+  /** Returns why the client must not publish with this user id, or null. */
+  userIdProblem(userId: string): string | null {
+    if (this.isImpersonator || userId === this.user) return null;
+    return `user_id property set to '${userId}' but authenticated user was '${this.user}'`;
+  }
+
+  /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration, CC and BCC. */
+  private check(bytes: Buffer, scan: PropertyScan): Refusal | Admission {
+    let replyTo: string | null = null;
+    if (scan.replyToStart >= 0 && bytes.toString('utf8', scan.replyToStart, scan.replyToEnd) === REPLY_NAME) {
+      if (this.replyAddress === null) return preconditionFailed('fast reply consumer does not exist');
+      replyTo = this.replyAddress;
+    }
+    if (scan.userIdStart >= 0) {
+      const problem = this.userIdProblem(bytes.toString('utf8', scan.userIdStart, scan.userIdEnd));
+      if (problem !== null) return preconditionFailed(problem);
+    }
+    if (scan.expirationProblem !== null) {
+      const text = bytes.toString('utf8', scan.expirationStart, scan.expirationEnd);
+      return preconditionFailed(`invalid expiration '${text}': ${scan.expirationProblem}`);
+    }
+    const hasCopies = scan.hasCc || scan.hasBcc;
+    const headers = hasCopies ? decodeHeaders(bytes, scan.headersStart, scan.headersEnd) : [];
+    const keys = copyKeys(headers);
+    if (keys instanceof Refusal) return keys;
+    if (!hasCopies) return replyTo === null ? UNCHANGED : changed({ replyTo }, NO_KEYS);
+    if (!scan.hasBcc) return changed(replyTo === null ? null : { replyTo }, keys);
+    const visible = { headers: headers.filter(([name]) => name !== 'BCC') };
+    return changed(replyTo === null ? visible : { ...visible, replyTo }, keys);
+  }
+}
+
+interface Admission {
+  /** The changed properties, or null if the encoded properties stay as they are. */
+  readonly properties: Partial<Properties> | null;
+  readonly extraRoutingKeys: readonly string[];
+}
+
+const UNCHANGED: Admission = { properties: null, extraRoutingKeys: NO_KEYS };
+
+function changed(properties: Partial<Properties> | null, extraRoutingKeys: readonly string[]): Admission {
+  return { properties, extraRoutingKeys };
+}
+
+/** Returns the routing keys in CC and BCC. Values that are not strings are ignored, as in RabbitMQ. */
+function copyKeys(headers: FieldTable): readonly string[] | Refusal {
+  if (headers.length === 0) return NO_KEYS;
+  const keys: string[] = [];
+  for (const name of ['CC', 'BCC']) {
+    const value = findField(headers, name);
+    if (value === null) continue;
+    if (value.t !== 'A') {
+      return preconditionFailed(`invalid message: {unacceptable_type_in_header,"${name}",${fieldTypeName(value)}}`);
+    }
+    for (const key of value.v) if (key.t === 'S') keys.push(key.v);
+  }
+  return keys;
+}

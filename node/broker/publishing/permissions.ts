@@ -1,0 +1,50 @@
+/**
+ * Permission checks with RabbitMQ's error texts (behaviours 142, 143, 145). The `Rights` of the connection decide. The
+ * `*Refusal` functions return the refusal instead of throwing it, because the data plane calls them.
+ */
+
+import { type ResourceKind, resourceText } from '../../../proto/base/resource-text.ts';
+import type { PermissionKind } from '../../access/access.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../base/names.ts';
+import { accessRefused, type Refusal } from '../base/refusal.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import type { Identity } from '../front-end/session.ts';
+
+type Caller = Pick<Identity, 'user' | 'vhost' | 'rights'>;
+
+/** Returns the refusal if the user lacks the permission, otherwise null. */
+export function permissionRefusal(
+  identity: Caller,
+  permission: PermissionKind,
+  kind: ResourceKind,
+  name: string,
+): Refusal | null {
+  const asked = kind === 'exchange' && name === '' ? DEFAULT_EXCHANGE_ALIAS : name;
+  if (identity.rights.isAllowed(identity.vhost, permission, kind, asked)) return null;
+  const what = `${permission} access to ${resourceText(kind, asked, identity.vhost)} refused for user '${identity.user}'`;
+  return accessRefused(identity.rights, what);
+}
+
+/**
+ * Checks that the user has the permission.
+ * @throws Refusal access-refused
+ */
+export function checkPermission(identity: Caller, permission: PermissionKind, kind: ResourceKind, name: string): void {
+  const refusal = permissionRefusal(identity, permission, kind, name);
+  if (refusal !== null) throw refusal;
+}
+
+/** Returns the refusal if a topic permission forbids the routing key, otherwise null. */
+export function topicRefusal(
+  identity: Identity,
+  permission: 'write' | 'read',
+  exchange: Exchange,
+  routingKey: string,
+): Refusal | null {
+  if (!exchange.type.hasTopicPermissions) return null;
+  const { user, vhost, rights } = identity;
+  const name = exchange.definition.name;
+  if (rights.isTopicAllowed(vhost, name, permission, routingKey, identity.clientId ?? null)) return null;
+  const topic = `topic '${routingKey}' in ${resourceText('exchange', name, vhost)}`;
+  return accessRefused(rights, `${permission} access to ${topic} refused for user '${user}'`);
+}

@@ -1,0 +1,62 @@
+/**
+ * The state of one publisher for one queue: unanswered publishes, and publishes that wait for a new leader or for
+ * the end of an alarm.
+ *
+ * To keep the order after the answer `moved`, new messages are buffered too. When the old leader has answered
+ * everything, the buffered messages are published again in the order of their tokens.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueueDestination } from '../topology/vhost.ts';
+
+export interface HeldPublish {
+  readonly token: number;
+  readonly message: Message;
+}
+
+export class PublishTarget {
+  readonly destination: QueueDestination;
+  /** Number of publishes that the queue has not answered. */
+  outstanding: number;
+  /** True from the first `moved` until all buffered messages were given to the new leader. */
+  isMoved: boolean;
+  /** True while the buffered publishes of a client wait for a queue that has no leader. */
+  isAway: boolean;
+  /** Number of consecutive attempts that ended with `moved`. */
+  attempts: number;
+  /** False while the queue applies back-pressure. */
+  isFlowOpen: boolean;
+  /** Why publishes are buffered during the alarm of another node; otherwise null. */
+  alarm: string | null;
+  /** The publishes that were buffered because of `alarm`. */
+  heldCount: number;
+  heldBytes: number;
+  /** The buffered publishes, sorted by token. */
+  readonly buffered: RingQueue<HeldPublish>;
+
+  constructor(destination: QueueDestination) {
+    this.destination = destination;
+    this.outstanding = 0;
+    this.isMoved = false;
+    this.isAway = false;
+    this.attempts = 0;
+    this.isFlowOpen = true;
+    this.alarm = null;
+    this.heldCount = 0;
+    this.heldBytes = 0;
+    this.buffered = new RingQueue<HeldPublish>();
+  }
+
+  get isIdle(): boolean {
+    return this.outstanding === 0 && this.buffered.length === 0 && this.isFlowOpen;
+  }
+
+  /** Buffers a publish for the new leader. Searches from the end, where most tokens belong. */
+  buffer(token: number, message: Message): void {
+    message.own();
+    let index = this.buffered.length;
+    while (index > 0 && this.buffered.at(index - 1).token > token) index--;
+    if (index === this.buffered.length) this.buffered.push({ token, message });
+    else this.buffered.insert(index, { token, message });
+  }
+}

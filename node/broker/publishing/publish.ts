@@ -1,0 +1,237 @@
+/**
+ * Implements `Publisher` for one channel, independent of the protocol.
+ *
+ *   route (cold path)   checks permissions, follows the bindings, and returns a Route that the protocol caches
+ *   publish (hot path)  gives the message to the queues of the route, through the QueueWriter
+ *
+ * Routing is repeated for each message if the result depends on the message (headers exchange, CC and BCC, reply
+ * addresses), and in a traced vhost. If an exchange on the way cannot route a message, no queue gets it, and the publish
+ * is rejected.
+ */
+
+import { invariant } from '../../../proto/base/invariant.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
+import { Address } from '../../../proto/entry/address.ts';
+import { type Message, NO_KEYS, NO_PARTS } from '../../../proto/entry/message.ts';
+import { notFound } from '../base/names.ts';
+import { Refusal } from '../base/refusal.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import type { Matches } from '../exchange/matches.ts';
+import { unknownTypeRefusal } from '../exchange/unknown-type.ts';
+import { UnroutableKeys } from '../exchange/unroutable-keys.ts';
+import type { Identity, Publisher, PublisherSink, Route } from '../front-end/session.ts';
+import { PublishResult } from '../front-end/session.ts';
+import type { BrokerMeters, PublishMeters } from '../meters/broker-meters.ts';
+import type { Router } from '../topology/router.ts';
+import type { Topology } from '../topology/topology.ts';
+import type { Vhost } from '../topology/vhost.ts';
+import type { Firehose } from './firehose.ts';
+import { permissionRefusal, topicRefusal } from './permissions.ts';
+import type { PublishTarget } from './publish-target.ts';
+import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
+
+export interface PublisherContext extends QueueWriterContext {
+  readonly topology: Topology;
+  readonly router: Router;
+  readonly firehose: Firehose;
+  readonly meters: BrokerMeters;
+}
+
+class PublisherRoute implements Route {
+  readonly generation: number;
+  readonly address: Address;
+  readonly vhost: Vhost;
+  readonly exchange: Exchange;
+  /** Empty when `isPerMessage`. */
+  readonly targets: readonly PublishTarget[];
+  readonly isPerMessage: boolean;
+  readonly topic: string | null;
+
+  constructor(
+    generation: number,
+    address: Address,
+    vhost: Vhost,
+    exchange: Exchange,
+    targets: readonly PublishTarget[],
+    isPerMessage: boolean,
+    topic: string | null,
+  ) {
+    this.generation = generation;
+    this.address = address;
+    this.vhost = vhost;
+    this.exchange = exchange;
+    this.targets = targets;
+    this.isPerMessage = isPerMessage;
+    this.topic = topic;
+  }
+}
+
+export class BrokerPublisher implements Publisher {
+  refusal: Refusal | null = null;
+  private readonly context: PublisherContext;
+  private readonly identity: Identity;
+  private readonly meters: PublishMeters;
+  /** Stored in each message. Together with the sequence number, it identifies the message on this node. */
+  private readonly publisherId: number;
+  /** For the firehose; 0 if the protocol has no channels. */
+  private readonly channelNumber: number;
+  private readonly writer: QueueWriter;
+  private readonly targetBuffer: PublishTarget[] = [];
+
+  constructor(
+    context: PublisherContext,
+    identity: Identity,
+    publisherId: number,
+    channelNumber: number,
+    sink: PublisherSink,
+  ) {
+    this.context = context;
+    this.identity = identity;
+    this.meters = context.meters.ofProtocol(identity.protocol);
+    this.publisherId = publisherId;
+    this.channelNumber = channelNumber;
+    this.writer = new QueueWriter(context, sink, 'client');
+  }
+
+  route(exchangeName: string, routingKey: string, topic: string | null = null): Route | Refusal {
+    const denied = permissionRefusal(this.identity, 'write', 'exchange', exchangeName);
+    return denied ?? this.findRoute(exchangeName, routingKey, topic, true);
+  }
+
+  routeAgain(exchangeName: string, routingKey: string, topic: string | null = null): Route | Refusal {
+    return this.findRoute(exchangeName, routingKey, topic, false);
+  }
+
+  private findRoute(
+    exchangeName: string,
+    routingKey: string,
+    topic: string | null,
+    isChecked: boolean,
+  ): Route | Refusal {
+    const { topology, router } = this.context;
+    const vhost = topology.vhosts.get(this.identity.vhost);
+    const exchange = vhost?.exchanges.get(exchangeName);
+    if (vhost === undefined || exchange === undefined) return notFound('exchange', exchangeName, this.identity.vhost);
+    if (exchange.definition.isInternal) return internalExchange(exchangeName, vhost.name);
+    if (isChecked) {
+      // Callers take a refusal of `routeAgain` for a deleted exchange. With an unknown type, their publish is rejected.
+      const refusal = unknownTypeRefusal(exchange) ?? topicRefusal(this.identity, 'write', exchange, routingKey);
+      if (refusal !== null) return refusal;
+    }
+    const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null, topic);
+    // Starting or stopping a trace increases the generation of routes, so this flag is never stale.
+    const isPerMessage = matches.isPerMessage || vhost.isTraced;
+    const targets = isPerMessage ? [] : matches.queues.map((queue) => this.writer.target(queue));
+    // Topics with the same key must not share an Address, because its identity tells the publisher the route.
+    const address = topic?.includes('.')
+      ? new Address(exchangeName, routingKey)
+      : addressOf(targets, exchangeName, routingKey);
+    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, topic);
+  }
+
+  isCurrent(route: Route): boolean {
+    return route.generation === this.context.topology.generation;
+  }
+
+  publish(route: Route, message: Message, token: number): PublishResult {
+    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+    if (!message.isIdempotent) {
+      message.publisherId = this.publisherId;
+      message.sequence = token;
+    }
+    const counters = route.exchange.counters;
+    counters.publishIn++;
+    if (route.isPerMessage || message.extraRoutingKeys.length > 0) return this.publishByMessage(route, message, token);
+    const targets = route.targets;
+    if (targets.length > 1) message.lentParts = NO_PARTS;
+    counters.publishOut += targets.length;
+    this.meters.onPublish(this.identity.vhost, message, targets.length);
+    return targets.length === 0 ? this.unroutable(route) : this.writer.write(targets, message, token);
+  }
+
+  wouldRoute(route: Route, message: Message | null): boolean {
+    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+    if (message === null) return route.isPerMessage || route.targets.length > 0;
+    if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.targets.length > 0;
+    const matches = this.walk(route, message);
+    return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;
+  }
+
+  alarmFor(route: Route, message: Message): string | null {
+    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+    const { peerAlarms } = this.context;
+    if (!peerAlarms.isAny) return null;
+    const isPerMessage = route.isPerMessage || message.extraRoutingKeys.length > 0;
+    const queues = isPerMessage ? this.walk(route, message).queues : route.targets.map((it) => it.destination);
+    const blocked = queues.find((queue) => !queue.isBestEffort && peerAlarms.reasonFor(queue, true) !== null);
+    return peerAlarms.reasonFor(blocked ?? null, true);
+  }
+
+  mayStore(route: Route, message: Message): boolean {
+    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+    if (route.isPerMessage || message.extraRoutingKeys.length > 0 || !this.isCurrent(route)) return true;
+    for (const { destination } of route.targets) {
+      const { isDurable, type } = destination.queue.definition;
+      if (isDurable && (message.isPersistent || type !== 'classic')) return true;
+    }
+    return false;
+  }
+
+  close(): void {
+    this.writer.close();
+  }
+
+  private publishByMessage(route: PublisherRoute, message: Message, token: number): PublishResult {
+    message.lentParts = NO_PARTS; // keep its buffers out of the pool: reply consumers and the firehose may use them too
+    const matches = this.walk(route, message);
+    if (matches.fault !== null) {
+      if (matches.isRefused) this.refusal = new Refusal('precondition-failed', matches.fault);
+      this.meters.onPublish(this.identity.vhost, message, 0);
+      return PublishResult.rejected;
+    }
+    // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
+    const targets = this.targetBuffer;
+    targets.length = 0;
+    for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
+    const replies = matches.replies.length;
+    route.exchange.counters.publishOut += targets.length + replies - matches.storedCount;
+    this.meters.onPublish(this.identity.vhost, message, targets.length + replies);
+    for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
+    if (route.vhost.isTraced) this.trace(route.vhost, message, targets);
+    if (targets.length > 0) return this.writer.write(targets, message, token);
+    return replies > 0 ? PublishResult.accepted : this.unroutable(route);
+  }
+
+  private unroutable({ exchange, address }: PublisherRoute): PublishResult {
+    exchange.unroutable ??= new UnroutableKeys();
+    exchange.unroutable.record(address.routingKey, this.context.clock.monotonicMs());
+    return PublishResult.unroutable;
+  }
+
+  private trace(vhost: Vhost, message: Message, targets: readonly PublishTarget[]): void {
+    const names = targets.map((target) => target.destination.queue.definition.name);
+    this.context.firehose.onPublished(this.identity, this.channelNumber, vhost, message, names);
+  }
+
+  private walk(route: PublisherRoute, message: Message): Matches {
+    const { vhost, exchange, address, topic } = route;
+    return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message, topic);
+  }
+}
+
+/**
+ * Returns the Address for a route. Routes to a single queue with the same exchange and key share one object, because
+ * consumers use that object as the cache key for their encoded delivery method.
+ */
+function addressOf(targets: readonly PublishTarget[], exchange: string, routingKey: string): Address {
+  const only = targets.length === 1 ? targets[0]!.destination : null;
+  const last = only === null ? null : only.lastAddress;
+  if (last !== null && last.routingKey === routingKey && last.exchange === exchange) return last;
+  const address = new Address(exchange, routingKey);
+  if (only !== null) only.lastAddress = address;
+  return address;
+}
+
+function internalExchange(name: string, vhost: string): Refusal {
+  return new Refusal('access-refused', `cannot publish to internal ${resourceText('exchange', name, vhost)}`);
+}

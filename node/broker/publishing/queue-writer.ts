@@ -1,0 +1,460 @@
+/**
+ * Gives each message to its queues and combines their answers into one result. Clients' publishers, dead-lettering and
+ * the broker's own messages all use it. It does no routing.
+ *
+ * A result that is known immediately is returned; other results go to the sink. If a queue answers `moved`, the publish
+ * is retried at the end of the turn, and later with growing pauses. Newer messages never overtake it. If too many
+ * publishes are pending, the publisher is paused.
+ *
+ * If a queue has no leader, publishes of clients are rejected, unless the sink has `waitsForLeaders`. A queue writer
+ * with the role `patient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
+ * the queues of QoS 0 subscriptions (best-effort.ts).
+ *
+ * Messages for a queue that the alarm of another node blocks are held here, if the sink has `onBlocked`. The other
+ * queues of such a message get it at once.
+ *
+ * Hot path: `write` and `onPublished`.
+ */
+import type { Clock } from '../../../proto/base/clock.ts';
+import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
+import type { Flushable, TurnQueue } from '../../../proto/base/turn-queue.ts';
+import { TurnStage } from '../../../proto/base/turn-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { MessageStore } from '../../../storage/messages/message-store.ts';
+import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from '../alarms/peer-alarms.ts';
+import type { PublisherSink } from '../front-end/session.ts';
+import { PublishResult } from '../front-end/session.ts';
+import { deadLettersRefused } from '../queue/arguments.ts';
+import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import { DYING_BYTES_MAX, DYING_COUNT_MAX } from '../queue/dying.ts';
+import type { PublishSink, Queue } from '../queue/queue.ts';
+import { PublishOutcome } from '../queue/queue.ts';
+import { UnusableQueue } from '../queue/unusable-queue.ts';
+import type { QueueDestination } from '../topology/vhost.ts';
+import type { BestEffortWriter } from './best-effort.ts';
+import { ConfirmTracker } from './confirm-tracker.ts';
+import { PublishTarget } from './publish-target.ts';
+import type { PausedPublisher, WindDown } from './wind-down.ts';
+
+/**
+ * Limits of pending publishes: about 100 ms of a fast publisher. The publisher is paused above these limits and resumes
+ * at half of them.
+ */
+export const PENDING_COUNT_MAX = 65_536;
+export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * Limit on the memory of pending copies of transient messages that go to many queues. Copies take almost no room on a
+ * link, so the link's back-pressure does not limit the work that they cause per turn. Persistent messages are exempt,
+ * because they gain from large commits.
+ */
+export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Limits of dead letters that wait for a queue without a leader. Higher limits could stall the source queue. */
+const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
+const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
+
+/** Estimated memory of a closed publisher, with its connection, that its held messages keep alive. */
+const HELD_OVERHEAD_BYTES = 16 * 1024;
+
+const ATTEMPTS_PER_TURN = 3;
+const RETRY_MS_MIN = 10;
+const RETRY_MS_MAX = 500;
+const TARGETS_BEFORE_PRUNING = 64;
+
+export interface QueueWriterContext {
+  readonly clock: Clock;
+  readonly turn: TurnQueue;
+  readonly deadlines: Deadlines;
+  readonly store: Pick<MessageStore, 'hurry'>;
+  readonly peerAlarms: PeerAlarms;
+  /** Null for the writers that it uses itself. */
+  readonly bestEffort: BestEffortWriter | null;
+  readonly windDown?: WindDown;
+}
+
+export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher {
+  readonly turnStage = TurnStage.queues;
+  isDirty = false;
+  deadlineIndex = -1;
+  deadlineAtMs = 0;
+  private readonly context: QueueWriterContext;
+  private readonly sink: PublisherSink;
+  private readonly role: 'client' | 'patient' | 'broker';
+  private readonly tracker = new ConfirmTracker();
+  private readonly targets = new LazyMap<number, PublishTarget>();
+  private readonly movedTargets = new LazySet<PublishTarget>();
+  /** Null if the sink ignores the alarms of other nodes. */
+  private readonly peerAlarms: PeerAlarms | null;
+  private readonly blockedTargets = new LazySet<PublishTarget>();
+  private block: PeerBlock | null = null;
+  /** Whether the node held too many messages already when `block` began. */
+  private isSurplus = false;
+  private isCheckDue = false;
+  private lastQueue: Queue | null = null;
+  private lastTarget: PublishTarget | null = null;
+  private pruneAt = TARGETS_BEFORE_PRUNING;
+  /** Targets that have asked for a pause. A `WindDown` counts as one. */
+  private closedTargets = 0;
+  /** True once a message has had several queues. */
+  private hasFanOut = false;
+  private isOverLimit = false;
+  private isFlowOpen = true;
+  private isClosed = false;
+
+  constructor(context: QueueWriterContext, sink: PublisherSink, role: QueueWriter['role'] = 'broker') {
+    this.context = context;
+    this.sink = sink;
+    this.role = role;
+    this.peerAlarms = sink.onBlocked === undefined ? null : context.peerAlarms;
+  }
+
+  /** Returns the target for a queue, and creates it on first use. */
+  target(destination: QueueDestination): PublishTarget {
+    const id = destination.queue.id;
+    let target = this.targets.get(id);
+    if (target === undefined) {
+      if (this.targets.size >= this.pruneAt) this.prune();
+      target = new PublishTarget(destination);
+      this.targets.set(id, target);
+    }
+    return target;
+  }
+
+  /** Publishes a message. @param targets at least one, without duplicates */
+  write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
+    if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(target);
+    if (targets.length > 1) this.hasFanOut = true;
+    let isPending = false;
+    let isRejected = false;
+    for (let i = 0; i < targets.length; i++) {
+      const outcome = this.give(targets[i]!, message, token);
+      if (outcome === PublishOutcome.pending) {
+        // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
+        if (isPending) this.tracker.expect(token);
+        else this.tracker.open(token, message, 2);
+        isPending = true;
+      } else if (outcome === PublishOutcome.rejected) isRejected = true;
+    }
+    if (isPending && !this.tracker.answer(token, isRejected)) {
+      if (!this.isOverLimit) this.checkLimit();
+      if (this.tracker.isAtMost) this.hurry(targets);
+      if (this.context.windDown?.publishers) this.pauseForClose(this.context.windDown.publishers);
+      return PublishResult.pending;
+    }
+    if (isPending) {
+      isRejected = this.tracker.wasRejected(token);
+      this.tracker.close(token);
+    }
+    return isRejected ? PublishResult.rejected : PublishResult.accepted;
+  }
+
+  /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */
+  private hurry(targets: readonly PublishTarget[]): void {
+    this.context.store.hurry();
+    for (const { destination } of targets) if (!destination.isBestEffort) destination.queue.hurry?.();
+  }
+
+  /** Stops calls of the sink. Pending publishes are still completed, unless the node has no room to hold them. */
+  close(): void {
+    this.isClosed = true;
+    if (this.block !== null && this.isSurplus && this.context.peerAlarms.isFull) this.discardHeld(this.block);
+    this.updateWatch();
+  }
+
+  onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
+    const target = queue === this.lastQueue ? this.lastTarget! : this.targetOf(queue);
+    target.outstanding--;
+    const told = isRefusal(outcome) ? this.afterRefusal(target, outcome, this.tracker.message(token)) : outcome;
+    if (told === PublishOutcome.moved) {
+      const message = this.tracker.message(token);
+      // The failed leader may have accepted the message.
+      if (outcome === PublishOutcome.unavailable) message.isRepeated = true;
+      target.buffer(token, message);
+      this.markMoved(target);
+    } else {
+      target.attempts = 0;
+      this.answered(token, told === PublishOutcome.rejected);
+    }
+    if (target.isMoved && target.outstanding === 0) this.retryLater(target);
+  }
+
+  onFlow(queue: Queue, isOpen: boolean): void {
+    const target = this.targets.get(queue.id);
+    if (target !== undefined) this.setTargetFlow(target, isOpen);
+  }
+
+  /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
+  flush(): void {
+    if (this.isCheckDue) this.checkAlarms();
+    for (const target of [...this.movedTargets.values()]) {
+      if (target.outstanding === 0 && target.alarm === null) this.askAgain(target);
+    }
+  }
+
+  /** Called when the pause before a retry has ended. */
+  advance(): void {
+    this.context.turn.markDirty(this);
+  }
+
+  private give(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    if (this.isBestEffort(target)) {
+      this.context.bestEffort!.write(target.destination, message);
+      return PublishOutcome.accepted;
+    }
+    if (target.alarm !== null) return this.hold(target, message, token);
+    if (target.isMoved) {
+      if (target.isAway && !this.mayWait(message)) return PublishOutcome.rejected;
+      target.buffer(token, message);
+      return PublishOutcome.pending;
+    }
+    // Count the publish before the call, because the queue may answer an earlier token during the call.
+    target.outstanding++;
+    const told = target.destination.queue.publish(message, this, token);
+    if (told === PublishOutcome.pending) return told;
+    target.outstanding--;
+    const outcome = isRefusal(told) ? this.afterRefusal(target, told, message) : told;
+    if (outcome !== PublishOutcome.moved) return outcome;
+    target.buffer(token, message);
+    this.markMoved(target);
+    if (target.outstanding === 0) this.retryLater(target);
+    return PublishOutcome.pending;
+  }
+
+  private isBestEffort({ destination }: PublishTarget): boolean {
+    return destination.isBestEffort && this.role !== 'patient' && this.context.bestEffort !== null;
+  }
+
+  private answered(token: number, isRejected: boolean): void {
+    if (!this.tracker.answer(token, isRejected)) {
+      if (this.isOverLimit) this.checkLimit();
+      return;
+    }
+    const isAccepted = !this.tracker.wasRejected(token);
+    this.tracker.close(token);
+    if (this.isOverLimit) this.checkLimit();
+    if (!this.isClosed) this.sink.onPublishDone(token, isAccepted);
+  }
+
+  private targetOf(queue: Queue): PublishTarget {
+    // The target exists, because even the target of a deleted queue is kept while it has unanswered publishes.
+    const target = this.targets.get(queue.id)!;
+    this.lastQueue = queue;
+    this.lastTarget = target;
+    return target;
+  }
+
+  // Cold: the leader of a queue has moved.
+
+  private markMoved(target: PublishTarget): void {
+    if (target.isMoved) return;
+    target.isMoved = true;
+    target.attempts++;
+    this.movedTargets.add(target);
+    // Back-pressure from the former leader does not apply to the new one.
+    this.setTargetFlow(target, true);
+  }
+
+  private retryLater(target: PublishTarget): void {
+    if (target.attempts < ATTEMPTS_PER_TURN) {
+      this.context.turn.markDirty(this);
+      return;
+    }
+    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** (target.attempts - ATTEMPTS_PER_TURN), RETRY_MS_MAX);
+    const atMs = this.context.clock.monotonicMs() + pauseMs;
+    // All targets share one deadline. The earliest one wins, and all targets are retried then.
+    if (this.deadlineIndex === -1 || atMs < this.deadlineAtMs) this.context.deadlines.set(this, atMs);
+  }
+
+  private askAgain(target: PublishTarget): void {
+    for (let buffered = target.buffered.shift(); buffered !== null; buffered = target.buffered.shift()) {
+      const outcome = this.giveBuffered(target, buffered.message, buffered.token);
+      if (outcome === PublishOutcome.moved) {
+        target.attempts++;
+        target.buffer(buffered.token, buffered.message);
+        if (target.outstanding === 0) this.retryLater(target);
+        return;
+      }
+      if (outcome === PublishOutcome.pending) continue;
+      target.attempts = 0;
+      this.answered(buffered.token, outcome === PublishOutcome.rejected);
+    }
+    target.isMoved = false;
+    target.isAway = false;
+    this.movedTargets.delete(target);
+  }
+
+  private giveBuffered(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    if (target.destination.isGone) return PublishOutcome.gone;
+    target.outstanding++;
+    const outcome = target.destination.queue.publish(message, this, token);
+    if (outcome !== PublishOutcome.pending) target.outstanding--;
+    return isRefusal(outcome) ? this.afterRefusal(target, outcome, message) : outcome;
+  }
+
+  private mayWait(message: Message): boolean {
+    return this.sink.isLink === true || (this.sink.waitsForLeaders === true && message.isPersistent);
+  }
+
+  /** Returns `moved` to retry a publish that a queue has not taken, or its final outcome. */
+  private afterRefusal(target: PublishTarget, outcome: PublishOutcome, message: Message): PublishOutcome {
+    if (outcome === PublishOutcome.unavailable) return this.whileAway(target, message);
+    const { sink } = this;
+    const willRetry = sink.isLink === true || sink.willRetry?.(message) === true;
+    const { queue } = target.destination;
+    if (willRetry && deadLettersRefused(queue.settings) && !(queue instanceof UnusableQueue))
+      return PublishOutcome.accepted;
+    return sink.isLink === true && this.hasFanOut && !this.isClosed ? PublishOutcome.moved : outcome;
+  }
+
+  /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */
+  private whileAway(target: PublishTarget, message: Message): PublishOutcome {
+    if (!this.isClosed && this.mayWait(message)) {
+      target.isAway = true;
+      return PublishOutcome.moved;
+    }
+    let { count, bytes } = this.tracker;
+    for (const blocked of this.blockedTargets.values()) {
+      count -= blocked.heldCount;
+      bytes -= blocked.heldBytes;
+    }
+    const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX;
+    return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+  }
+
+  // Cold: another node has an alarm.
+
+  onPeerAlarms(): void {
+    this.isCheckDue = true;
+    this.context.turn.markDirty(this);
+  }
+
+  /** Blocks the target if its queue is blocked. Only `checkAlarms` frees it, so that held messages come first. */
+  private checkAlarm(target: PublishTarget): void {
+    if (target.alarm !== null || this.isBestEffort(target)) return;
+    target.alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
+    if (target.alarm === null) return;
+    this.blockedTargets.add(target);
+    this.countHeld(target, HELD_OVERHEAD_BYTES);
+    this.tellBlock();
+  }
+
+  private checkAlarms(): void {
+    this.isCheckDue = false;
+    for (const target of [...this.blockedTargets.values()]) {
+      const alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
+      if (alarm === null) this.free(target);
+      else target.alarm = alarm;
+    }
+    // A paused publisher writes nothing, and would not learn why its queue does not answer.
+    if (!this.isFlowOpen && !this.isClosed) {
+      for (const target of this.targets.values()) if (target.outstanding > 0) this.checkAlarm(target);
+    }
+    this.tellBlock();
+  }
+
+  private hold(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    target.buffer(token, message);
+    target.heldCount++;
+    this.countHeld(target, message.memoryBytes);
+    return PublishOutcome.pending;
+  }
+
+  private countHeld(target: PublishTarget, bytes: number): void {
+    target.heldBytes += bytes;
+    this.context.peerAlarms.heldBytes += bytes;
+  }
+
+  private free(target: PublishTarget): void {
+    this.blockedTargets.delete(target);
+    this.countHeld(target, -target.heldBytes);
+    target.heldCount = 0;
+    target.alarm = null;
+    if (target.isMoved) return; // `flush` retries it
+    target.isMoved = true; // so that new messages wait behind the held ones
+    this.movedTargets.add(target);
+    this.askAgain(target);
+  }
+
+  private discardHeld({ what }: PeerBlock): void {
+    this.context.peerAlarms.reportLoss(what);
+    for (const target of [...this.blockedTargets.values()]) {
+      while (target.buffered.length > 0) this.answered(target.buffered.shift()!.token, true);
+      this.free(target);
+    }
+    this.tellBlock();
+  }
+
+  private tellBlock(): void {
+    const [first] = this.blockedTargets.values();
+    const what = first?.alarm ?? null;
+    if (what === (this.block?.what ?? null)) return;
+    if (this.block === null) this.isSurplus = this.context.peerAlarms.isFull;
+    this.block = what === null ? null : { what, sinceMs: this.block?.sinceMs ?? this.context.clock.wallMs() };
+    this.updateWatch();
+    if (what === null || !this.isClosed) this.sink.onBlocked?.(this.block);
+  }
+
+  private updateWatch(): void {
+    if (this.block !== null || !(this.isFlowOpen || this.isClosed)) this.peerAlarms?.watch(this);
+    else this.peerAlarms?.unwatch(this);
+  }
+
+  // Cold: back-pressure.
+
+  private setTargetFlow(target: PublishTarget, isOpen: boolean): void {
+    if (target.isFlowOpen === isOpen) return;
+    target.isFlowOpen = isOpen;
+    this.closedTargets += isOpen ? -1 : 1;
+    this.tellFlow();
+  }
+
+  private pauseForClose(publishers: Set<PausedPublisher>): void {
+    if (this.role !== 'client' || this.sink.ignoresResults === true || publishers.has(this)) return;
+    publishers.add(this);
+    this.closedTargets++;
+    this.tellFlow();
+  }
+
+  get hasPending(): boolean {
+    return this.tracker.count > 0;
+  }
+
+  resume(): void {
+    this.closedTargets--;
+    this.tellFlow();
+  }
+
+  private checkLimit(): void {
+    const { count, bytes, fanOutBytes } = this.tracker;
+    const share = this.isOverLimit ? 0.5 : 1;
+    const isOver =
+      count > PENDING_COUNT_MAX * share ||
+      bytes > PENDING_BYTES_MAX * share ||
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient');
+    if (isOver === this.isOverLimit) return;
+    this.isOverLimit = isOver;
+    this.tellFlow();
+  }
+
+  private tellFlow(): void {
+    const isOpen = this.closedTargets === 0 && !this.isOverLimit;
+    if (isOpen === this.isFlowOpen) return;
+    this.isFlowOpen = isOpen;
+    this.updateWatch();
+    if (!this.isClosed) this.sink.onPublisherFlow(isOpen);
+  }
+
+  /** Removes idle targets of deleted queues, so that publishing to many temporary queues does not leak memory. */
+  private prune(): void {
+    for (const [id, target] of this.targets.entries()) {
+      if (target.destination.isGone && target.isIdle && target.alarm === null) this.targets.delete(id);
+    }
+    this.lastQueue = null;
+    this.lastTarget = null;
+    this.pruneAt = Math.max(TARGETS_BEFORE_PRUNING, this.targets.size * 2);
+  }
+}
+
+function isRefusal(outcome: PublishOutcome): boolean {
+  return outcome === PublishOutcome.rejected || outcome === PublishOutcome.unavailable;
+}

@@ -1,0 +1,89 @@
+/**
+ * Lets the clients of a node finish their work before it closes their connections, for a stop or for maintenance. A
+ * client would otherwise publish a stored message again elsewhere, or get a message again that it had just received.
+ *
+ *   pause consumers -> barrier -> wait for acks -> pause publishers -> barrier -> close the connections -> barrier
+ *
+ * A barrier ends when the leaders have committed all that this node has sent. Each wait has a time limit. Publishers
+ * that expect no confirms are never paused, because their unread messages would be lost.
+ *
+ * Source: replication rule 60.
+ */
+import type { Clock } from '../../../proto/base/clock.ts';
+import type { QueueClient } from '../proxy/queue-client.ts';
+import type { Deadlines } from '../queue/context.ts';
+
+/** Longest wait for the leaders. It covers a commit on a slow disk. */
+const COMMIT_MS_MAX = 1500;
+/** Longest wait for acknowledgements. Consumers that need more time lose their messages to others. */
+const ACKS_MS_MAX = 250;
+const CHECK_MS = 5;
+
+export interface PausedPublisher {
+  readonly hasPending: boolean;
+  resume(): void;
+}
+
+export class WindDown {
+  /** Null unless publishers must pause. Each one adds itself with its next publish. */
+  publishers: Set<PausedPublisher> | null = null;
+  /** How often the connections were closed. A session that has seen this change was ended by its node. */
+  closeCount = 0;
+  private readonly clock: Clock;
+  private readonly deadlines: Deadlines;
+  private readonly queues: () => readonly QueueClient[];
+
+  constructor(clock: Clock, deadlines: Deadlines, queues: () => readonly QueueClient[]) {
+    this.clock = clock;
+    this.deadlines = deadlines;
+    this.queues = queues;
+  }
+
+  /** @param close closes the connections */
+  async run(close: () => Promise<void>): Promise<void> {
+    const used = this.usedQueues();
+    // An auto-delete queue ends with its consumers, and would lose the messages that arrive during the pause.
+    for (const { holders, definition } of used) if (!definition.isAutoDelete) holders.setPaused(true);
+    const isCommitting = await this.barrier();
+    await this.until(ACKS_MS_MAX, () => !used.some(({ holders }) => holders.hasUnsettled));
+    if (isCommitting) {
+      const publishers = this.publishers ?? new Set();
+      this.publishers = publishers;
+      if (await this.barrier()) await this.until(COMMIT_MS_MAX, () => ![...publishers].some((one) => one.hasPending));
+    }
+    this.closeCount++;
+    await close();
+    const paused = this.publishers ?? [];
+    this.publishers = null;
+    for (const publisher of paused) publisher.resume();
+    for (const { holders } of used) holders.setPaused(false);
+    await this.barrier();
+  }
+
+  private usedQueues(): readonly QueueClient[] {
+    return this.queues().filter(({ hasPublishes, holders }) => hasPublishes || !holders.isIdle);
+  }
+
+  /** Resolves with false if a leader has not answered in time. A queue without a link answers at once. */
+  private barrier(): Promise<boolean> {
+    const queues = this.usedQueues();
+    let count = queues.length;
+    const sink = { onQueueReply: () => void count-- };
+    for (const queue of queues) queue.barrier(sink, 0);
+    return this.until(COMMIT_MS_MAX, () => count === 0);
+  }
+
+  /** Resolves with false at the time limit. */
+  private until(limitMs: number, isDone: () => boolean): Promise<boolean> {
+    const endMs = this.clock.monotonicMs() + limitMs;
+    return new Promise((resolve) => {
+      const advance = (nowMs: number): void => {
+        if (isDone()) resolve(true);
+        else if (nowMs >= endMs) resolve(false);
+        else this.deadlines.set(check, nowMs + CHECK_MS);
+      };
+      const check = { deadlineIndex: -1, deadlineAtMs: Number.POSITIVE_INFINITY, advance };
+      advance(this.clock.monotonicMs());
+    });
+  }
+}

@@ -1,0 +1,225 @@
+/** The leader's side of a RemoteHolder. Sends deliveries to the client's node, and records the unsettled ones. */
+import { RunMap } from '../../../proto/base/run-map.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
+import type { QueueLane, QueueSession } from '../calls/queue-session.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
+import {
+  type CancelReason,
+  type ConsumerSink,
+  type CreditQuestion,
+  type HolderId,
+  type Modification,
+  type Queue,
+  type QueueReply,
+  type QueueReplySink,
+  SettleOutcome,
+  type SubscribeRequest,
+} from '../queue/queue.ts';
+import { DeliveryWindow, type SharedWindow } from './delivery-window.ts';
+
+/** The client's node. */
+export interface ServedClients extends SharedWindow {
+  readonly session: QueueSession | null;
+  readonly readsMarks: boolean;
+  /** Whether deliveries without acknowledgement are kept until the node settles them (rule 58). */
+  readonly settlesOnArrival: boolean;
+  reply(queueId: number, request: number, reply: QueueReply): void;
+  /** Pauses all consumers of the node whose lane is full. */
+  updateFlow(): void;
+}
+
+/** The request number for calls that need no answer. The other node never uses it, and so ignores the answer. */
+const NOBODY_ASKS = 0;
+
+export class ServedHolder implements ConsumerSink, QueueReplySink {
+  readonly remoteId: number;
+  readonly localId: HolderId;
+  readonly queue: LiveQueue;
+  isSubscribed = false;
+  /** Whether the subscription, or the last `get`, needs no acknowledgements. */
+  isAutoAck = false;
+  /** The user of the subscription, also after its end. Null for basic.get. */
+  user: string | null = null;
+  /** Whether the client can accept more deliveries. */
+  isFlowOpen = true;
+  /** Whether the client's node has reported this holder on the current link. */
+  isAttached = true;
+  /** Delivered and not settled: position -> epoch. */
+  readonly held = new RunMap();
+  readonly window: DeliveryWindow;
+  private readonly clients: ServedClients;
+  /** Whether the queue has been told that it may deliver. */
+  private isQueueOpen = true;
+  /** The deliveries of the queue's subscription, and how many of them preceded the last repetition. */
+  private deliveredCount = 0;
+  private creditBase = 0;
+
+  constructor(clients: ServedClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
+    this.clients = clients;
+    this.window = new DeliveryWindow(clients);
+    this.remoteId = remoteId;
+    this.localId = localId;
+    this.queue = queue;
+  }
+
+  get settlesOnArrival(): boolean {
+    return this.clients.settlesOnArrival;
+  }
+
+  private get holdsDeliveries(): boolean {
+    return !this.isAutoAck || this.clients.settlesOnArrival;
+  }
+
+  updateFlow(): void {
+    const { session } = this.clients;
+    const isWanted = this.isAttached && this.isFlowOpen && this.window.isOpen;
+    const isOpen = isWanted && session?.laneOf(this.queue.id).isOpen === true;
+    if (isOpen === this.isQueueOpen) return;
+    this.isQueueOpen = isOpen;
+    if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
+  }
+
+  subscribe(request: SubscribeRequest, token: number): void {
+    this.user = request.description.user;
+    this.queue.subscribe(request, this, this, token);
+  }
+
+  /** Records that a subscription has begun. The queue treats a new subscription as open for deliveries. */
+  began(): void {
+    this.isSubscribed = true;
+    this.deliveredCount = 0;
+    this.creditBase = 0;
+    this.isQueueOpen = true;
+    this.updateFlow();
+  }
+
+  /** Withdraws the credit of a repeated subscription. Deliveries may have been lost, so both nodes count from 0. */
+  resetCredit(): void {
+    this.creditBase = this.deliveredCount;
+    this.setCredit(0, null);
+  }
+
+  setCredit(limit: number, question: CreditQuestion | null): void {
+    this.queue.setCredit(this.localId, this.creditBase + limit, question);
+  }
+
+  onCreditAnswer(_holder: HolderId, token: number, available: number): void {
+    // Before the subscription is repeated, deliveries that preceded this answer may be missing.
+    if (this.isAttached)
+      this.clients.session?.laneOf(this.queue.id).answers.onCreditAnswer(this.remoteId, token, available);
+  }
+
+  /** Cancels a subscription that the client ended while there was no link. The holder keeps its messages. */
+  endSubscription(): void {
+    this.isFlowOpen = false;
+    this.updateFlow();
+    if (this.isSubscribed) this.queue.cancel(this.localId, this, NOBODY_ASKS);
+  }
+
+  onDelivery(
+    _holder: HolderId,
+    epoch: number,
+    position: number,
+    message: Message,
+    isRedelivered: boolean,
+    deliveryCount: number,
+    failedCount = 0,
+  ): void {
+    this.deliveredCount++;
+    if (this.holdsDeliveries) this.held.set(position, epoch);
+    const { session } = this.clients;
+    if (session === null) return; // the message is requeued when the next link reports that the client lacks it
+    const lane = session.laneOf(this.queue.id, message.bodyBytes);
+    const item = placed(epoch, position, message, isRedelivered, deliveryCount, failedCount);
+    lane.answers.onDelivery(this.remoteId, item, message);
+    if (this.window.add(message.memoryBytes)) this.sendMark(lane);
+    if (!lane.isOpen) this.clients.updateFlow();
+  }
+
+  private sendMark(lane: QueueLane): void {
+    const { readsMarks } = this.clients;
+    const mark = this.window.mark(readsMarks);
+    if (readsMarks) lane.answers.onMark(this.remoteId, mark);
+    this.updateFlow();
+  }
+
+  onMark(mark: number): void {
+    this.window.release(mark);
+    this.updateFlow();
+  }
+
+  onCancelled(_holder: HolderId, reason: CancelReason): void {
+    this.isSubscribed = false;
+    this.clients.session?.laneOf(this.queue.id).answers.onCancelled(this.remoteId, reason);
+  }
+
+  onAckTimeout(_holder: HolderId, timeoutMs: number): void {
+    this.held.clear();
+    this.clients.session?.laneOf(this.queue.id).answers.onAckTimeout(this.remoteId, timeoutMs);
+  }
+
+  /** Forwards a reply of the queue. The token is the number of the other node's request. */
+  onQueueReply(_queue: Queue, request: number, reply: QueueReply): void {
+    if (reply.type === 'subscribed') this.began();
+    if (reply.type === 'cancelled') this.isSubscribed = false;
+    if (reply.type === 'got' && this.holdsDeliveries) this.held.set(reply.position, reply.epoch);
+    this.clients.reply(this.queue.id, request, reply);
+  }
+
+  /** Settles `count` messages from `position` on. Skips messages that this holder does not have. */
+  settle(epoch: number, position: number, outcome: SettleOutcome, count: number, change?: Modification): void {
+    const { held, queue, localId } = this;
+    for (const end = position + count; position < end; position++) {
+      if (held.get(position) !== epoch) continue;
+      held.delete(position);
+      queue.settle(localId, epoch, position, outcome, change);
+    }
+  }
+
+  /** Records the messages that the client received from the previous leader. */
+  claimed(held: readonly HeldMessage[]): void {
+    this.held.clear();
+    for (const { epoch, position } of held) this.held.set(position, epoch);
+  }
+
+  /** Requeues the messages that the client does not have. @param isComplete it has seen none of them */
+  keepOnly(held: readonly HeldMessage[], isComplete: boolean): void {
+    this.giveBack(this.forgetOthers(held), isComplete ? SettleOutcome.lost : SettleOutcome.restore);
+  }
+
+  /** Called when the client's node releases the holder. That node has settled all deliveries that it passed on. */
+  returnKept(): void {
+    if (this.user !== null && this.isAutoAck) this.keepOnly([], true);
+  }
+
+  /** Forgets and returns the messages that are not in `held`. */
+  forgetOthers(held: readonly HeldMessage[]): readonly HeldMessage[] {
+    const known = new Map(held.map(({ epoch, position }) => [position, epoch]));
+    const others: HeldMessage[] = [];
+    for (const [position, epoch] of this.held) if (known.get(position) !== epoch) others.push({ epoch, position });
+    for (const { position } of others) this.held.delete(position);
+    return others;
+  }
+
+  giveBack(others: readonly HeldMessage[], outcome: SettleOutcome): void {
+    for (const { epoch, position } of others) this.queue.settle(this.localId, epoch, position, outcome);
+  }
+}
+
+/** Returns the entry that is sent to the client's node for a delivery. */
+export function placed(
+  epoch: number,
+  position: number,
+  message: Message,
+  isRedelivered: boolean,
+  deliveryCount: number,
+  failedCount = 0,
+): QueuedMessage {
+  const item = new QueuedMessage(epoch, position, message, 0, message.isPersistent, message.bodyBytes, 0, 0);
+  item.isRedelivered = isRedelivered;
+  item.deliveryCount = deliveryCount;
+  item.failedCount = failedCount;
+  return item;
+}

@@ -1,0 +1,489 @@
+/**
+ * The leader's side of QueueClient: performs the requests of one node's clients on the queues that this node leads. For
+ * replicated queues, the clients may also be on this node.
+ *
+ * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
+ * their messages for a grace period. On the next link, the node reports which messages its clients have, and the other
+ * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
+ * opening (LedQueue), all requests except publishes and subscriptions wait.
+ *
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
+ */
+
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
+import { invariant } from '../../../proto/base/invariant.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import {
+  type CreditQuestion,
+  type HeldMessage,
+  QueueQuestion,
+  type QueueRequestHandler,
+  REPLY_QUEUE_ID,
+  type SubscribeFields,
+} from '../../../proto/peer/queue-frames.ts';
+import { Loopback } from '../calls/loopback.ts';
+import { encodeReply, TOUCH_DECLARED } from '../calls/questions.ts';
+import type { QueueSession } from '../calls/queue-session.ts';
+import { isTakenOver } from '../calls/taken-over.ts';
+import type { LedQueue } from '../led/led-queue.ts';
+import type { LedQueues } from '../led/led-queues.ts';
+import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
+import {
+  type HolderId,
+  type Modification,
+  PublishOutcome,
+  type Queue,
+  type QueueReply,
+  type ReleaseCause,
+  SettleOutcome,
+} from '../queue/queue.ts';
+import { isUpstream } from '../stream/questions.ts';
+import { LinkAsker } from './link-asker.ts';
+import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
+import { ServedHolders } from './served-holders.ts';
+import { ServedPublisher } from './served-publisher.ts';
+import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
+import { SettleAnswers } from './settle-answers.ts';
+
+export interface ServedPeerContext {
+  /** Returns the queue with this id as this node's own clients use it, or null if there is none. */
+  findQueue(queueId: number): LiveQueue | null;
+  /** The replicated queues that this node leads. */
+  readonly led: LedQueues;
+  /** Returns the publisher id that all clients of one node process share in replicated logs (rule 21). */
+  publisherIdOf(nodeId: string, incarnation: number): number;
+  nextHolderId(): HolderId;
+  /** Delivers a direct reply to a client of this node. */
+  onReply(message: Message): void;
+  readonly deadlines: Deadlines;
+  monotonicMs(): number;
+  hasFeature(name: FeatureName): boolean;
+}
+
+export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineItem {
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
+  readonly nodeId: string;
+  readonly incarnation: number;
+  session: QueueSession | null = null;
+  unreadBytes = 0;
+  /** Null until the broker serves. */
+  private readonly context: () => ServedPeerContext | null;
+  private readonly publishers = new Map<number, ServedPublisher>();
+  private readonly holders = new ServedHolders();
+  private readonly settles = new Map<number, SettleAnswers>();
+  private isKeeping: boolean;
+  private lastReply = 0;
+  private asker = new LinkAsker(this);
+  private readonly currentSession = (): QueueSession | null => this.session;
+
+  /** @param isKeeping the node's release settles deliveries on arrival, even before the feature is enabled */
+  constructor(context: () => ServedPeerContext | null, nodeId: string, incarnation: number, isKeeping = false) {
+    this.isKeeping = isKeeping;
+    this.context = context;
+    this.nodeId = nodeId;
+    this.incarnation = incarnation;
+  }
+
+  get holderCount(): number {
+    return this.holders.size;
+  }
+
+  get readsMarks(): boolean {
+    return this.context()?.hasFeature('delivery_windows') === true;
+  }
+
+  /** Hot path. Calls within this node cannot be lost, and a feature stays enabled. */
+  get settlesOnArrival(): boolean {
+    if (this.session instanceof Loopback) return false;
+    this.isKeeping ||= this.context()?.hasFeature('kept_deliveries') === true;
+    return this.isKeeping;
+  }
+
+  /** Starts to use a new link. The node then reports its holders again, see `QueueQuestion.resumed`. */
+  attach(session: QueueSession): void {
+    this.endAsker();
+    this.session = session;
+    this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
+    for (const holder of this.holders.all()) holder.isAttached = false;
+  }
+
+  detach(): void {
+    this.endAsker();
+    this.session = null;
+    this.settles.clear(); // the node resends its settles with the same numbers
+    this.context()?.led.forgetAsker(this);
+    for (const holder of this.holders.all()) {
+      holder.isAttached = false;
+      holder.updateFlow();
+    }
+    const context = this.context();
+    context?.deadlines.set(this, context.monotonicMs() + SILENCE_MS_MAX);
+  }
+
+  /** Requeues all messages of the node's clients, because the node has died or restarted. */
+  end(): void {
+    this.endAsker();
+    this.session = null;
+    this.settles.clear();
+    this.context()?.led.forgetAsker(this);
+    this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
+    for (const holder of [...this.holders.all()]) this.drop(holder);
+    this.publishers.clear();
+  }
+
+  /** Called when the node is down but may return. Only holders whose work moves to another node are released. */
+  onSilent(): void {
+    for (const holder of [...this.holders.all()])
+      if (isTakenOver(holder.queue.definition, holder.user)) this.drop(holder);
+    // A stream must see that repeated offsets are late, because another reader may have stored newer ones.
+    for (const [id, { queue }] of this.publishers) if (queue.definition.type === 'stream') this.publishers.delete(id);
+  }
+
+  private endAsker(): void {
+    this.asker.isAway = true;
+    this.asker = new LinkAsker(this);
+  }
+
+  /** Ends the grace period. Sequence numbers are kept, because the node may still repeat publishes. */
+  advance(): void {
+    for (const holder of [...this.holders.all()]) this.drop(holder);
+  }
+
+  /** Pauses or resumes all consumers, according to the room on the link. */
+  updateFlow(): void {
+    for (const holder of this.holders.all()) holder.updateFlow();
+  }
+
+  /** Called when the queue is deleted or gets another leader. */
+  forgetQueue(queueId: number): void {
+    this.publishers.delete(queueId);
+    this.settles.delete(queueId);
+    this.forgetHolders(queueId);
+  }
+
+  /** Returns their local ids. */
+  forgetHolders(queueId: number): HolderId[] {
+    const holders = [...this.holders.ofQueue(queueId)];
+    for (const holder of holders) this.holders.remove(holder);
+    return holders.map(({ localId }) => localId);
+  }
+
+  reply(queueId: number, request: number, reply: QueueReply): void {
+    const message = 'message' in reply ? reply.message : null;
+    if (message === null) {
+      this.session?.laneOf(queueId).answers.onReply(request, encodeReply(reply), null);
+      return;
+    }
+    const item =
+      reply.type === 'got'
+        ? placed(reply.epoch, reply.position, message, reply.isRedelivered, reply.deliveryCount, reply.failedCount)
+        : placed(0, 0, message, false, 0);
+    this.session?.laneOf(queueId, message.bodyBytes).answers.onReply(request, encodeReply(reply), item);
+  }
+
+  // Requests
+
+  onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void {
+    message.isRepeated = isRedelivered; // rule 22 may have set the flag for another queue
+    if (queueId === REPLY_QUEUE_ID) {
+      if (sequence > this.lastReply) this.context()?.onReply(message);
+      this.lastReply = Math.max(this.lastReply, sequence);
+      this.session?.laneOf(queueId).outcomes.onPublished(queueId, PublishOutcome.accepted, sequence, 1);
+      return;
+    }
+    const queue = this.find(queueId);
+    if (typeof queue === 'string') {
+      const outcome = queue === 'gone' ? PublishOutcome.gone : PublishOutcome.moved;
+      this.session?.laneOf(queueId).outcomes.onPublished(queueId, outcome, sequence, 1);
+      return;
+    }
+    let publisher = this.publishers.get(queueId);
+    if (publisher === undefined) {
+      publisher = new ServedPublisher(this.currentSession, queue, sequence - 1, !isRepeated);
+      this.publishers.set(queueId, publisher);
+      if (isRepeated)
+        this.ledOf(queueId)?.onRepeating(this.nodeId, this.context()!.publisherIdOf(this.nodeId, this.incarnation));
+    } else if (sequence <= publisher.lastSequence) {
+      if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
+      return;
+    }
+    publisher.lastSequence = sequence;
+    if (this.isInLog(queueId, sequence, isRepeated, message)) {
+      publisher.answer(sequence, PublishOutcome.accepted);
+      return;
+    }
+    // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
+    if (isRepeated && !publisher.isKnownWhole && this.ledOf(queueId)?.mayBeSecond(this.nodeId, message) !== false)
+      message.isRepeated = true;
+    publisher.publish(queue, message, sequence);
+  }
+
+  /**
+   * Returns whether a replicated log already has the publish (rule 20). For a new publish to such a log, also sets the
+   * message's publisher id and sequence.
+   */
+  private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
+    if (message.isIdempotent) return false; // the queue detects repetitions by the message's own publisher id
+    const context = this.context();
+    const led = context?.led.find(queueId) ?? null;
+    if (context === null || led === null) return false;
+    const publisherId = context.publisherIdOf(this.nodeId, this.incarnation);
+    if (isRepeated && led.hasTaken(publisherId, sequence)) return true;
+    message.publisherId = publisherId;
+    message.sequence = sequence;
+    return false;
+  }
+
+  onSubscribe(fields: SubscribeFields): void {
+    const queue = this.find(fields.queueId);
+    if (typeof queue === 'string') {
+      this.reply(fields.queueId, fields.request, { type: queue });
+      return;
+    }
+    const holder = this.holderFor(fields.holder, queue);
+    holder.isAttached = true;
+    holder.isFlowOpen = fields.isFlowOpen;
+    holder.isAutoAck = fields.isAutoAck;
+    holder.window.release(); // marks may have been lost with a link
+    this.compareHeld(holder, fields.held, fields.isComplete);
+    if (holder.isSubscribed) {
+      if (fields.hasCredit) holder.resetCredit();
+      holder.updateFlow();
+      this.reply(fields.queueId, fields.request, { type: 'subscribed' });
+      return;
+    }
+    holder.subscribe(subscribeRequestOf(fields, holder.localId), fields.request);
+  }
+
+  onAttach(queueId: number, holderId: number, held: readonly HeldMessage[], isComplete = false): void {
+    const queue = this.find(queueId);
+    let holder = this.holders.get(holderId);
+    if (holder === undefined && typeof queue !== 'string' && this.ledOf(queueId)?.isOpen === false) {
+      holder = this.holderFor(holderId, queue);
+    }
+    if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
+    holder.isAttached = true;
+    holder.endSubscription(); // the client has no subscription, or its node would have sent `subscribe`
+    this.compareHeld(holder, held, isComplete);
+  }
+
+  /** Makes the holder's messages in the queue match those that its client has. */
+  private compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
+    const led = this.ledOf(holder.queue.id);
+    const held = led?.withoutLost(named) ?? named;
+    if (led === null || led.isOpen) holder.keepOnly(held, isComplete);
+    else if (led.claim(holder.localId, held)) holder.claimed(held);
+    else {
+      // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
+      // requeued only after that.
+      const others = holder.forgetOthers(held);
+      led.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
+    }
+  }
+
+  /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
+  private ledOf(queueId: number): LedQueue | null {
+    const led = this.context()?.led.find(queueId);
+    return led?.clientNodes.has(this) === true ? led : null;
+  }
+
+  /** Returns true if the queue is still opening. `again` is then called later. */
+  private mustWait(queueId: number, again: () => void): boolean {
+    const led = this.ledOf(queueId);
+    if (led === null || led.isOpen) return false;
+    this.whenOpen(led, again);
+    return true;
+  }
+
+  /**
+   * Runs `run` when the queue is open. Does nothing if the link has changed by then, because the other node repeats the
+   * request.
+   */
+  private whenOpen(led: LedQueue, run: () => void): void {
+    const { session } = this;
+    led.whenOpen(() => {
+      if (this.session === session) run();
+    });
+  }
+
+  onCancel(request: number, queueId: number, holderId: number): void {
+    if (this.mustWait(queueId, () => this.onCancel(request, queueId, holderId))) return;
+    const queue = this.find(queueId);
+    const holder = this.holders.get(holderId);
+    if (typeof queue === 'string' || holder === undefined) this.reply(queueId, request, { type: 'cancelled' });
+    else queue.cancel(holder.localId, holder, request);
+  }
+
+  onFlow(_queueId: number, holderId: number, isOpen: boolean): void {
+    const holder = this.holders.get(holderId);
+    if (holder === undefined) return;
+    holder.isFlowOpen = isOpen;
+    holder.updateFlow();
+  }
+
+  onCredit(holderId: number, limit: number, question: CreditQuestion | null): void {
+    this.holders.get(holderId)?.setCredit(limit, question);
+  }
+
+  onMark(holderId: number, mark: number): void {
+    this.holders.get(holderId)?.onMark(mark);
+  }
+
+  onGet(request: number, queueId: number, holderId: number, isAutoAck: boolean): void {
+    if (this.mustWait(queueId, () => this.onGet(request, queueId, holderId, isAutoAck))) return;
+    const queue = this.find(queueId);
+    if (typeof queue === 'string') {
+      this.reply(queueId, request, { type: queue });
+      return;
+    }
+    const holder = this.holderFor(holderId, queue);
+    holder.isAutoAck = isAutoAck;
+    queue.get(holder.localId, isAutoAck, holder, request);
+  }
+
+  onSettle(
+    queueId: number,
+    number: number,
+    holderId: number,
+    epoch: number,
+    position: number,
+    outcome: number,
+    count: number,
+    change?: Modification,
+  ): void {
+    const led = this.ledOf(queueId);
+    if (led !== null && !led.isOpen) {
+      const holder = this.holders.get(holderId);
+      if (holder !== undefined && outcome === SettleOutcome.requeue) led.onReturned(holder.localId, position, count);
+      this.whenOpen(led, () => this.onSettle(queueId, number, holderId, epoch, position, outcome, count, change));
+      return;
+    }
+    this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count, change);
+    // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
+    if (led === null && this.find(queueId) !== 'moved')
+      this.session?.laneOf(queueId).answers.onSettled(queueId, number + count - 1);
+    else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1, Boolean(change?.annotations));
+  }
+
+  private settleAnswers(queue: Queue): SettleAnswers {
+    let answers = this.settles.get(queue.id);
+    if (answers === undefined) {
+      answers = new SettleAnswers(queue, this.currentSession, this.context()!);
+      this.settles.set(queue.id, answers);
+    }
+    return answers;
+  }
+
+  onRelease(queueId: number, holderId: number, cause: ReleaseCause = 'abandoned'): void {
+    const holder = this.holders.get(holderId);
+    const wasIdle = holder?.isSubscribed !== true;
+    const again = (): void => {
+      // A consumer that a conversion has cancelled subscribes again with its id, and that request does not wait.
+      if (!wasIdle || this.holders.get(holderId)?.isSubscribed !== true) this.onRelease(queueId, holderId, cause);
+    };
+    if (this.mustWait(queueId, again)) return;
+    holder?.returnKept();
+    if (holder !== undefined) this.drop(holder, cause);
+    this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe
+  }
+
+  onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {
+    if (question === QueueQuestion.resumed) {
+      this.onResumed(queueId);
+      return;
+    }
+    if (question === QueueQuestion.hurry) {
+      this.ledOf(queueId)?.hurry();
+      return;
+    }
+    if (this.mustWait(queueId, () => this.onQuestion(request, queueId, question, flags))) return;
+    const queue = this.find(queueId);
+    if (question === QueueQuestion.touch) {
+      if (typeof queue !== 'string') queue.touch((flags & TOUCH_DECLARED) !== 0);
+      return;
+    }
+    if (typeof queue === 'string') this.reply(queueId, request, { type: queue });
+    else putQuestion(queue, question, flags, this.asker, request);
+  }
+
+  onAsk(request: number, queueId: number, holderId: number, text: string): void {
+    const question = streamQuestionOf(text);
+    const queue = this.find(queueId);
+    // A reader that is unknown here gets an id that no reader has.
+    const holder = holderId === 0 ? 0 : (this.holders.get(holderId)?.localId ?? -1);
+    if (typeof queue === 'string') this.reply(queueId, request, { type: queue });
+    else if (isUpstream(queue)) queue.ask(holder, question, this.asker, request);
+    else throw new RangeError(`a question to queue ${queueId}, which is no stream`);
+  }
+
+  /**
+   * Releases the holders that the other node has not reported on the new link.
+   * @param queueId 0 for all queues without replicas
+   */
+  private onResumed(queueId: number): void {
+    if (queueId !== 0) {
+      this.resume(this.holders.ofQueue(queueId));
+      this.publishers.get(queueId)?.onResumed();
+      this.ledOf(queueId)?.onResumed(this.nodeId);
+      return;
+    }
+    const isAlone = (id: number): boolean => this.ledOf(id) === null;
+    this.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
+    for (const [id, publisher] of this.publishers) if (isAlone(id)) publisher.onResumed();
+  }
+
+  private resume(holders: Iterable<ServedHolder>): void {
+    for (const holder of [...holders]) {
+      if (holder.isAttached) holder.updateFlow();
+      else this.drop(holder);
+    }
+  }
+
+  /**
+   * Answers whether this node leads the queue.
+   * @param queueId 0 asks whether this node accepts requests; that answer applies to all queues without replicas
+   */
+  onLead(request: number, queueId: number, epoch: number): void {
+    const context = this.context();
+    if (context === null) this.reply(queueId, request, { type: 'moved' });
+    else if (queueId === 0) this.reply(queueId, request, { type: 'leading' });
+    else context.led.ask(this, request, queueId, epoch);
+  }
+
+  private find(queueId: number): LiveQueue | 'gone' | 'moved' {
+    const context = this.context();
+    if (context === null) return 'moved'; // this node is still starting; the other node asks again
+    const led = context.led.find(queueId);
+    if (led !== null) return led.clientNodes.has(this) ? led.queue : 'moved';
+    const queue = context.findQueue(queueId);
+    if (queue === null) return 'gone';
+    return queue.isLed ? queue : 'moved';
+  }
+
+  private holderFor(remoteId: number, queue: LiveQueue): ServedHolder {
+    const known = this.holders.get(remoteId);
+    if (known !== undefined && known.queue === queue) return known;
+    if (known !== undefined) this.drop(known);
+    const holder = new ServedHolder(this, remoteId, this.nextHolderId(), queue);
+    this.holders.add(holder);
+    return holder;
+  }
+
+  private nextHolderId(): HolderId {
+    const context = this.context();
+    invariant(context !== null, 'a queue was found');
+    return context.nextHolderId();
+  }
+
+  private drop(holder: ServedHolder, cause: ReleaseCause = 'spared'): void {
+    const { queue, localId } = holder;
+    this.holders.remove(holder);
+    queue.release(localId, cause);
+    const led = this.ledOf(queue.id);
+    if (led === null || led.isOpen || led.claim(localId, [])) return;
+    led.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Tracks the publishes of one node to one queue, so that a repeated publish is accepted only once.
+ *
+ * Source: replication rules 20 and 22.
+ */
+import { RunMap } from '../../../proto/base/run-map.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueueSession } from '../calls/queue-session.ts';
+import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
+
+/**
+ * A refusal is remembered for this many later sequence numbers. That is several times the limit of unanswered
+ * publishes.
+ */
+const REPEATED_BEHIND_MAX = 131_072;
+
+export class ServedPublisher implements PublishSink {
+  readonly queue: Queue;
+  lastSequence: number;
+  /** Sequences that the queue has not answered yet. The values are not used. */
+  readonly pending = new RunMap();
+  /**
+   * False if the first publish that this object saw was a repetition. The history may then be incomplete, because this
+   * node may have accepted earlier publishes before a restart.
+   */
+  readonly isKnownWhole: boolean;
+  /** The outcomes of refused publishes, by sequence. If an answer is lost, the repeated publish must be refused too. */
+  private readonly refused = new Map<number, PublishOutcome>();
+  private readonly session: () => QueueSession | null;
+  private isFlowOpen = true;
+  /** The sequence of the running `publish` call until it is answered; otherwise 0. */
+  private current = 0;
+
+  constructor(session: () => QueueSession | null, queue: Queue, lastSequence: number, isKnownWhole: boolean) {
+    this.session = session;
+    this.queue = queue;
+    this.lastSequence = lastSequence;
+    this.isKnownWhole = isKnownWhole;
+  }
+
+  /**
+   * Passes a publish to the queue. Hot path. Transient messages are answered immediately, so they never enter
+   * `pending`.
+   */
+  publish(queue: Queue, message: Message, sequence: number): void {
+    if (this.current !== 0) this.pending.set(this.current, 0); // a nested call, as for a dead letter
+    this.current = sequence;
+    const outcome = queue.publish(message, this, sequence);
+    if (outcome !== PublishOutcome.pending) this.onPublished(queue, sequence, outcome);
+    else if (this.current === sequence) this.pending.set(sequence, 0);
+    this.current = 0;
+  }
+
+  onPublished(_queue: Queue, sequence: number, outcome: PublishOutcome): void {
+    if (sequence === this.current) this.current = 0;
+    else this.pending.delete(sequence);
+    if (outcome !== PublishOutcome.accepted) this.noteRefused(sequence, outcome);
+    this.answer(sequence, outcome);
+  }
+
+  /** Repeats the answer to a publish. */
+  answerAgain(sequence: number): void {
+    this.answer(sequence, this.refused.get(sequence) ?? PublishOutcome.accepted);
+  }
+
+  private noteRefused(sequence: number, outcome: PublishOutcome): void {
+    this.refused.set(sequence, outcome);
+    for (const old of this.refused.keys()) {
+      if (old >= this.lastSequence - REPEATED_BEHIND_MAX) break;
+      this.refused.delete(old);
+    }
+  }
+
+  /** Sends an answer. Without a link it is dropped, and the other node repeats the publish. */
+  answer(sequence: number, outcome: PublishOutcome): void {
+    this.session()?.laneOf(this.queue.id).outcomes.onPublished(this.queue.id, outcome, sequence, 1);
+  }
+
+  onFlow(queue: Queue, isOpen: boolean): void {
+    this.isFlowOpen = isOpen;
+    this.session()?.laneOf(this.queue.id).answers.onFlow(queue.id, isOpen);
+  }
+
+  /** Tells the other node again, on a new link, that its publishers must pause. */
+  onResumed(): void {
+    if (!this.isFlowOpen) this.session()?.laneOf(this.queue.id).answers.onFlow(this.queue.id, false);
+  }
+}

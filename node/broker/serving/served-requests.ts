@@ -1,0 +1,78 @@
+/** Converts the fields of another node's requests to the arguments of a queue. Invalid fields throw a RangeError. */
+import { QueueQuestion, type SubscribeFields } from '../../../proto/peer/queue-frames.ts';
+import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED } from '../calls/questions.ts';
+import {
+  type ConsumerDescription,
+  type HolderId,
+  type Queue,
+  type QueueReplySink,
+  SettleOutcome,
+  type SubscribeRequest,
+} from '../queue/queue.ts';
+import type { StreamQuestion } from '../stream/questions.ts';
+
+const SETTLE_OUTCOMES = [SettleOutcome.accept, SettleOutcome.requeue, SettleOutcome.reject, SettleOutcome.unsent];
+
+export function settleOutcomeOf(value: number): SettleOutcome {
+  for (const outcome of SETTLE_OUTCOMES) if (outcome === value) return outcome;
+  throw new RangeError(`unknown outcome ${value} of a settle`);
+}
+
+/** Makes the call for a question that has an answer. */
+export function putQuestion(
+  queue: Queue,
+  question: QueueQuestion,
+  flags: number,
+  sink: QueueReplySink,
+  token: number,
+): void {
+  if (question === QueueQuestion.counts) queue.counts(sink, token);
+  else if (question === QueueQuestion.purge) queue.purge(sink, token);
+  else if (question === QueueQuestion.barrier) queue.barrier(sink, token);
+  else if (question === QueueQuestion.remove) {
+    queue.remove({ ifUnused: (flags & REMOVE_IF_UNUSED) !== 0, ifEmpty: (flags & REMOVE_IF_EMPTY) !== 0 }, sink, token);
+  }
+}
+
+export function subscribeRequestOf(fields: SubscribeFields, holder: HolderId): SubscribeRequest {
+  return {
+    holder,
+    isCancelledOnFailover: false, // handled by the client's node
+    consumerTag: fields.consumerTag,
+    isAutoAck: fields.isAutoAck,
+    isExclusive: fields.isExclusive,
+    priority: fields.priority,
+    prefetch: fields.prefetch,
+    hasCredit: fields.hasCredit,
+    wasActive: fields.wasActive,
+    ackTimeoutMs: fields.ackTimeoutMs,
+    description: descriptionOf(fields.description),
+  };
+}
+
+function descriptionOf(text: string): ConsumerDescription {
+  const value = parse(text, 'a description of a consumer');
+  const { connectionName, channelNumber, user } = value;
+  if (typeof connectionName !== 'string' || typeof channelNumber !== 'number' || typeof user !== 'string') {
+    throw new RangeError('a subscription without the description of its consumer');
+  }
+  // The consumer's arguments are displayed. Only `ackTimeoutOf` reads one, and checks it.
+  const table = value['arguments'] as Readonly<Record<string, unknown>> | undefined;
+  return { connectionName, channelNumber, user, arguments: table ?? {} };
+}
+
+export function streamQuestionOf(text: string): StreamQuestion {
+  const value = parse(text, 'a question to a stream');
+  if (typeof value?.['topic'] !== 'string') throw new RangeError('a question to a stream without a topic');
+  // The other fields come from a member of the cluster and are not checked.
+  return value as StreamQuestion;
+}
+
+function parse(text: string, what: string): Readonly<Record<string, unknown>> {
+  try {
+    return JSON.parse(text) as Readonly<Record<string, unknown>>;
+  } catch (error) {
+    // Not JSON: the frame is malformed.
+    throw new RangeError(`${what} that is not JSON`, { cause: error });
+  }
+}

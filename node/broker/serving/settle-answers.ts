@@ -1,0 +1,75 @@
+/**
+ * Tells a node which of its settles in a replicated queue are committed. It finds this out with `Queue.barrier`, one
+ * call at a time (rule 33).
+ *
+ * No client waits for the answer: it only lets the node forget the settles. So it covers many of them, and the answers of
+ * all queues are due at the same times, so that they share a frame.
+ */
+
+import type { QueueSession } from '../calls/queue-session.ts';
+import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
+
+export const ANSWER_EVERY_MS = 200;
+/** This many settles are answered without a delay. */
+export const UNANSWERED_MAX = 1000;
+
+interface AnswerTimes {
+  readonly deadlines: Deadlines;
+  monotonicMs(): number;
+}
+
+export class SettleAnswers implements QueueReplySink, DeadlineItem {
+  readonly isPatient = true;
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
+  private readonly queue: Queue;
+  private readonly session: () => QueueSession | null;
+  private readonly times: AnswerTimes;
+  /** The number of the last settle. */
+  private through = 0;
+  /** The number of the last settle before the latest barrier. */
+  private asked = 0;
+  private isAsking = false;
+  /** The settles up to this number are answered without a delay. */
+  private urgent = 0;
+
+  constructor(queue: Queue, session: () => QueueSession | null, times: AnswerTimes) {
+    this.queue = queue;
+    this.session = session;
+    this.times = times;
+  }
+
+  /**
+   * Records that all settles up to this number have been passed to the queue.
+   * @param isUrgent true if the node keeps annotations for the last one, for which it has little room
+   */
+  add(through: number, isUrgent: boolean): void {
+    this.through = Math.max(this.through, through);
+    if (isUrgent || this.through - this.asked >= UNANSWERED_MAX) this.urgent = this.through;
+    this.plan();
+  }
+
+  private plan(): void {
+    if (this.isAsking || this.through === this.asked) return;
+    if (this.urgent > this.asked) this.advance();
+    else if (this.deadlineIndex < 0) {
+      const { times } = this;
+      times.deadlines.set(this, (Math.floor(times.monotonicMs() / ANSWER_EVERY_MS) + 1) * ANSWER_EVERY_MS);
+    }
+  }
+
+  advance(): void {
+    if (this.isAsking || this.through === this.asked) return;
+    this.isAsking = true;
+    this.asked = this.through;
+    this.queue.barrier(this, this.asked);
+  }
+
+  onQueueReply(_queue: Queue, through: number, reply: QueueReply): void {
+    this.isAsking = false;
+    if (reply.type !== 'stored') return; // the queue is deleted
+    this.session()?.laneOf(this.queue.id).answers.onSettled(this.queue.id, through);
+    this.plan();
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * Implements `Session` for one client connection. Most calls are delegated to `declare/` and publish.ts. This class
+ * tracks the number of open channels, and whether the connection may own exclusive queues.
+ */
+import type { Message } from '../../../proto/entry/message.ts';
+import { whenDecided } from '../../access/access.ts';
+import { notFound } from '../base/names.ts';
+import type { ClientEvents } from '../front-end/client-events.ts';
+import type { MessageStamp } from '../front-end/message-stamp.ts';
+import { isReplyName, REPLY_NAME } from '../front-end/reply-to.ts';
+import type {
+  BindingRequest,
+  DeclareExchange,
+  DeclareQueue,
+  Identity,
+  Publisher,
+  PublisherSink,
+  ReplyConsumer,
+  Session,
+} from '../front-end/session.ts';
+import { BrokerPublisher } from '../publishing/publish.ts';
+import type { ConsumerSink, Queue, ReleaseCause } from '../queue/queue.ts';
+import type { Vhost } from '../topology/vhost.ts';
+import { bind, unbind } from './declare/bindings.ts';
+import { declareExchange, deleteExchange } from './declare/declare-exchange.ts';
+import { declareQueue, namedRequest, queueForDeleting, queueForReading } from './declare/declare-queue.ts';
+import { checkRoom, type SessionContext } from './session-context.ts';
+
+export class BrokerSession implements Session {
+  readonly identity: Identity;
+  private readonly context: SessionContext;
+  /** If the vhost is deleted, the connection is closed. */
+  private readonly vhost: Vhost;
+  private mayOwnQueues = false;
+  private openChannels = 0;
+  private isClosed = false;
+  private cause: ReleaseCause = 'abandoned';
+  private readonly closeCount: number | undefined;
+
+  constructor(context: SessionContext, identity: Identity, vhost: Vhost) {
+    this.context = context;
+    this.vhost = vhost;
+    this.identity = identity;
+    this.closeCount = context.windDown?.closeCount;
+  }
+
+  get releaseCause(): ReleaseCause {
+    return this.context.windDown?.closeCount === this.closeCount ? this.cause : 'spared';
+  }
+
+  set releaseCause(cause: ReleaseCause) {
+    this.cause = cause;
+  }
+
+  declareExchange(request: DeclareExchange): Promise<void> {
+    return whenDecided(() => declareExchange(this.context, this.identity, request));
+  }
+
+  deleteExchange(name: string, ifUnused: boolean): Promise<void> {
+    return whenDecided(() => deleteExchange(this.context, this.identity, name, ifUnused));
+  }
+
+  bind(request: BindingRequest): Promise<void> {
+    return whenDecided(() => bind(this.context, this.identity, request));
+  }
+
+  unbind(request: BindingRequest): Promise<void> {
+    return whenDecided(() => unbind(this.context, this.identity, request));
+  }
+
+  async declareQueue(request: DeclareQueue, gone: Queue | null = null): Promise<Queue> {
+    // A reply address is not a queue. Protocols answer for existing addresses themselves (behaviour 127).
+    if (isReplyName(request.name)) throw notFound('queue', request.name, this.identity.vhost);
+    if (request.isExclusive) this.mayOwnQueues = true;
+    const named = namedRequest(this.context, this.identity, request);
+    const queue = await whenDecided(() => declareQueue(this.context, this.identity, named, gone));
+    // The connection ended during the declaration, so `close` may have missed this queue.
+    if (this.isClosed && request.isExclusive) await this.context.ended.end(this.identity.connectionId);
+    return queue;
+  }
+
+  queueForReading(name: string): Queue {
+    return queueForReading(this.context, this.identity, name);
+  }
+
+  queueForDeleting(name: string): Queue | null {
+    return queueForDeleting(this.context, this.identity, name);
+  }
+
+  async findQueue(name: string): Promise<Queue | null> {
+    if (!this.vhost.queues.has(name)) await this.context.metadata.catchUp();
+    return this.vhost.queues.get(name)?.queue ?? null;
+  }
+
+  findAgain(queue: Queue): Queue | null {
+    const { topology } = this.context;
+    const { vhost, name } = queue.definition;
+    const byId = topology.queuesById.get(queue.id);
+    return byId?.queue ?? topology.vhosts.get(vhost)?.queues.get(name)?.queue ?? null;
+  }
+
+  createPublisher(sink: PublisherSink, channelNumber: number): Publisher {
+    return new BrokerPublisher(this.context, this.identity, this.context.nextPublisherId(), channelNumber, sink);
+  }
+
+  get stamp(): MessageStamp | null {
+    return this.context.stamp;
+  }
+
+  get events(): ClientEvents {
+    return this.context.events;
+  }
+
+  get isTraced(): boolean {
+    return this.vhost.isTraced;
+  }
+
+  traceDelivery(channelNumber: number, queueName: string, message: Message, isRedelivered: boolean): void {
+    this.context.firehose.onDelivered(this.identity, channelNumber, this.vhost, message, queueName, isRedelivered);
+  }
+
+  createReplyConsumer(consumer: ConsumerSink, holder: number): ReplyConsumer {
+    return this.context.replies.add(consumer, holder);
+  }
+
+  isReplyAddress(name: string): boolean {
+    return name === REPLY_NAME || (isReplyName(name) && this.context.replies.find(name) !== null);
+  }
+
+  checkRoom(what: string): void {
+    checkRoom(this.context, what);
+  }
+
+  openChannel(): void {
+    this.context.channelLimits.open(this.identity.user);
+    this.openChannels++;
+    this.context.churn.channelsCreated++;
+  }
+
+  closeChannel(): void {
+    if (this.openChannels === 0) return;
+    this.openChannels--;
+    this.context.churn.channelsClosed++;
+    this.context.channelLimits.close(this.identity.user, 1);
+  }
+
+  async close(): Promise<void> {
+    this.context.channelLimits.close(this.identity.user, this.openChannels);
+    this.context.churn.channelsClosed += this.openChannels;
+    this.openChannels = 0;
+    this.isClosed = true;
+    if (!this.mayOwnQueues) return;
+    this.mayOwnQueues = false;
+    await this.context.ended.end(this.identity.connectionId);
+  }
+}

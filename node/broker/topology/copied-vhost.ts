@@ -1,0 +1,14 @@
+/**
+ * A vhost that another broker serves during a migration, or after it was aborted. This cluster has only a copy of its
+ * definitions. The counts of that copy mean nothing, and a change of it would not reach the applications.
+ */
+import type { JsonObject } from '../../../proto/base/json.ts';
+
+export interface CopiedVhost {
+  /** Says why the vhost is not served here, and how that ends. */
+  readonly reason: string;
+  /** Resolves with the queues by name, as the HTTP API of the serving broker lists them. Null if they are unknown. */
+  queues(): Promise<ReadonlyMap<string, JsonObject> | null>;
+}
+
+export type CopiedVhosts = ReadonlyMap<string, CopiedVhost>;

@@ -1,0 +1,168 @@
+/** A leader bounds what it hands out, whatever the consumers of any node ask for. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { IMPLICIT_PREFETCH, unsettledMaxOf } from '../../../node/broker/queue/delivery-budget.ts';
+import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { SHARED_BYTES_MAX, WINDOW_BYTES_MIN } from '../../../node/broker/serving/delivery-window.ts';
+import { tableOf } from '../../support/queues/test-bench.ts';
+import { Client } from '../support/client.ts';
+import { TwoBrokers } from '../support/two-brokers.ts';
+import { queueRequest } from '../support/world.ts';
+
+const QUORUM = { isDurable: true, arguments: tableOf({ 'x-queue-type': 'quorum' }) };
+
+function cluster(unsettledMax = Number.POSITIVE_INFINITY, level = FEATURE_LEVEL): TwoBrokers {
+  const two = new TwoBrokers({ unsettledMax, windowBytesMax: 2 ** 30 });
+  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
+  two.apply({ type: 'raise-feature-level', level });
+  return two;
+}
+
+/** Declares a queue on A, and fills it. */
+async function fill(two: TwoBrokers, name: string, count: number, options = {}, body = 'm'): Promise<void> {
+  await two.a.session().declareQueue(queueRequest(name, options));
+  const publisher = new Client(two.a);
+  for (let i = 0; i < count; i++) publisher.publish(body, name, 1);
+  two.settle();
+}
+
+/** Subscribes a client of B. */
+function consume(two: TwoBrokers, name: string, options: Parameters<Client['subscribe']>[0] = {}) {
+  const client = new Client(two.b);
+  const queue = client.queue(name);
+  const holder = client.subscribe(options, queue);
+  two.settle();
+  let ackedCount = 0;
+  const ack = (count: number): void => {
+    for (const { epoch, position } of client.deliveries.slice(ackedCount, ackedCount + count)) {
+      queue.settle(holder, epoch, position, SettleOutcome.accept);
+    }
+    ackedCount += count;
+    two.settle();
+  };
+  return { client, queue, holder, ack, got: () => client.deliveries.length };
+}
+
+describe('unacknowledged deliveries', () => {
+  for (const [title, queueOptions, options, expected] of [
+    ['a quorum queue gives 2,000 to a consumer without a prefetch', QUORUM, {}, 2000],
+    ['a quorum queue honours a higher prefetch', QUORUM, { prefetch: 2200 }, 2200],
+    ['a quorum queue does not limit a consumer without acknowledgements', QUORUM, { isAutoAck: true }, 2500],
+    ['a classic queue gives everything to a consumer without a prefetch', {}, {}, 2500],
+  ] as const) {
+    test(title, async () => {
+      const two = cluster();
+      await fill(two, 'q', 2500, queueOptions);
+      const consumer = consume(two, 'q', options);
+      assert.equal(consumer.got(), expected);
+      consumer.ack(100);
+      assert.equal(consumer.got(), Math.min(2500, expected + 100));
+    });
+  }
+
+  test('a quorum queue honours credit above 2,000', async () => {
+    const two = cluster();
+    await fill(two, 'q', 2500, QUORUM);
+    const { queue, holder, got } = consume(two, 'q', { hasCredit: true });
+    queue.setCredit(holder, 2200, null);
+    two.settle();
+    assert.equal(got(), 2200);
+  });
+
+  test("at the node's limit, each consumer gets less, and one that acknowledges goes on", async () => {
+    const two = cluster(6000);
+    for (const name of ['a', 'b', 'c', 'd']) await fill(two, name, name === 'a' ? 7000 : 2500);
+    const consumers = ['a', 'b', 'c', 'd'].map((name) => consume(two, name));
+    const counts = () => consumers.map(({ got }) => got());
+    assert.deepEqual(counts(), [6000, IMPLICIT_PREFETCH, 1000, 1]);
+    assert.equal(new Client(two.a).queue('a').consumers()[0]?.prefetch, IMPLICIT_PREFETCH);
+    consumers[3]!.ack(1);
+    assert.deepEqual(counts(), [6000, IMPLICIT_PREFETCH, 1000, 2]);
+  });
+
+  for (const ending of ['acknowledges', 'leaves', 'loses its queue'] as const) {
+    test(`limited consumers of other queues continue when the greedy one ${ending}`, async () => {
+      const two = cluster(4000);
+      await fill(two, 'a', 4000);
+      await fill(two, 'b', 2500);
+      const [greedy, limited] = [consume(two, 'a'), consume(two, 'b')];
+      assert.equal(limited.got(), IMPLICIT_PREFETCH);
+      if (ending === 'acknowledges') greedy.ack(4000);
+      else if (ending === 'leaves') greedy.queue.release(greedy.holder);
+      else two.apply({ type: 'delete-queue', vhost: '/', name: 'a', id: greedy.queue.id });
+      two.settle();
+      assert.equal(limited.got(), 2500);
+    });
+  }
+
+  test("basic.get is refused at the node's limit", async () => {
+    const two = cluster(2);
+    await fill(two, 'q', 5);
+    const client = new Client(two.b);
+    for (const isAutoAck of [false, false, false, false, true]) client.queue().get(1, isAutoAck, client, 0);
+    two.settle();
+    assert.deepEqual(
+      client.replies.map(({ type }) => type),
+      ['got', 'got', 'got', 'refused', 'got'],
+    );
+  });
+
+  test("the node's limit follows its memory", () => {
+    assert.deepEqual([0, 256 * 2 ** 20, 2 ** 31].map(unsettledMaxOf), [100_000, 167_772, 1_342_177]);
+  });
+});
+
+describe('deliveries for a client of another node', () => {
+  const BODY_BYTES = 128 * 1024;
+  const COUNT = 140;
+  const body = 'x'.repeat(BODY_BYTES);
+
+  /** Returns a consumer whose socket is full after the first message. Its pause reaches the leader last. */
+  function stalled(two: TwoBrokers, name: string) {
+    const client = new Client(two.b);
+    const queue = client.queue(name);
+    let count = 0;
+    client.onDelivery = (holder) => {
+      if (++count === 1) queue.setFlow(holder, false);
+    };
+    const holder = client.subscribe({ isAutoAck: true }, queue);
+    two.turns();
+    while (two.networkB.step());
+    do two.turns();
+    while (two.networkA.step());
+    two.settle();
+    return { queue, holder, bytes: () => count * BODY_BYTES };
+  }
+
+  test('are bounded for each consumer and for the node, and continue when the client reads', async () => {
+    const two = cluster();
+    const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
+    for (const name of names) await fill(two, name, name === 'a' ? COUNT : 70, {}, body);
+    const consumers = names.map((name) => stalled(two, name));
+    const bytes = consumers.map((consumer) => consumer.bytes());
+    assert.equal(bytes[0], SHARED_BYTES_MAX / 2);
+    assert.equal(bytes.at(-1), WINDOW_BYTES_MIN);
+    const { queue, holder } = consumers[0]!;
+    queue.setFlow(holder, true);
+    two.settle();
+    assert.equal(consumers[0]!.bytes(), COUNT * BODY_BYTES);
+  });
+
+  test('continue after a broken link has lost the marks', async () => {
+    const two = cluster();
+    await fill(two, 'q', COUNT, {}, body);
+    const { queue, holder, bytes } = stalled(two, 'q');
+    two.cut();
+    queue.setFlow(holder, true);
+    two.connect();
+    two.settle();
+    assert.equal(bytes(), COUNT * BODY_BYTES);
+  });
+
+  test('need no marks while the cluster has members of level 8', async () => {
+    const two = cluster(Number.POSITIVE_INFINITY, 8);
+    await fill(two, 'q', COUNT, {}, body);
+    assert.equal(stalled(two, 'q').bytes(), COUNT * BODY_BYTES);
+  });
+});

@@ -1,0 +1,62 @@
+/** Direct reply-to across two nodes: a reply reaches the node that issued the address. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HELD_REPLY_BYTES_MAX } from '../../../node/broker/front-end/reply-to.ts';
+import { PublishResult } from '../../../node/broker/front-end/session.ts';
+import { Client } from '../support/client.ts';
+import { TwoBrokers } from '../support/two-brokers.ts';
+
+function conversation() {
+  const two = new TwoBrokers();
+  const asker = new Client(two.a);
+  const server = new Client(two.b);
+  const session = two.a.session();
+  const reply = session.createReplyConsumer(asker, two.a.broker.nextHolderId());
+  return { two, asker, server, session, reply };
+}
+
+test('replies reach a client of another node, in order, large ones too', () => {
+  const { two, asker, server, reply } = conversation();
+  const large = 'x'.repeat(700_000);
+  assert.equal(server.publish('1', reply.address), PublishResult.accepted);
+  server.publish(large, reply.address);
+  server.publish('3', reply.address);
+  two.settle();
+  assert.deepEqual(
+    asker.bodies.map((body) => body.length),
+    [1, 700_000, 1],
+  );
+  assert.ok(two.b.session().isReplyAddress(reply.address));
+});
+
+test('a reply to a client of the same node needs no link', () => {
+  const { two, asker, reply } = conversation();
+  two.cut();
+  new Client(two.a).publish('here', reply.address);
+  assert.deepEqual(asker.bodies, ['here']);
+});
+
+test('a closed consumer gets no reply, and an address on an unreachable node is unroutable', () => {
+  const { two, asker, server, reply } = conversation();
+  reply.close();
+  assert.equal(server.publish('late', reply.address), PublishResult.accepted, 'only its node knows');
+  two.settle();
+  assert.deepEqual(asker.bodies, []);
+  two.cut();
+  assert.equal(server.publish('lost', reply.address), PublishResult.unroutable);
+  for (const address of [`${reply.address}x`, 'amq.rabbitmq.reply-to.damaged']) {
+    assert.equal(server.publish('lost', address), PublishResult.unroutable);
+  }
+});
+
+test('the replies buffered for a full link are bounded', () => {
+  const { two, asker, server, reply } = conversation();
+  const body = 'x'.repeat(1024 * 1024);
+  const count = (3 * HELD_REPLY_BYTES_MAX) / body.length;
+  for (let i = 0; i < count; i++) server.publish(body, reply.address);
+  two.settle();
+  assert.ok(asker.bodies.length >= 7 && asker.bodies.length < count, `${asker.bodies.length} of ${count}`);
+  server.publish('after', reply.address);
+  two.settle();
+  assert.equal(asker.bodies.at(-1), 'after');
+});

@@ -1,0 +1,47 @@
+/** After a reconnect, the leader releases the holders that a node does not report again. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
+import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
+import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import { oneLane } from '../support/one-lane.ts';
+
+/** Gives node b one holder for each queue. Queues with ids above 10 have no replicas. */
+function setUp(queueIds: readonly number[]) {
+  const released: number[] = [];
+  const queues = new Map(
+    queueIds.map((id) => [
+      id,
+      { id, isLed: true, get: () => {}, release: () => released.push(id) } as never as LiveQueue,
+    ]),
+  );
+  const clientNodes = { has: () => true };
+  const ledOf = (id: number) =>
+    ({ queue: queues.get(id), isOpen: true, clientNodes, onResumed: () => {} }) as never as LedQueue;
+  let holder = 0;
+  const context = {
+    led: { find: (id: number) => (id > 10 ? null : ledOf(id)) },
+    findQueue: (id: number) => queues.get(id) ?? null,
+    nextHolderId: () => ++holder,
+    deadlines: { set: () => {} },
+  } as unknown as ServedPeerContext;
+  const peer = new ServedPeer(() => context, 'b', 1);
+  const session = oneLane({});
+  peer.attach(session);
+  for (const id of queueIds) peer.onGet(0, id, 100 + id, false);
+  peer.attach(session);
+  return { peer, released };
+}
+
+test('resuming one queue releases only the unreported holders of that queue', () => {
+  const { peer, released } = setUp([1, 2, 11]);
+  peer.onQuestion(0, 1, QueueQuestion.resumed, 0);
+  assert.deepEqual([released, peer.holderCount], [[1], 2]);
+});
+
+test('all queues without replicas are resumed together', () => {
+  const { peer, released } = setUp([1, 11, 12]);
+  peer.onQuestion(0, 0, QueueQuestion.resumed, 0);
+  assert.deepEqual([released, peer.holderCount], [[11, 12], 1]);
+});
