@@ -6,13 +6,13 @@
  * 4,096 different ones.
  */
 
-import { Binding } from '../../node/broker/exchange/binding.ts';
+import { Binding, QueueDestination } from '../../node/broker/exchange/binding.ts';
 import { Exchange } from '../../node/broker/exchange/exchange.ts';
 import { ExchangeTypes } from '../../node/broker/exchange/registry.ts';
 import { effectiveSettings } from '../../node/broker/queue/arguments.ts';
 import type { LiveQueue } from '../../node/broker/queue/live-queue.ts';
 import { Router } from '../../node/broker/topology/router.ts';
-import { QueueDestination, Vhost } from '../../node/broker/topology/vhost.ts';
+import { Vhost } from '../../node/broker/topology/vhost.ts';
 import { NO_KEYS } from '../../proto/entry/message.ts';
 import { exchange as exchangeDefinition } from '../../test/cluster/builders.ts';
 import { answerHelp } from './usage.ts';

@@ -6,7 +6,6 @@
  * sent to the listeners, written to disk, and used to undo a refused batch. Pure: no clock, no I/O, no
  * randomness.
  */
-import type { MetadataView } from '../metadata-client.ts';
 import { BatchParts } from './batch-parts.ts';
 import { type Change, groupKey, type MetadataTables, type TableName } from './definitions.ts';
 import { hasFeature, type Tables as ReadTables } from './features.ts';
@@ -16,7 +15,7 @@ import { Grouping, IndexedTable } from './table.ts';
 
 type Tables = { readonly [T in TableName]: IndexedTable<MetadataTables[T]> };
 
-export class MetadataState implements MetadataView {
+export class MetadataState {
   readonly batchParts = new BatchParts();
   /** The highest result of `nextId` so far. */
   lastQueueId = 0;

@@ -27,8 +27,7 @@ import { accessRefused, Refusal } from './base/refusal.ts';
 import { DeadLetterPublisher } from './dead-letter/dead-letter.ts';
 import { createFaultLog } from './exchange/fault-log.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
-import { ClientEvents } from './front-end/client-events.ts';
-import type { BrokerForFrontEnds } from './front-end/front-end.ts';
+import { type BrokerForFrontEnds, ClientEvents } from './front-end/front-end.ts';
 import type { MessageStamp } from './front-end/message-stamp.ts';
 import { ReplyDirectory } from './front-end/reply-to.ts';
 import type { Identity, Session } from './front-end/session.ts';
@@ -46,9 +45,9 @@ import { AsideBudget } from './queue/aside-budget.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
 import { DeliveryBudget } from './queue/delivery-budget.ts';
 import { FirstReads } from './queue/first-reads.ts';
-import type { EffectivePolicy, LiveQueue } from './queue/live-queue.ts';
+import type { LiveQueue } from './queue/live-queue.ts';
 import { LocalQueue } from './queue/local-queue.ts';
-import type { HolderId } from './queue/queue.ts';
+import type { EffectivePolicy, HolderId } from './queue/queue.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
 import { UnusableQueue } from './queue/unusable-queue.ts';
 import { BrokerSession } from './sessions/broker-session.ts';
@@ -61,7 +60,7 @@ import { MetadataQueueOwner } from './sessions/queue-owner.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './sessions/session-context.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
 import { InternalQueues } from './stored/internal-queues.ts';
-import { ReadBudget } from './stream/read-budget.ts';
+import { ReadBudget, type StreamContext } from './stream/read-budget.ts';
 import { recoverChunks } from './stream/recovering.ts';
 import { SoloLog } from './stream/solo-log.ts';
 import { StreamClient } from './stream/stream-client.ts';
@@ -176,7 +175,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
     const topology = this.topology;
     const ended = new EndedConnections(clock, deadlines, metadata, nodeId);
-    const queueContext: QueueContext = {
+    const queueContext: StreamContext = {
       cluster: {
         nodeTimeoutMs: parts.nodeTimeoutMs,
         hasFeature: this.hasFeature,
@@ -291,7 +290,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   }
 
   /** Creates a local queue, or a proxy for a queue that is replicated or on another node. */
-  private makeQueue(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LiveQueue {
+  private makeQueue(definition: QueueDefinition, policy: EffectivePolicy, context: StreamContext): LiveQueue {
     const { remote } = this.parts;
     if (!QUEUE_TYPES.includes(definition.type)) {
       return new UnusableQueue(definition, `queue type '${definition.type}' is not supported`, context.owner);

@@ -1,6 +1,7 @@
 /**
  * Checks that shipped code has no circular imports of values. In each folder, the check compares the files and the
- * subfolders; a subfolder stands for everything below it. Imports of types and `import()` count only in `node/admin`.
+ * subfolders; a subfolder stands for everything below it. Imports of types and `import()` count only in `node/admin`
+ * and `node/broker`.
  */
 import assert from 'node:assert/strict';
 import { posix } from 'node:path';
@@ -17,6 +18,28 @@ test('node/admin has no circle through types or import() either', () => {
   const imports = sourcesBelow(['node/admin']).flatMap(allImports);
   assert.ok(imports.length > 500, `${imports.length} imports`);
   assert.deepEqual(cyclesOf(imports), []);
+});
+
+/** The files of node/broker that may import the types of a file that uses them. */
+const BACK_REFERENCES: readonly (readonly [from: string, to: string])[] = [
+  // Exchanges and bindings form a graph, which `Matches` walks.
+  ['exchange/binding exchange/matches', 'exchange/exchange'],
+  // Parts of one object, which work on the state of their owner.
+  ['queue/blocked queue/departures queue/eviction queue/groups', 'queue/contents'],
+  ['queue/purge queue/regrouping queue/returner', 'queue/contents'],
+  ['proxy/remote-holders', 'proxy/queue-client'],
+  ['stored/inlet', 'stored/exchange-queues'],
+  // A client and the node of its leader call each other.
+  ['proxy/remote-leader', 'proxy/queue-client'],
+];
+
+test('node/broker has no circle through types or import(), except the named ones', () => {
+  const named = BACK_REFERENCES.flatMap(([files, to]) =>
+    files.split(' ').map((from) => `node/broker/${from}.ts,node/broker/${to}.ts`),
+  );
+  const imports = sourcesBelow(['node/broker']).flatMap(allImports);
+  for (const pair of named) assert.ok(imports.map(String).includes(pair), `${pair} is not needed`);
+  assert.deepEqual(cyclesOf(imports.filter((pair) => !named.includes(String(pair)))), []);
 });
 
 test('the check finds a cycle between folders whose files form none', () => {

@@ -1,4 +1,4 @@
-/** Checks the order inside `storage/` and `node/admin/`, for all imports: values, types and `import()`. */
+/** Checks the order inside the largest folders, for all imports: values, types and `import()`. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +9,14 @@ import { allImports, type Import, sourcesBelow, storageExceptions } from './sour
 /** Each entry imports only from itself and from the ones after it. Files that are not named come last. */
 const ORDERS = {
   'storage/': 'directory/ loss/ segments/ replicas/ raft/ messages/ reclaim/ level-files/ database/'.split(' '),
+  'cluster/': [
+    ...['replicas/', 'membership/', 'raft-driver/', 'transport/', 'time/', 'replication/', 'raft/'],
+    ...['policy-source.ts', 'metadata-client.ts', 'metadata/'],
+  ],
+  'node/broker/': [
+    ...['broker.ts', 'stored/', 'sessions/', 'dead-letter/', 'publishing/', 'topology/', 'exchange/', 'peers/'],
+    ...['serving/', 'led/', 'proxy/', 'calls/', 'stream/', 'front-end/', 'alarms/', 'queue/', 'meters/', 'base/'],
+  ],
   'node/admin/': [
     ...['service/', 'reach/', 'declared/', 'audit/', 'method-kinds.ts', 'operations.ts'],
     ...['backup/', 'maintenance/', 'inspection/', 'node-parts.ts', 'explain/', 'statistics/'],

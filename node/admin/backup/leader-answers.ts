@@ -7,7 +7,8 @@
 import { encodeMessages } from '../../../proto/backup/contents.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
-import { type LogRequest, type LogSlice, SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
 import { type Cursors, Watch } from '../../broker/queue/departures.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import { byPosition } from '../../broker/queue/ordered-ring.ts';

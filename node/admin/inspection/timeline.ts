@@ -4,7 +4,7 @@
  */
 import type { Change } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
-import type { AlarmListener } from '../../broker/front-end/front-end.ts';
+import type { AlarmListener } from '../../broker/alarms/alarm-board.ts';
 
 /** Maximum number of alarm events, and of other events. */
 export const EVENTS_MAX = 500;

@@ -17,8 +17,8 @@ import type {
   ConnectionRegistry,
   EndedCounters,
 } from '../../broker/front-end/front-end.ts';
+import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
-import type { QueueCounters } from '../../broker/queue/queue.ts';
 import { layouts } from './layouts.ts';
 import { type Row, readChannel, readConnection, readExchange, readQueue } from './live-objects.ts';
 import type { Samples } from './measured.ts';

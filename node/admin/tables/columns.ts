@@ -20,6 +20,7 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end/front-end.ts';
 import { DROP_NAMES, DROPS } from '../../broker/meters/drops.ts';
+import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
 import type { QueueSettings } from '../../broker/queue/arguments.ts';
 import { countsByPriority, returnedCount } from '../../broker/queue/backlog-figures.ts';
 import {
@@ -27,14 +28,12 @@ import {
   messageBytesOf,
   messageCountOf,
   type Queue,
-  type QueueCounters,
   type QueueStatus,
   type WorkStatus,
 } from '../../broker/queue/queue.ts';
-import type { QueueParts } from '../../broker/queue/queue-status.ts';
-import { unknownStatus } from '../../broker/queue/queue-status.ts';
+import { type QueueParts, unknownStatus } from '../../broker/queue/queue-status.ts';
+import type { StreamStatus } from '../../broker/queue/stream-types.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
-import type { StreamStatus } from '../../broker/stream/stream.ts';
 import { exchangeProblem, queueProblem } from '../../broker/topology/definition-problems.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 import { acknowledged, conditionOf } from '../objects/queue-condition.ts';

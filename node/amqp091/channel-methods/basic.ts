@@ -32,8 +32,9 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
+import type { StreamConsuming } from '../../broker/queue/stream-types.ts';
 import { streamConsumingOf } from '../../broker/stream/consuming.ts';
-import { isStream, type StreamConsuming } from '../../broker/stream/stream.ts';
+import { isStream } from '../../broker/stream/stream.ts';
 import type { Channel, ChannelQuestion } from '../channel/channel.ts';
 import { Consumer, ReplySubscription } from '../delivery/consumer.ts';
 import { writeCountedMessage, writeMessage } from '../delivery/content-writer.ts';

@@ -15,8 +15,8 @@
  */
 import { CloseSearch } from '../../../proto/amqp091/close-search.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
+import type { AlarmBoard, AlarmListener } from '../../broker/alarms/alarm-board.ts';
 import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
-import type { AlarmBoard, AlarmListener } from '../../broker/front-end/front-end.ts';
 import type { PublisherSink } from '../../broker/front-end/session.ts';
 import { type Prober, PublishHold } from '../../network/input/publish-hold.ts';
 import type { Connection } from './connection.ts';

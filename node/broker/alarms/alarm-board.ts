@@ -3,7 +3,6 @@
  * raise the alarm of one resource. The alarm ends when all sources have cleared it.
  */
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
-import type { AlarmBoard, AlarmListener } from '../front-end/front-end.ts';
 
 export type AlarmedResource = 'memory' | 'disk';
 
@@ -11,6 +10,23 @@ export type AlarmedResource = 'memory' | 'disk';
 export function lowOn(isRaised: (resource: AlarmedResource) => boolean): string | null {
   const raised = (['memory', 'disk'] as const).filter(isRaised);
   return raised.length === 0 ? null : `low on ${raised.join(' & ')}`;
+}
+
+/** The resource alarms that block publishers. */
+export interface AlarmBoard {
+  /**
+   * The text for connection.blocked: `low on memory`, `low on disk` or `low on memory & disk`. Null without an alarm.
+   */
+  readonly reason: string | null;
+  /** True if memory is so low that new queues, consumers, channels and connections are refused. */
+  readonly isMemoryCritical: boolean;
+  subscribe(listener: AlarmListener): void;
+  unsubscribe(listener: AlarmListener): void;
+}
+
+export interface AlarmListener {
+  /** Called when `reason` or `isMemoryCritical` has changed. */
+  onAlarm(reason: string | null): void;
 }
 
 export class BrokerAlarmBoard implements AlarmBoard {

@@ -11,11 +11,18 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
+import type { Queue } from '../queue/queue.ts';
 import { type AlarmedResource, lowOn } from './alarm-board.ts';
 
 /** Above this size of held messages, a publisher that is blocked cannot leave more of them behind when it closes. */
 export const HELD_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The part of a `QueueDestination` that decides which alarms concern it. */
+interface Blockable {
+  readonly queue: Queue;
+  readonly isGone: boolean;
+  readonly findStore: (() => Blockable | null) | null;
+}
 
 /** The alarm of another node for which a publisher waits. */
 export interface PeerBlock {
@@ -91,7 +98,7 @@ export class PeerAlarms {
   }
 
   /** Returns why a queue is blocked, or null. Allocates nothing. */
-  reasonFor(destination: QueueDestination | null, isClient = false): string | null {
+  reasonFor(destination: Blockable | null, isClient = false): string | null {
     if (!this.isAny || destination === null || destination.isGone) return null;
     if (destination.findStore !== null) return this.reasonFor(destination.findStore());
     const { leader, replication, vhost, name } = destination.queue.definition;

@@ -6,10 +6,25 @@
  * `wake` tells the owner when it must call earlier than that.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 
 /** Maximum number of items that one `advance` runs, so that it does not block the event loop. */
 export const DUE_PER_ADVANCE_MAX = 256;
+
+/** Calls `advance` of each item at its deadline. An item must tolerate an earlier call. */
+export interface Deadlines {
+  /**
+   * Sets the item's deadline, and replaces the previous one.
+   * @param atMonotonicMs a time on the monotonic clock, or Infinity for none
+   */
+  set(item: DeadlineItem, atMonotonicMs: number): void;
+}
+
+export interface DeadlineItem {
+  /** The item's index in the heap, or -1 if it is not in the heap. Only Deadlines changes it. */
+  deadlineIndex: number;
+  deadlineAtMs: number;
+  advance(monotonicMs: number): void;
+}
 
 export class DeadlineHeap implements Deadlines {
   private readonly items: DeadlineItem[] = [];

@@ -6,12 +6,13 @@
  * Retried copies are marked as repeated. Above a limit of refused bytes, the sources are paused.
  */
 import type { Message } from '../../../proto/entry/message.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
 import type { PublishTarget } from '../publishing/publish-target.ts';
 import { QueueWriter, type QueueWriterContext } from '../publishing/queue-writer.ts';
-import type { DeadLetterSink, DeadlineItem } from '../queue/context.ts';
+import type { DeadLetterSink } from '../queue/context.ts';
 import type { PublishSink } from '../queue/queue.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
 
 export const RETRY_MS = 1000;
 const REFUSED_BYTES_MAX = 64 * 1024 * 1024;

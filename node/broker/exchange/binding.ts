@@ -1,12 +1,53 @@
 /**
- * A live binding, and the unordered collection (`Bucket`) in which the exchange types of AMQP store bindings.
+ * A live binding, its destination, and the unordered collection (`Bucket`) in which exchange types store bindings.
  *
  * Removal takes constant time: each binding stores its index in the bucket, and the last binding fills the gap.
  */
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isQos0Member, sessionOfQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
+import { LazySet } from '../../../proto/base/lazy-map.ts';
+import type { Address } from '../../../proto/entry/address.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
 import type { Exchange } from './exchange.ts';
+
+/** A queue as a target of routing. Routes keep this object, so `queue` can be replaced without changing them. */
+export class QueueDestination {
+  readonly kind = 'queue';
+  queue: LiveQueue;
+  readonly bindingsTo = new LazySet<Binding>();
+  /** Number of the last routing pass that reached this queue. Prevents duplicates. */
+  visit: number;
+  /** True after the queue was deleted. Messages for it count as routed and are dropped. */
+  isGone: boolean;
+  /** Address of the last route that led only to this queue. Routes with the same exchange and key share it. */
+  lastAddress: Address | null;
+  /** True if the queue serves only subscriptions that promise "at most once". See best-effort.ts. */
+  isBestEffort: boolean;
+  bestEffortInput: { write(message: Message): void } | null;
+  /** For an inlet: returns the queue that stores its messages. */
+  findStore: (() => QueueDestination | null) | null;
+  private qos0Members: number;
+
+  constructor(queue: LiveQueue) {
+    this.queue = queue;
+    this.visit = 0;
+    this.isGone = false;
+    this.lastAddress = null;
+    this.isBestEffort = sessionOfQueue(queue.definition.name)?.isQos0 === true;
+    this.bestEffortInput = null;
+    this.findStore = null;
+    this.qos0Members = 0;
+  }
+
+  /** Call it after adding a binding to `bindingsTo` (1), or removing one (-1). */
+  countBinding(binding: BindingDefinition, by: 1 | -1): void {
+    if (isQos0Member(binding)) this.qos0Members += by;
+    const isQos0Group = this.qos0Members > 0 && this.qos0Members === this.bindingsTo.size;
+    this.isBestEffort = isQos0Group || sessionOfQueue(binding.destination)?.isQos0 === true;
+  }
+}
 
 /** The target of a binding. */
 export type Destination = QueueDestination | Exchange;

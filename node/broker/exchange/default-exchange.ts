@@ -3,9 +3,8 @@
  * or to the consumer of a direct reply-to address (behaviour 126). It has no bindings.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
-import type { ReplyDirectory } from '../front-end/reply-to.ts';
-import { isReplyName } from '../front-end/reply-to.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
+import { isReplyName, type ReplyDirectory } from '../front-end/reply-to.ts';
+import type { QueueDestination } from './binding.ts';
 import type { BindingTable } from './exchange.ts';
 import type { Matches } from './matches.ts';
 

@@ -10,9 +10,8 @@
 import { compareBindings } from '../../../cluster/metadata/binding-order.ts';
 import type { BindingDefinition, ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
-import type * as api from '../../plugin-api/exchange.ts';
 import { preconditionFailed } from '../base/refusal.ts';
-import type { EffectivePolicy } from '../queue/live-queue.ts';
+import type { EffectivePolicy } from '../queue/queue.ts';
 import type { Binding } from './binding.ts';
 import { createIndex } from './binding-index.ts';
 import {
@@ -24,8 +23,14 @@ import {
 } from './exchange.ts';
 import type { Matches } from './matches.ts';
 import { fieldsOf, PluginRoute } from './plugin-route.ts';
-import type { ExchangeTypes } from './registry.ts';
 import { UnknownExchangeType } from './unknown-type.ts';
+
+interface KnownTypes {
+  get(name: string): ExchangeType | null;
+  policyOf(exchange: ExchangeDefinition): EffectivePolicy;
+}
+
+import type * as api from '../../plugin-api/exchange.ts';
 
 const NO_POLICY = Object.freeze({});
 
@@ -35,10 +40,10 @@ export class PluginExchangeType implements ExchangeType {
   readonly hasBase: boolean;
   readonly run: ExchangeType['run'];
   readonly type: api.ExchangeType;
-  private readonly types: ExchangeTypes;
+  private readonly types: KnownTypes;
   private readonly onFault: (error: Error) => void;
 
-  constructor(type: api.ExchangeType, types: ExchangeTypes, onFault: (error: Error) => void) {
+  constructor(type: api.ExchangeType, types: KnownTypes, onFault: (error: Error) => void) {
     this.name = type.name;
     this.hasBase = type.baseType !== undefined;
     this.run = type.run?.bind(type);

@@ -4,10 +4,10 @@
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import type { PeerAlarms } from '../alarms/peer-alarms.ts';
 import type { HolderId } from '../queue/queue.ts';
-import type { ClientEvents } from './client-events.ts';
-import type { Identity, Session } from './session.ts';
+import type { Identity, Session, SessionEventListener } from './session.ts';
 
 export interface BrokerForFrontEnds {
   readonly clock: Clock;
@@ -25,23 +25,6 @@ export interface BrokerForFrontEnds {
   nextHolderId(): HolderId;
   /** Returns a new `Identity.connectionId`. */
   nextConnectionId(): string;
-}
-
-/** The resource alarms that block publishers. */
-export interface AlarmBoard {
-  /**
-   * The text for connection.blocked: `low on memory`, `low on disk` or `low on memory & disk`. Null without an alarm.
-   */
-  readonly reason: string | null;
-  /** True if memory is so low that new queues, consumers, channels and connections are refused. */
-  readonly isMemoryCritical: boolean;
-  subscribe(listener: AlarmListener): void;
-  unsubscribe(listener: AlarmListener): void;
-}
-
-export interface AlarmListener {
-  /** Called when `reason` or `isMemoryCritical` has changed. */
-  onAlarm(reason: string | null): void;
 }
 
 /** The counters of one connection. The protocol increments these fields directly. */
@@ -216,4 +199,29 @@ export interface ConnectionRegistry {
   countOfUser(user: string): number;
   /** @param protocol as in `Identity.protocol` */
   countOfProtocol(protocol: string): number;
+}
+
+export interface LoginEvent {
+  readonly user: string;
+  readonly connectionName: string;
+  readonly mechanism: string;
+  readonly peerHost: string;
+  readonly peerPort: number;
+  readonly host: string;
+  readonly isTls: boolean;
+  /** Why the login failed, or null if it succeeded. */
+  readonly error: string | null;
+}
+
+export interface ClientEventListener extends SessionEventListener {
+  onLogin(login: LoginEvent): void;
+  onConnection(connection: ClientConnection, isOpen: boolean): void;
+}
+
+/**
+ * Reports logins, connections, channels and consumers of this node to the event exchange. While that exchange is
+ * unused, `listener` is null and an event costs one comparison. There are no events per message.
+ */
+export class ClientEvents {
+  listener: ClientEventListener | null = null;
 }

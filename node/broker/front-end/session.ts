@@ -15,8 +15,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { Rights } from '../../access/access.ts';
 import type { PeerBlock } from '../alarms/peer-alarms.ts';
 import type { Refusal } from '../base/refusal.ts';
-import type { ConsumerSink, Queue, ReleaseCause } from '../queue/queue.ts';
-import type { ClientEvents } from './client-events.ts';
+import type { ConsumerSink, Queue, ReleaseCause, SubscribeRequest } from '../queue/queue.ts';
 import type { MessageStamp } from './message-stamp.ts';
 
 /** The authenticated user of a connection, and its vhost. */
@@ -210,7 +209,7 @@ export interface Session {
   /** The message interceptors, for `MessageValidator`. Null if none is configured. */
   readonly stamp: MessageStamp | null;
   /** The protocol reports its channels and consumers here, for the event exchange. */
-  readonly events: ClientEvents;
+  readonly events: { readonly listener: SessionEventListener | null };
   /** Counts a new channel. @throws Refusal not-allowed if a channel limit is reached (behaviour 147) */
   openChannel(): void;
   closeChannel(): void;
@@ -229,4 +228,9 @@ export interface ReplyConsumer {
   /** Pauses or resumes deliveries. During a pause, replies are buffered up to a limit, and then dropped. */
   setFlow(isOpen: boolean): void;
   close(): void;
+}
+
+export interface SessionEventListener {
+  onChannel(identity: Identity, channelNumber: number, isOpen: boolean): void;
+  onConsumer(identity: Identity, queue: string, consumer: SubscribeRequest, isCreated: boolean): void;
 }

@@ -16,7 +16,7 @@ import { PositionSet } from '../../../proto/base/position-set.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import type { HolderId } from '../queue/queue.ts';

@@ -10,12 +10,11 @@ import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queu
 import { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { DeathReason } from '../queue/context.ts';
-import { type Queue, QueueCounters } from '../queue/queue.ts';
 import { addCounters, sumsOf } from './counter-sums.ts';
 import type { DropLog } from './drop-log.ts';
-import { DROPS, type DropName } from './drops.ts';
+import { type DeathReason, DROPS, type DropName } from './drops.ts';
 import type { MessageObserver } from './message-observer.ts';
+import { QueueCounters } from './queue-counters.ts';
 
 /** The label of clients whose identity names no protocol. */
 export const DEFAULT_PROTOCOL = 'amqp091';
@@ -26,6 +25,8 @@ const BODY_BOUNDS_BYTES = [100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 50
 const WAIT_BOUNDS_MS = [
   1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000, 300_000, 900_000, 3_600_000, 86_400_000,
 ];
+
+type MeteredQueue = { readonly definition: QueueDefinition; readonly counters: QueueCounters };
 
 export class BrokerMeters {
   private readonly publishers = new Map<string, PublishMeters>();
@@ -87,7 +88,7 @@ export class QueueTypeMeters {
     this.broker = broker;
   }
 
-  onDelivery(queue: Queue, item: QueuedMessage, waitedMs: number): void {
+  onDelivery(queue: MeteredQueue, item: QueuedMessage, waitedMs: number): void {
     if (item.deliveryCount === 0) {
       this.waitMs.observe(waitedMs);
       queue.counters.waitMs?.observe(waitedMs);
@@ -99,7 +100,13 @@ export class QueueTypeMeters {
    * Counts a message that was dropped or dead-lettered.
    * @param message null if its content is only on disk
    */
-  onDeath(queue: Queue, message: Message | null, waitedMs: number, reason: DeathReason, isDeadLettered: boolean): void {
+  onDeath(
+    queue: MeteredQueue,
+    message: Message | null,
+    waitedMs: number,
+    reason: DeathReason,
+    isDeadLettered: boolean,
+  ): void {
     (isDeadLettered ? this.deadLettered : this.discarded)[reason]++;
     if (isDeadLettered) queue.counters.deadLettered++;
     else this.onDrop(queue, reason, 1);
@@ -107,14 +114,14 @@ export class QueueTypeMeters {
   }
 
   /** Counts and logs messages that have left a queue without an acknowledgement or a dead letter. */
-  onDrop(queue: Queue, name: DropName, count: number): void {
+  onDrop(queue: MeteredQueue, name: DropName, count: number): void {
     if (count === 0) return;
     const cause = DROPS[name];
     queue.counters[cause.counter] += count;
     this.broker.dropLog?.add(queue.definition, cause, count);
   }
 
-  onQueueEnd(queue: Queue): void {
+  onQueueEnd(queue: MeteredQueue): void {
     addCounters(this.ended, queue.counters);
     if (!isSubscriptionQueue(queue.definition)) addCounters(this.endedOfDefaultProtocol, queue.counters);
   }

@@ -5,7 +5,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { DropCause } from './drops.ts';
 
 /** The first line waits this long, so that it has the whole burst. */

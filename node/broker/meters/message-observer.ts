@@ -1,7 +1,7 @@
 /** Sees each message pass through the broker. It must not change or keep the message, or call the broker. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { DeathReason } from '../queue/context.ts';
+import type { DeathReason } from './drops.ts';
 
 export interface MessageObserver {
   /** Called when a client of this node has published the message, and it was routed to `queueCount` queues. */

@@ -21,20 +21,21 @@ import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
 import type { QueueLane, QueueSession } from '../calls/queue-session.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
+import type { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import { removeWithoutLeader } from '../queue/forced-removal.ts';
-import type { EffectivePolicy, LiveQueue } from '../queue/live-queue.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
+  type EffectivePolicy,
   type HolderId,
   type Modification,
   PublishOutcome,
   type PublishSink,
-  type QueueCounters,
   type QueueReply,
   type QueueReplySink,
   type QueueStatus,

@@ -2,7 +2,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { NodeDownRefusal, type Refusal } from '../base/refusal.ts';
-import { QueueCounters } from '../queue/queue.ts';
+import { QueueCounters } from '../meters/queue-counters.ts';
 
 export const countedElsewhere: QueueCounters = Object.freeze(new QueueCounters());
 

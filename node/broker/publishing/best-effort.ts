@@ -12,8 +12,8 @@
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { PeerBlock } from '../alarms/peer-alarms.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 import type { PublisherSink } from '../front-end/session.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
 import type { PublishTarget } from './publish-target.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 
@@ -42,7 +42,7 @@ export class BestEffortWriter {
 }
 
 /** The only publisher of one queue on this node. It keeps the order across a change of leader, and ignores results. */
-export class BestEffortInput implements PublisherSink {
+class BestEffortInput implements PublisherSink {
   private readonly shared: BestEffortWriter;
   private readonly writer: QueueWriter;
   private readonly targets: readonly PublishTarget[];

@@ -17,7 +17,7 @@ import { isReadable } from '../base/readable-properties.ts';
 import type { Matches } from '../exchange/matches.ts';
 import type { Identity, PublisherSink } from '../front-end/session.ts';
 import type { Router } from '../topology/router.ts';
-import type { Vhost } from '../topology/vhost.ts';
+import type { TracedMessage, Vhost } from '../topology/vhost.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 
 export const TRACE_EXCHANGE = 'amq.rabbitmq.trace';
@@ -41,23 +41,6 @@ const propertyNames: Readonly<Record<Exclude<keyof Properties, 'headers'>, strin
   appId: 'app_id',
   clusterId: 'cluster_id',
 };
-
-export interface TracedMessage {
-  readonly type: 'published' | 'received';
-  /** `publish.EXCHANGE` or `deliver.QUEUE`. */
-  readonly key: string;
-  readonly identity: Identity;
-  readonly channelNumber: number;
-  readonly message: Message;
-  /** The queues to which the message was routed, or the one that delivered it. */
-  readonly queues: readonly string[];
-}
-
-/** Gets the traced messages of a vhost directly, without the trace exchange. */
-export interface FirehoseTap {
-  /** Called for each traced message. Its bytes are valid only during the call. */
-  onMessage(traced: TracedMessage): void;
-}
 
 export class Firehose implements PublisherSink {
   private readonly router: Router;

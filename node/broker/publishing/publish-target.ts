@@ -7,7 +7,7 @@
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 
 export interface HeldPublish {
   readonly token: number;

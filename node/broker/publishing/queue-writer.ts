@@ -17,21 +17,17 @@
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
-import type { Flushable, TurnQueue } from '../../../proto/base/turn-queue.ts';
-import { TurnStage } from '../../../proto/base/turn-queue.ts';
+import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { MessageStore } from '../../../storage/messages/message-store.ts';
 import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from '../alarms/peer-alarms.ts';
-import type { PublisherSink } from '../front-end/session.ts';
-import { PublishResult } from '../front-end/session.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
+import { type PublisherSink, PublishResult } from '../front-end/session.ts';
 import { deadLettersRefused } from '../queue/arguments.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import { DYING_BYTES_MAX, DYING_COUNT_MAX } from '../queue/dying.ts';
-import type { PublishSink, Queue } from '../queue/queue.ts';
-import { PublishOutcome } from '../queue/queue.ts';
+import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
-import type { BestEffortWriter } from './best-effort.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import { PublishTarget } from './publish-target.ts';
 import type { PausedPublisher, WindDown } from './wind-down.ts';
@@ -68,7 +64,7 @@ export interface QueueWriterContext {
   readonly store: Pick<MessageStore, 'hurry'>;
   readonly peerAlarms: PeerAlarms;
   /** Null for the writers that it uses itself. */
-  readonly bestEffort: BestEffortWriter | null;
+  readonly bestEffort: { write(destination: QueueDestination, message: Message): void } | null;
   readonly windDown?: WindDown;
 }
 

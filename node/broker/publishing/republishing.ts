@@ -13,8 +13,8 @@ import type { PositionSet } from '../../../proto/base/position-set.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Refusal } from '../base/refusal.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 
 const BATCH_MESSAGES = 500;

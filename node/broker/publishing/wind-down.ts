@@ -10,8 +10,8 @@
  * Source: replication rule 60.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
+import type { Deadlines } from '../base/deadlines.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
-import type { Deadlines } from '../queue/context.ts';
 
 /** Longest wait for the leaders. It covers a commit on a slow disk. */
 const COMMIT_MS_MAX = 1500;

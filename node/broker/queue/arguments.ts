@@ -36,7 +36,7 @@ import {
   queueVersion,
 } from './argument-checks.ts';
 import { type Behaviour, selectedBehaviour } from './behaviour.ts';
-import type { EffectivePolicy } from './live-queue.ts';
+import type { EffectivePolicy } from './queue.ts';
 import {
   invalidWorkArguments,
   NO_WORK_SETTINGS,

@@ -4,7 +4,8 @@
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import { PublishOutcome, type PublishSink, type Queue, type QueueCounters } from './queue.ts';
+import type { QueueCounters } from '../meters/queue-counters.ts';
+import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 
 export class AwaitingStore {
   private readonly queue: Queue;

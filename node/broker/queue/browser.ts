@@ -9,7 +9,8 @@
  */
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents, ContentsOwner } from './contents.ts';
+import type { Contents } from './contents.ts';
+import type { ContentsOwner, LogRequest } from './contents-owner.ts';
 import { byPosition } from './ordered-ring.ts';
 import type { ReadyLane } from './ready-lane.ts';
 
@@ -51,20 +52,6 @@ export interface BrowseRequest {
    * @param slice null if the queue was deleted or has another leader
    */
   done(slice: Slice | null): void;
-}
-
-/** The stored messages of a lane, including unsettled ones. It may be empty although more messages follow. */
-export interface LogSlice {
-  readonly items: readonly QueuedMessage[];
-  readonly next: number;
-}
-
-export interface LogRequest {
-  readonly lane: ReadyLane;
-  /** Committed positions. `until` is exclusive. */
-  readonly range: { readonly from: number; readonly until: number };
-  /** @param slice null if the queue was deleted or has another leader */
-  done(slice: LogSlice | null): void;
 }
 
 export class Browser {

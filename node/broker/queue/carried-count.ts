@@ -9,8 +9,8 @@ import { type FieldTable, findField } from '../../../proto/amqp091/field-table.t
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { DeathReason } from '../meters/drops.ts';
 import type { QueueSettings } from './arguments.ts';
-import type { DeathReason } from './context.ts';
 
 const HEADER = 'x-death-delivery-count';
 /** The header has 32 bits with a sign. */

@@ -15,39 +15,28 @@ import { partEntryCount } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
 import type { QueueTypeMeters } from '../meters/broker-meters.ts';
+import type { DeathReason } from '../meters/drops.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
-import type { LogRequest } from './browser.ts';
 import { inheritCount } from './carried-count.ts';
-import type { DeathReason, QueueContext } from './context.ts';
+import type { ContentsOwner } from './contents-owner.ts';
+import type { QueueContext } from './context.ts';
 import { Delayed } from './delayed.ts';
 import type { Departures } from './departures.ts';
 import { contentOf, Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
 import { Groups } from './groups.ts';
-import type { EffectivePolicy } from './live-queue.ts';
 import type { LookAhead } from './look-ahead.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
 import type { Purged } from './purge.ts';
-import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
+import { type EffectivePolicy, PublishOutcome, type PublishSink } from './queue.ts';
 import { laneOf, ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
 import { Returner } from './returner.ts';
 import type { ReturnRule } from './returns.ts';
 import { SetAside } from './set-aside.ts';
 import { Uncommitted } from './uncommitted.ts';
-
-export interface ContentsOwner extends Queue {
-  readonly unsettledCount: number;
-  /** Schedules `flush` for the end of this turn. */
-  wake(): void;
-  /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */
-  dispatch(): boolean;
-  browse(request: LogRequest): void;
-  /** Called when all persistent messages up to this position are on disk. */
-  onStored(position: number): void;
-}
 
 export class Contents implements QueueLogListener, DyingOwner {
   readonly lanes: ReadyLanes;

@@ -8,15 +8,13 @@ import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { LogPositions, MessageStore } from '../../../storage/messages/message-store.ts';
 import type { SegmentStore } from '../../../storage/segments/segment-store.ts';
+import type { Deadlines } from '../base/deadlines.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
-import type { ReadBudget } from '../stream/read-budget.ts';
+import type { DeathReason } from '../meters/drops.ts';
 import type { AsideBudget } from './aside-budget.ts';
 import type { DeliveryBudget } from './delivery-budget.ts';
 import type { FirstReads } from './first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
-
-/** The values of `reason` in x-death. */
-export type DeathReason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit';
 
 export interface DeadLetterSink {
   /** Called when the source queue may remove the message: all targets have it, or it was dropped. */
@@ -65,22 +63,6 @@ export interface QueueOwner {
   note(queue: Queue, text: string): void;
 }
 
-/** Calls `advance` of each item at its deadline. An item must tolerate an earlier call. */
-export interface Deadlines {
-  /**
-   * Sets the item's deadline, and replaces the previous one.
-   * @param atMonotonicMs a time on the monotonic clock, or Infinity for none
-   */
-  set(item: DeadlineItem, atMonotonicMs: number): void;
-}
-
-export interface DeadlineItem {
-  /** The item's index in the heap, or -1 if it is not in the heap. Only Deadlines changes it. */
-  deadlineIndex: number;
-  deadlineAtMs: number;
-  advance(monotonicMs: number): void;
-}
-
 export interface ClusterFacts {
   readonly nodeTimeoutMs: number;
   hasFeature(name: FeatureName): boolean;
@@ -108,7 +90,6 @@ export interface QueueContext {
   readonly firstReads: FirstReads;
   /** A random number for hashing what clients choose. */
   readonly hashSeed: number;
-  readonly streamReads: ReadBudget;
   readonly deliveries: DeliveryBudget;
   readonly asideBudget: AsideBudget;
   readonly meters: BrokerMeters;

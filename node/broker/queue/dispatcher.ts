@@ -7,12 +7,13 @@
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Refusal } from '../base/refusal.ts';
+import type { QueueCounters } from '../meters/queue-counters.ts';
 import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
 import { Gate } from './gate.ts';
 import { LookAhead } from './look-ahead.ts';
-import type { HolderId, Queue, QueueCounters, QueueReplySink, ReleaseCause } from './queue.ts';
+import type { HolderId, Queue, QueueReplySink, ReleaseCause } from './queue.ts';
 import type { Blamed, Returning } from './returning.ts';
 import { hasRetriesOrGroups } from './returns.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';

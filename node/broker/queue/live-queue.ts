@@ -6,10 +6,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueSettings } from './arguments.ts';
-import type { Queue } from './queue.ts';
-
-/** The definition of the policy that applies, merged with the operator policy. Null if no policy applies. */
-export type EffectivePolicy = Readonly<Record<string, unknown>> | null;
+import type { EffectivePolicy, Queue } from './queue.ts';
 
 export interface LiveQueue extends Queue {
   /** True if this node leads the queue. */

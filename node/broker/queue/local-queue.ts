@@ -17,29 +17,31 @@ import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Refusal } from '../base/refusal.ts';
+import { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
-import { type BrowseRequest, Browser, type LogRequest } from './browser.ts';
+import { type BrowseRequest, Browser } from './browser.ts';
 import { ConsumerCapacity } from './capacity.ts';
 import { ackTimeoutOf } from './consumer-arguments.ts';
-import { Contents, type ContentsOwner } from './contents.ts';
+import { Contents } from './contents.ts';
+import type { ContentsOwner, LogRequest } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
 import { carryTransient } from './conversion.ts';
 import { CreditQuestions } from './credit-questions.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
-import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
+import type { LiveQueue } from './live-queue.ts';
 import { purge } from './purge.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
+  type EffectivePolicy,
   type HolderId,
   type Modification,
   PublishOutcome,
   type PublishSink,
   type Queue,
-  QueueCounters,
   type QueueReplySink,
   type QueueStatus,
   type ReleaseCause,

@@ -12,10 +12,18 @@
 import { Bound } from '../../../cluster/replication/bound.ts';
 import type { Permit, PermitUser } from '../../../cluster/replication/permit.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { LogBarrier } from '../../../storage/messages/message-store.ts';
+import type { LogBarrier, QueueLog } from '../../../storage/messages/message-store.ts';
 import type { ClusterFacts } from './context.ts';
-import type { DispatchedQueue } from './dispatcher.ts';
+import type { Queue } from './queue.ts';
 import type { ReadyLane } from './ready-lane.ts';
+import type { ReadyLanes } from './ready-lanes.ts';
+import type { Scheduler } from './scheduler.ts';
+
+interface LookingQueue extends Queue {
+  readonly contents: { isBusy: boolean; log: QueueLog; lanes: ReadyLanes; dying: { onStored(): void } };
+  readonly scheduler: Scheduler;
+  wake(): void;
+}
 
 /** Length of the periods in which deliveries are counted. Half of it covers a commit that no client waits for. */
 const PERIOD_MS = 100;
@@ -28,7 +36,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 export class LookAhead implements PermitUser {
   /** See `Bound.isDoubtful`. */
   isDoubtful: boolean;
-  private readonly queue: DispatchedQueue;
+  private readonly queue: LookingQueue;
   readonly permit: Permit;
   private readonly cluster: ClusterFacts;
   /** Without the feature, the log has no bound, which allows everything. */
@@ -46,7 +54,7 @@ export class LookAhead implements PermitUser {
   /** True if that concerns a delivery. New messages must not expire meanwhile. */
   isHoldingBack = false;
 
-  constructor(queue: DispatchedQueue, permit: Permit, cluster: ClusterFacts, nowMs: number) {
+  constructor(queue: LookingQueue, permit: Permit, cluster: ClusterFacts, nowMs: number) {
     this.queue = queue;
     this.permit = permit;
     this.cluster = cluster;

@@ -3,7 +3,8 @@
  * a range, and the others in slices, because there may be a million. The answer follows the last slice.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents, ContentsOwner } from './contents.ts';
+import type { Contents } from './contents.ts';
+import type { ContentsOwner } from './contents-owner.ts';
 import type { QueueReplySink } from './queue.ts';
 
 const SETTLES_PER_TURN_MAX = 16_384;

@@ -19,13 +19,13 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
-import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification, ReleaseCause } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../base/refusal.ts';
-import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from '../stream/stream.ts';
+import type { QueueCounters } from '../meters/queue-counters.ts';
 import type { AsideLimit } from './aside-budget.ts';
 import type { Behaviour } from './behaviour.ts';
+import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from './stream-types.ts';
 
 export type { CreditQuestion, Modification, ReleaseCause };
 
@@ -190,41 +190,6 @@ export interface RemoveConditions {
   readonly ifEmpty: boolean;
 }
 
-/** Counters that the data plane increments. Management, warrenctl and metrics read them. */
-export class QueueCounters {
-  publish = 0;
-  deliver = 0;
-  deliverNoAck = 0;
-  get = 0;
-  getNoAck = 0;
-  getEmpty = 0;
-  redeliver = 0;
-  ack = 0;
-  confirm = 0;
-  expired = 0;
-  deadLettered = 0;
-  /** Dead letters that were dropped because of a missing exchange or queue, a cycle or a limit. */
-  deadLettersLost = 0;
-  /** Messages that a length limit has removed or refused. Like `expired`, this includes dead letters. */
-  dropped = 0;
-  /** See `DROPS`. */
-  droppedAtLimit = 0;
-  droppedRejected = 0;
-  droppedExpired = 0;
-  droppedHead = 0;
-  droppedRefused = 0;
-  droppedPurged = 0;
-  droppedRemoved = 0;
-  droppedUnused = 0;
-  droppedDeleted = 0;
-  /** Messages that the queue had when its leader started. */
-  recovered = 0;
-  diskReads = 0;
-  diskWrites = 0;
-  /** Time until the first delivery. Null unless metrics have asked for the percentiles of this queue. */
-  waitMs: Histogram | null = null;
-}
-
 /** What operators see of a queue; read by list_queues and the HTTP API. Counts are exact at the time of the call. */
 export interface QueueStatus {
   readonly ready: number;
@@ -376,3 +341,6 @@ export interface Queue {
   status(): QueueStatus;
   consumers(): readonly ConsumerStatus[];
 }
+
+/** The definition of the policy that applies, merged with the operator policy. Null if no policy applies. */
+export type EffectivePolicy = Readonly<Record<string, unknown>> | null;

@@ -1,8 +1,9 @@
 /** The queue types. docs/internals/architecture.md lists the other places that a new type touches. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueContext } from './context.ts';
-import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
+import type { LiveQueue } from './live-queue.ts';
 import { LocalQueue } from './local-queue.ts';
+import type { EffectivePolicy } from './queue.ts';
 import { classicReturns, quorumReturns } from './returns.ts';
 
 export const QUEUE_TYPES: readonly string[] = ['classic', 'quorum', 'stream'] satisfies QueueDefinition['type'][];

@@ -6,7 +6,8 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents, ContentsOwner } from './contents.ts';
+import type { Contents } from './contents.ts';
+import type { ContentsOwner } from './contents-owner.ts';
 
 /** Maximum number of positions in one read, and of messages in one step. */
 const SLICE_MAX = 2048;

@@ -7,7 +7,8 @@
  */
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents, ContentsOwner } from './contents.ts';
+import type { Contents } from './contents.ts';
+import type { ContentsOwner } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
 import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
 import { FAILURE, type Modification, type RequeueLoop, type SubscribeRequest } from './queue.ts';

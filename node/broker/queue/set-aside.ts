@@ -10,7 +10,7 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import type { AsideLimit, AsideUser } from './aside-budget.ts';
-import type { ContentsOwner } from './contents.ts';
+import type { ContentsOwner } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
 import { byPosition } from './ordered-ring.ts';
 import { PositionMap } from './position-map.ts';

@@ -6,16 +6,17 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Refusal } from '../base/refusal.ts';
+import { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import type { QueueOwner } from './context.ts';
 import { removeWithoutLeader } from './forced-removal.ts';
-import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
+import type { LiveQueue } from './live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
+  type EffectivePolicy,
   PublishOutcome,
   type PublishSink,
-  QueueCounters,
   type QueueReplySink,
   type QueueStatus,
   type RemoveConditions,

@@ -3,8 +3,8 @@
  * messages out of the socket chunks in which they arrived.
  */
 
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { Contents } from './contents.ts';
-import type { DeadlineItem, Deadlines } from './context.ts';
 import { FULL_CHECK_MS } from './flow.ts';
 import type { Lifetime } from './lifetime.ts';
 import type { Holder, Unsettled } from './unsettled.ts';

@@ -8,7 +8,7 @@
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { LogBarrier, QueueLog } from '../../../storage/messages/message-store.ts';
-import type { DeadlineItem, Deadlines } from './context.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { HolderId, Queue, QueueReplySink } from './queue.ts';
 
 /** Longest wait of a question. A replica that does not answer leaves the in-sync set sooner. */

@@ -22,13 +22,13 @@ import {
   REPLY_QUEUE_ID,
   type SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import { Loopback } from '../calls/loopback.ts';
 import { encodeReply, TOUCH_DECLARED } from '../calls/questions.ts';
 import type { QueueSession } from '../calls/queue-session.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import type { LedQueue } from '../led/led-queue.ts';
 import type { LedQueues } from '../led/led-queues.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type HolderId,

@@ -6,8 +6,8 @@
  * all queues are due at the same times, so that they share a frame.
  */
 
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { QueueSession } from '../calls/queue-session.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 
 export const ANSWER_EVERY_MS = 200;

@@ -5,7 +5,7 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import { whenDecided } from '../../access/access.ts';
 import { notFound } from '../base/names.ts';
-import type { ClientEvents } from '../front-end/client-events.ts';
+import type { ClientEvents } from '../front-end/front-end.ts';
 import type { MessageStamp } from '../front-end/message-stamp.ts';
 import { isReplyName, REPLY_NAME } from '../front-end/reply-to.ts';
 import type {

@@ -4,10 +4,10 @@
  */
 
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
-import { ClientEvents } from '../front-end/client-events.ts';
 import {
   ChannelCounters,
   type ClientConnection,
+  ClientEvents,
   ConnectionCounters,
   type ConnectionRegistry,
   type EndedCounters,

@@ -4,7 +4,7 @@
  */
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 
 const RETRY_MS = 1000;
 

@@ -4,9 +4,9 @@
 import type { Command, CommandReply, Placement } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
+import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import { Refusal } from '../base/refusal.ts';
-import type { ClientEvents } from '../front-end/client-events.ts';
-import type { AlarmBoard } from '../front-end/front-end.ts';
+import type { ClientEvents } from '../front-end/front-end.ts';
 import type { MessageStamp } from '../front-end/message-stamp.ts';
 import type { ReplyDirectory } from '../front-end/reply-to.ts';
 import type { PublisherContext } from '../publishing/publish.ts';

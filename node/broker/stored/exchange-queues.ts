@@ -11,11 +11,11 @@ import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { StoreOptions } from '../../plugin-api/exchange.ts';
 import { Refusal } from '../base/refusal.ts';
 import { isAutomaticCycle } from '../dead-letter/death-headers.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Release, Stores } from '../exchange/matches.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import type { SessionContext } from '../sessions/session-context.ts';
-import type { QueueDestination } from '../topology/vhost.ts';
 import { Inlet } from './inlet.ts';
 import type { InternalQueues } from './internal-queues.ts';
 
@@ -62,7 +62,7 @@ export class ExchangeQueues implements Stores {
   }
 
   /** Returns the inlet of a queue, and adds it to `inlets` at its first use. @throws Error for an invalid name */
-  inletIn(inlets: Map<string, Inlet>, exchange: Exchange, queue: string): Inlet {
+  inletIn<Known>(inlets: Map<string, Known | Inlet>, exchange: Exchange, queue: string): Known | Inlet {
     let inlet = inlets.get(queue);
     if (inlet !== undefined) return inlet;
     if (!QUEUE_NAME.test(queue)) throw new Error(`queue '${queue}': expected up to 32 of a-z, 0-9 and '-'`);

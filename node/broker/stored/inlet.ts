@@ -8,10 +8,10 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { StoreOptions } from '../../plugin-api/exchange.ts';
 import { Refusal } from '../base/refusal.ts';
+import { QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { PublishOutcome, type PublishSink } from '../queue/queue.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
-import { QueueDestination } from '../topology/vhost.ts';
 import type { ExchangeQueues } from './exchange-queues.ts';
 import { definitionOf } from './internal-queues.ts';
 

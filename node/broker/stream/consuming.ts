@@ -6,7 +6,8 @@ import { ageMsOf } from '../../../proto/stream/age.ts';
 import { valueText } from '../base/field-values.ts';
 import { preconditionFailed } from '../base/refusal.ts';
 import { integerOf } from '../queue/argument-checks.ts';
-import { STREAM_NAME_BYTES_MAX, type StreamConsuming, type StreamStart } from './stream.ts';
+import type { StreamConsuming, StreamStart } from '../queue/stream-types.ts';
+import { STREAM_NAME_BYTES_MAX } from './stream.ts';
 
 const FILTER_VALUES_MAX = 1000;
 const TRACKING = 'x-stream-automatic-offset-tracking';

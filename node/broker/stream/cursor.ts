@@ -6,15 +6,16 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { filterHash } from '../../../proto/stream/filter.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
 import { Refusal } from '../base/refusal.ts';
-import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
+import type { StreamStart } from '../queue/stream-types.ts';
 import { GroupMember } from './group-member.ts';
 import { type LeaderCalls, nullIfRefused } from './leader-calls.ts';
 import type { Borrower } from './loans.ts';
 import type { Fetched, Place, Questions, StreamEnd } from './questions.ts';
 import { WINDOW_BYTES_MIN } from './read-budget.ts';
-import type { ChunkReader, ChunkSink, ReadRequest, StreamStart } from './stream.ts';
+import type { ChunkReader, ChunkSink, ReadRequest } from './stream.ts';
 
 /** The window grows while the consumer is behind, and takes the chunks of a fetch within this time. */
 const QUICK_MS = 200;

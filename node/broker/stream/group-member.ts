@@ -8,7 +8,7 @@
  * The lease counts from the question, so it ends here before it ends at the leader. A member that is cut off or paused
  * has therefore stopped before the next one begins. Source: docs/decisions/0048-streams.md.
  */
-import type { DeadlineItem } from '../queue/context.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
 import type { HolderId } from '../queue/queue.ts';
 import { leaseMsOf } from './groups.ts';
 import type { LeaderCalls } from './leader-calls.ts';

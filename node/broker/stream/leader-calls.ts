@@ -3,9 +3,9 @@
  * everything that this node's clients have published or stored before. Fetches go to this node's replica if possible.
  */
 import type { Message } from '../../../proto/entry/message.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
 import { notFound } from '../base/names.ts';
 import { Refusal } from '../base/refusal.ts';
-import type { DeadlineItem, QueueContext } from '../queue/context.ts';
 import { type HolderId, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import {
   type Answers,
@@ -16,6 +16,7 @@ import {
   type Topic,
   type Upstream,
 } from './questions.ts';
+import type { StreamContext } from './read-budget.ts';
 import { ReplicaReader } from './replica-reader.ts';
 
 const RETRY_MS = 50;
@@ -32,14 +33,14 @@ export interface CallsOwner {
 export class LeaderCalls implements DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
-  readonly context: QueueContext;
+  readonly context: StreamContext;
   readonly replica: ReplicaReader;
   isDeleted = false;
   private readonly owner: CallsOwner;
   private readonly open = new Set<QueueReplySink>();
   private retries: (() => void)[] = [];
 
-  constructor(owner: CallsOwner, context: QueueContext) {
+  constructor(owner: CallsOwner, context: StreamContext) {
     this.owner = owner;
     this.context = context;
     this.replica = new ReplicaReader(context, () => this.ask('status', {}).then(({ answer }) => answer, nullIfRefused));

@@ -6,8 +6,8 @@
  * piece give it back, and a connection that does not read is closed.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { ClientConnection, ConnectionRegistry } from '../front-end/front-end.ts';
-import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 
 /** Limit of all lent pieces. Two are always allowed, so that a single stuck reader stops nobody. */
 export const LENT_BYTES_MAX = 64 * 1024 * 1024;

@@ -6,11 +6,12 @@ import { PositionSet } from '../../../proto/base/position-set.ts';
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { CancelReason, ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue/queue.ts';
+import type { StreamConsuming } from '../queue/stream-types.ts';
 import { ChunkWalk, codec } from './chunk-messages.ts';
 import { Cursor } from './cursor.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 import type { Questions } from './questions.ts';
-import type { ChunkSink, Stream, StreamConsuming } from './stream.ts';
+import type { ChunkSink, Stream } from './stream.ts';
 import { SubEntryLoan, type SubEntryUser } from './sub-entry-loan.ts';
 
 /** Limits of the work in one turn, including messages that a filter drops. */

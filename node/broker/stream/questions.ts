@@ -9,8 +9,8 @@ import { EntryKind } from '../../../proto/stream/entry.ts';
 import { mayMatch } from '../../../proto/stream/filter.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { HolderId, QueueReplySink } from '../queue/queue.ts';
+import type { StreamStart, StreamStatus } from '../queue/stream-types.ts';
 import type { EntriesRead, WholeEntry } from './entry-reader.ts';
-import type { StreamStart, StreamStatus } from './stream.ts';
 
 /** The committed end of a stream. */
 export interface StreamEnd {

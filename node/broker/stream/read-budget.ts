@@ -2,6 +2,8 @@
  * Bounds the memory that the readers of all streams take on their node. Each reader has a window, which is what it
  * fetches ahead. It is small, and grows only while the node has room. Whatever is larger is lent (loans.ts).
  */
+
+import type { QueueContext } from '../queue/context.ts';
 import { Loans, type LoansHost } from './loans.ts';
 import type { Fetched } from './questions.ts';
 
@@ -29,3 +31,5 @@ export class ReadBudget {
     return next;
   }
 }
+
+export type StreamContext = QueueContext & { readonly streamReads: ReadBudget };

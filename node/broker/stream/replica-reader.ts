@@ -9,7 +9,8 @@ import type { FollowedLog } from '../../../cluster/replicas/leaderships.ts';
 import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
 import { PART_BYTES } from '../../../proto/stream/entry.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
-import type { DeadlineItem, QueueContext } from '../queue/context.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
+import type { QueueContext } from '../queue/context.ts';
 import { type EntriesRead, EntryReader, unreadableAt } from './entry-reader.ts';
 import { type Fetched, type Questions, type StreamEnd, selectChunks } from './questions.ts';
 

@@ -10,50 +10,42 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { Refusal } from '../base/refusal.ts';
+import type { QueueCounters } from '../meters/queue-counters.ts';
 import { type QueueSettings, streamSettings } from '../queue/arguments.ts';
-import type { QueueContext } from '../queue/context.ts';
-import type { EffectivePolicy } from '../queue/live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
+  type EffectivePolicy,
   type HolderId,
   PublishOutcome,
   type PublishSink,
-  type QueueCounters,
   type QueueReplySink,
   type QueueStatus,
   type RemoveConditions,
   type SubscribeRequest,
 } from '../queue/queue.ts';
+import type { StreamStart, StreamStatus } from '../queue/stream-types.ts';
 import { Appender, type AppenderOwner } from './appender.ts';
 import { Cursor } from './cursor.ts';
 import { type CallsOwner, LeaderCalls } from './leader-calls.ts';
 import { MessageConsumer } from './message-consumer.ts';
 import type { Questions, Upstream } from './questions.ts';
-import type {
-  Append,
-  ChunkReader,
-  ChunkSink,
-  ReadRequest,
-  Stream,
-  StreamStart,
-  StreamStatus,
-  StreamTracking,
-} from './stream.ts';
+import type { StreamContext } from './read-budget.ts';
+import type { Append, ChunkReader, ChunkSink, ReadRequest, Stream, StreamTracking } from './stream.ts';
 
 export class StreamClient implements Stream, AppenderOwner, CallsOwner {
   readonly id: number;
   readonly unsettledCount = 0;
   upstream: Upstream;
   filterBytes: number;
-  private readonly context: QueueContext;
+  private readonly context: StreamContext;
   private readonly calls: LeaderCalls;
   private readonly appender: Appender;
   private readonly messageConsumers = new Map<HolderId, MessageConsumer>();
   private readonly watchers = new Set<() => void>();
 
-  constructor(upstream: Upstream, policy: EffectivePolicy, context: QueueContext) {
+  constructor(upstream: Upstream, policy: EffectivePolicy, context: StreamContext) {
     this.id = upstream.id;
     this.upstream = upstream;
     this.context = context;

@@ -14,10 +14,10 @@ import { ENTRY_HEAD_BYTES, EntryKey, EntryKind, PART_BYTES, writeEntryHead } fro
 import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import type { StreamSettings } from '../queue/arguments.ts';
+import type { StreamStart, StreamStatus } from '../queue/stream-types.ts';
 import { type EntriesRead, EntryReader, Unreadable, unreadableAt } from './entry-reader.ts';
 import type { Place, StreamEnd } from './questions.ts';
 import type { LogWriter } from './solo-log.ts';
-import type { StreamStart, StreamStatus } from './stream.ts';
 
 /** Limits of the size of a segment. */
 export const SEGMENT_BYTES_MAX = 32 * 1024 * 1024;

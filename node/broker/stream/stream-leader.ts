@@ -11,18 +11,19 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { EntryKind } from '../../../proto/stream/entry.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
 import { Refusal, UnmetCondition } from '../base/refusal.ts';
+import { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings, streamSettings } from '../queue/arguments.ts';
-import type { DeadlineItem, QueueContext } from '../queue/context.ts';
-import type { EffectivePolicy } from '../queue/live-queue.ts';
+import type { QueueContext } from '../queue/context.ts';
 import {
   type CancelReason,
   type ConsumerSink,
   type ConsumerStatus,
+  type EffectivePolicy,
   type HolderId,
   PublishOutcome,
   type PublishSink,
-  QueueCounters,
   type QueueReply,
   type QueueReplySink,
   type QueueStatus,

@@ -7,9 +7,10 @@
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import type { EffectivePolicy } from '../queue/live-queue.ts';
-import type { QueueDestination, Vhost } from './vhost.ts';
+import type { EffectivePolicy } from '../queue/queue.ts';
+import type { Vhost } from './vhost.ts';
 
 export interface PolicySource {
   ofQueue(definition: QueueDefinition): EffectivePolicy;

@@ -21,16 +21,16 @@ import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
-import { Binding } from '../exchange/binding.ts';
+import { Binding, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
 import { UnknownExchangeType } from '../exchange/unknown-type.ts';
 import type { ReplyDirectory } from '../front-end/reply-to.ts';
-import type { EffectivePolicy, LiveQueue } from '../queue/live-queue.ts';
-import type { Policies } from './policies.ts';
-import { alternateExchangeOf } from './policies.ts';
-import { QueueDestination, Vhost } from './vhost.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
+import type { EffectivePolicy } from '../queue/queue.ts';
+import { alternateExchangeOf, type Policies } from './policies.ts';
+import { Vhost } from './vhost.ts';
 
 export interface TopologyParts {
   readonly nodeId: string;

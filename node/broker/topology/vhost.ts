@@ -1,50 +1,26 @@
 /** The exchanges, queues and bindings of one vhost. Only topology.ts adds and removes them. */
 import type { BindingDefinition, QueueDefinition, VhostDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
-import { isQos0Member, sessionOfQueue } from '../../../cluster/metadata/subscription-queue.ts';
-import { LazySet } from '../../../proto/base/lazy-map.ts';
-import type { Address } from '../../../proto/entry/address.ts';
-import type { Binding } from '../exchange/binding.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { Binding, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import type { BestEffortInput } from '../publishing/best-effort.ts';
-import type { FirehoseTap } from '../publishing/firehose.ts';
-import type { LiveQueue } from '../queue/live-queue.ts';
+import type { Identity } from '../front-end/session.ts';
 
-/** A queue as a target of routing. Routes keep this object, so `queue` can be replaced without changing them. */
-export class QueueDestination {
-  readonly kind = 'queue';
-  queue: LiveQueue;
-  readonly bindingsTo = new LazySet<Binding>();
-  /** Number of the last routing pass that reached this queue. Prevents duplicates. */
-  visit: number;
-  /** True after the queue was deleted. Messages for it count as routed and are dropped. */
-  isGone: boolean;
-  /** Address of the last route that led only to this queue. Routes with the same exchange and key share it. */
-  lastAddress: Address | null;
-  /** True if the queue serves only subscriptions that promise "at most once". See best-effort.ts. */
-  isBestEffort: boolean;
-  bestEffortInput: BestEffortInput | null;
-  /** For an inlet: returns the queue that stores its messages. */
-  findStore: (() => QueueDestination | null) | null;
-  private qos0Members: number;
+export interface TracedMessage {
+  readonly type: 'published' | 'received';
+  /** `publish.EXCHANGE` or `deliver.QUEUE`. */
+  readonly key: string;
+  readonly identity: Identity;
+  readonly channelNumber: number;
+  readonly message: Message;
+  /** The queues to which the message was routed, or the one that delivered it. */
+  readonly queues: readonly string[];
+}
 
-  constructor(queue: LiveQueue) {
-    this.queue = queue;
-    this.visit = 0;
-    this.isGone = false;
-    this.lastAddress = null;
-    this.isBestEffort = sessionOfQueue(queue.definition.name)?.isQos0 === true;
-    this.bestEffortInput = null;
-    this.findStore = null;
-    this.qos0Members = 0;
-  }
-
-  /** Call it after adding a binding to `bindingsTo` (1), or removing one (-1). */
-  countBinding(binding: BindingDefinition, by: 1 | -1): void {
-    if (isQos0Member(binding)) this.qos0Members += by;
-    const isQos0Group = this.qos0Members > 0 && this.qos0Members === this.bindingsTo.size;
-    this.isBestEffort = isQos0Group || sessionOfQueue(binding.destination)?.isQos0 === true;
-  }
+/** Gets the traced messages of a vhost directly, without the trace exchange. */
+export interface FirehoseTap {
+  /** Called for each traced message. Its bytes are valid only during the call. */
+  onMessage(traced: TracedMessage): void;
 }
 
 export class Vhost {

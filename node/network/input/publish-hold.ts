@@ -6,7 +6,8 @@
  * failed write reveals such a client.
  */
 import { every, type TimerHandle, type Timers } from '../../base/timers.ts';
-import type { AlarmListener, BrokerForFrontEnds } from '../../broker/front-end/front-end.ts';
+import type { AlarmListener } from '../../broker/alarms/alarm-board.ts';
+import type { BrokerForFrontEnds } from '../../broker/front-end/front-end.ts';
 import type { HoldReason } from './reading-gate.ts';
 
 /** Interval of heartbeats to a blocked client, even if it negotiated none. If it has died, the second one fails. */

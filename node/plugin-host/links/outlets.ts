@@ -5,8 +5,8 @@ import type { BasicDeliver, BasicReturn } from '../../../proto/amqp091/methods.g
 import { errorText } from '../../../proto/base/error-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { QueueDestination } from '../../broker/exchange/binding.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
-import type { QueueDestination } from '../../broker/topology/vhost.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
 import type { TaskWriter } from '../tasks/task-writer.ts';

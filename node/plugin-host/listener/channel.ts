@@ -4,8 +4,9 @@
  */
 import { whenDecided } from '../../access/access.ts';
 import { ConfirmedPublisher } from '../../admin/messages/confirmed-publisher.ts';
+import type { AlarmListener } from '../../broker/alarms/alarm-board.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
-import type { AlarmListener, ChannelStatus } from '../../broker/front-end/front-end.ts';
+import type { ChannelStatus } from '../../broker/front-end/front-end.ts';
 import { PublishResult, type Session } from '../../broker/front-end/session.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { CHANNEL_NUMBER, type OwnStatus, runningState, SingleChannelClient } from '../../network/connection-status.ts';

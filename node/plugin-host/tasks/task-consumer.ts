@@ -4,6 +4,7 @@
  */
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { QueueDestination } from '../../broker/exchange/binding.ts';
 import {
   type CancelReason,
   type ConsumerSink,
@@ -12,7 +13,6 @@ import {
   type QueueReply,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
-import type { QueueDestination } from '../../broker/topology/vhost.ts';
 import type { TaskDelivery } from '../../plugin-api/index.ts';
 import { invalid, outcomeOf } from '../listener/values.ts';
 import type { TaskRun } from './task-run.ts';

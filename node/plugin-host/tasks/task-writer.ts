@@ -1,9 +1,9 @@
 /** Gives the messages of one run to their queues, in order, and returns a promise for each result. */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
+import type { QueueDestination } from '../../broker/exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../../broker/front-end/session.ts';
 import { QueueWriter } from '../../broker/publishing/queue-writer.ts';
-import type { QueueDestination } from '../../broker/topology/vhost.ts';
 import type { PublishOutcome } from '../../plugin-api/index.ts';
 import { Line } from './line.ts';
 import type { TaskRun } from './task-run.ts';

@@ -3,8 +3,7 @@
  */
 
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
-import type { LoginEvent } from '../../broker/front-end/client-events.ts';
-import type { ConnectionStatus } from '../../broker/front-end/front-end.ts';
+import type { ConnectionStatus, LoginEvent } from '../../broker/front-end/front-end.ts';
 import type { Identity } from '../../broker/front-end/session.ts';
 import type { SubscribeRequest } from '../../broker/queue/queue.ts';
 import { addressTerm, argumentsOf, type BrokerEvent, event } from './event.ts';

@@ -8,8 +8,13 @@
 import type { Change } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
-import type { ClientEventListener, ClientEvents, LoginEvent } from '../../broker/front-end/client-events.ts';
-import type { AlarmBoard, AlarmListener, ClientConnection } from '../../broker/front-end/front-end.ts';
+import type { AlarmBoard, AlarmListener } from '../../broker/alarms/alarm-board.ts';
+import type {
+  ClientConnection,
+  ClientEventListener,
+  ClientEvents,
+  LoginEvent,
+} from '../../broker/front-end/front-end.ts';
 import type { Identity } from '../../broker/front-end/session.ts';
 import type { AnnouncedMessage, Announcer } from '../../broker/publishing/announcer.ts';
 import type { SubscribeRequest } from '../../broker/queue/queue.ts';

@@ -5,7 +5,7 @@
  * when scrapes stop asking. The percentiles cover the current and the previous window.
  */
 import { Histogram } from '../../../proto/base/histogram.ts';
-import type { QueueCounters } from '../../broker/queue/queue.ts';
+import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
 import type { Labels, MetricHead, Sample } from '../../plugin-api/metric.ts';
 
 export const WAIT_METRIC: MetricHead = {

@@ -13,7 +13,7 @@ import type { Pattern } from '../../../proto/base/pattern.ts';
 import { isRunning } from '../../admin/peers/cluster-operations.ts';
 import { ChannelCounters, type ConnectionCounters } from '../../broker/front-end/front-end.ts';
 import { addCounters, type CounterSums, sumsOf } from '../../broker/meters/counter-sums.ts';
-import type { QueueCounters } from '../../broker/queue/queue.ts';
+import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
 import { channelMetrics } from './families/clients.ts';
 import { queueCoarseMetrics, queueMetrics, replicaMetrics, streamConsumerMetrics } from './families/queues.ts';
 import type { ObjectMetric } from './object-metric.ts';

@@ -7,9 +7,8 @@
 import { join } from 'node:path';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
-import type { FirehoseTap, TracedMessage } from '../../broker/publishing/firehose.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
-import type { Vhost } from '../../broker/topology/vhost.ts';
+import type { FirehoseTap, TracedMessage, Vhost } from '../../broker/topology/vhost.ts';
 import { traceSettings } from './settings.ts';
 import {
   checkTrace,

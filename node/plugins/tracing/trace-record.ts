@@ -6,7 +6,8 @@
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { propertiesTable, type TracedMessage } from '../../broker/publishing/firehose.ts';
+import { propertiesTable } from '../../broker/publishing/firehose.ts';
+import type { TracedMessage } from '../../broker/topology/vhost.ts';
 import type { Trace } from './trace.ts';
 
 const NEW_LINE = Buffer.from('\n');

@@ -9,8 +9,8 @@ import {
   ConnectionCounters,
   type OpenChannel,
 } from '../../../node/broker/front-end/front-end.ts';
+import { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
-import { QueueCounters } from '../../../node/broker/queue/queue.ts';
 import { Churn } from '../../../node/broker/sessions/churn.ts';
 import { BrokerConnectionRegistry } from '../../../node/broker/sessions/connection-registry.ts';
 

@@ -1,5 +1,5 @@
 /** An alarm board whose alarms a test raises. */
-import type { AlarmBoard, AlarmListener } from '../../../node/broker/front-end/front-end.ts';
+import type { AlarmBoard, AlarmListener } from '../../../node/broker/alarms/alarm-board.ts';
 
 export class FakeAlarms implements AlarmBoard {
   reason: string | null = null;

@@ -3,8 +3,11 @@ import type { Access, AuthResult, Rights } from '../../../node/access/access.ts'
 import type { TimerHandle, Timers } from '../../../node/base/timers.ts';
 import { PeerAlarms } from '../../../node/broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
-import { ClientEvents } from '../../../node/broker/front-end/client-events.ts';
-import type { BrokerForFrontEnds, ClientConnection } from '../../../node/broker/front-end/front-end.ts';
+import {
+  type BrokerForFrontEnds,
+  type ClientConnection,
+  ClientEvents,
+} from '../../../node/broker/front-end/front-end.ts';
 import {
   type DeclareQueue,
   type Identity,

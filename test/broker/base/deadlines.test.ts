@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DeadlineHeap, DUE_PER_ADVANCE_MAX } from '../../../node/broker/base/deadlines.ts';
-import type { DeadlineItem } from '../../../node/broker/queue/context.ts';
+import { DeadlineHeap, type DeadlineItem, DUE_PER_ADVANCE_MAX } from '../../../node/broker/base/deadlines.ts';
 
 class Item implements DeadlineItem {
   deadlineIndex = -1;

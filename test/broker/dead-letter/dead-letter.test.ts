@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { RETRY_MS } from '../../../node/broker/dead-letter/patient-letters.ts';
-import type { DeathReason } from '../../../node/broker/queue/context.ts';
+import type { DeathReason } from '../../../node/broker/meters/drops.ts';
 import { DYING_COUNT_MAX } from '../../../node/broker/queue/dying.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
 import { randomType } from '../../../node/plugins/random/exchange.ts';

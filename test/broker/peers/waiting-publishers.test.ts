@@ -5,11 +5,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { QueueDestination } from '../../../node/broker/exchange/binding.ts';
 import { QueueClient } from '../../../node/broker/proxy/queue-client.ts';
 import type { RemoteAsker, RemoteLeader } from '../../../node/broker/proxy/remote-leader.ts';
 import { QueueWriter, type QueueWriterContext } from '../../../node/broker/publishing/queue-writer.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
-import type { QueueDestination } from '../../../node/broker/topology/vhost.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeOwner } from '../../support/queues/test-bench.ts';

@@ -1,6 +1,7 @@
 /** A log on a simulated disk, on which leaders follow each other. */
+
+import type { StreamStart } from '../../../node/broker/queue/stream-types.ts';
 import { SoloLog } from '../../../node/broker/stream/solo-log.ts';
-import type { StreamStart } from '../../../node/broker/stream/stream.ts';
 import { StreamContent } from '../../../node/broker/stream/stream-content.ts';
 import { BatchBuilder } from '../../../proto/stream/batch.ts';
 import { readChunk } from '../../../proto/stream/chunk.ts';

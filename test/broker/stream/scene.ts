@@ -2,8 +2,9 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import type { PublishOutcome, PublishSink } from '../../../node/broker/queue/queue.ts';
+import type { StreamStart } from '../../../node/broker/queue/stream-types.ts';
 import { ChunkWalk } from '../../../node/broker/stream/chunk-messages.ts';
-import type { Append, ChunkReader, ReadRequest, Stream, StreamStart } from '../../../node/broker/stream/stream.ts';
+import type { Append, ChunkReader, ReadRequest, Stream } from '../../../node/broker/stream/stream.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';

@@ -1,13 +1,14 @@
 /** A queue that records its calls. The test chooses the answers to publishes and requests, and when they arrive. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
-import type { EffectivePolicy, LiveQueue } from '../../../node/broker/queue/live-queue.ts';
+import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
   type ConsumerSink,
+  type EffectivePolicy,
   type HolderId,
   PublishOutcome,
   type PublishSink,
-  QueueCounters,
   type QueueReply,
   type QueueReplySink,
   type RemoveConditions,

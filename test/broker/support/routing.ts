@@ -1,12 +1,12 @@
 /** Exchanges, queues and bindings for routing tests, without metadata. */
 
-import { Binding } from '../../../node/broker/exchange/binding.ts';
+import { Binding, QueueDestination } from '../../../node/broker/exchange/binding.ts';
 import { DefaultTable } from '../../../node/broker/exchange/default-exchange.ts';
 import { Exchange } from '../../../node/broker/exchange/exchange.ts';
 import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { ReplyDirectory } from '../../../node/broker/front-end/reply-to.ts';
 import { Router } from '../../../node/broker/topology/router.ts';
-import { QueueDestination, Vhost } from '../../../node/broker/topology/vhost.ts';
+import { Vhost } from '../../../node/broker/topology/vhost.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import { exchange as exchangeDefinition } from '../../cluster/builders.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bucketSamples } from '../../../node/base/metric.ts';
-import { QueueCounters } from '../../../node/broker/queue/queue.ts';
+import { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
 import { IDLE_WINDOWS_MAX, MEASURED_QUEUES_MAX, QueueWaits } from '../../../node/plugins/prometheus/queue-waits.ts';
 import { Histogram } from '../../../proto/base/histogram.ts';
 

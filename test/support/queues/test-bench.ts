@@ -4,24 +4,18 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { DeadlineItem, Deadlines } from '../../../node/broker/base/deadlines.ts';
 import { BrokerMeters } from '../../../node/broker/meters/broker-meters.ts';
+import type { DeathReason } from '../../../node/broker/meters/drops.ts';
 import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
-import type {
-  DeadLetterSink,
-  DeadLetters,
-  DeadlineItem,
-  Deadlines,
-  DeathReason,
-  QueueContext,
-  QueueMemoryLimits,
-  QueueOwner,
-} from '../../../node/broker/queue/context.ts';
+import type { DeadLetterSink, DeadLetters, QueueMemoryLimits, QueueOwner } from '../../../node/broker/queue/context.ts';
 import { DeliveryBudget } from '../../../node/broker/queue/delivery-budget.ts';
 import { FirstReads } from '../../../node/broker/queue/first-reads.ts';
-import type { EffectivePolicy, LiveQueue } from '../../../node/broker/queue/live-queue.ts';
+import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type {
   CancelReason,
   ConsumerSink,
+  EffectivePolicy,
   PublishOutcome,
   PublishSink,
   Queue,
@@ -30,7 +24,7 @@ import type {
   SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
-import { ReadBudget } from '../../../node/broker/stream/read-budget.ts';
+import { ReadBudget, type StreamContext } from '../../../node/broker/stream/read-budget.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
@@ -229,7 +223,7 @@ export class TestBench {
   readonly replies = new FakeReplies();
   /** Number of other queues with messages that the node finds before this one at its next start. */
   otherQueues = 0;
-  context: QueueContext;
+  context: StreamContext;
   queue: LiveQueue;
   private readonly options: BenchOptions;
   private endOfTurn: (() => void)[] = [];
@@ -242,7 +236,7 @@ export class TestBench {
     this.queue = this.open(1);
   }
 
-  private newContext(): QueueContext {
+  private newContext(): StreamContext {
     const firstReads = new FirstReads();
     for (let i = 0; i < this.otherQueues; i++) firstReads.plan(this.clock.nowMs);
     return {

@@ -3,14 +3,15 @@
  * on directly, and callbacks refer to the outer queue.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
 import type { QueueSettings } from '../../../node/broker/queue/arguments.ts';
-import type { EffectivePolicy, LiveQueue } from '../../../node/broker/queue/live-queue.ts';
+import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type {
   ConsumerStatus,
+  EffectivePolicy,
   PublishOutcome,
   PublishSink,
   Queue,
-  QueueCounters,
   QueueReply,
   QueueReplySink,
   QueueStatus,

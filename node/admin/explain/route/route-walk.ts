@@ -3,10 +3,10 @@
  * published, and the marks that the router leaves on exchanges and queues are not touched.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
-import type { Binding } from '../../../broker/exchange/binding.ts';
+import type { Binding, QueueDestination } from '../../../broker/exchange/binding.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { Matches } from '../../../broker/exchange/matches.ts';
-import type { QueueDestination, Vhost } from '../../../broker/topology/vhost.ts';
+import type { Vhost } from '../../../broker/topology/vhost.ts';
 import type { StoreOptions } from '../../../plugin-api/exchange.ts';
 import type { RouteStep, RouteWalk, StepBinding } from '../walk-types.ts';
 

@@ -3,7 +3,7 @@
  * has lost its last consumer, a queue has expired, or an exclusive queue has lost its connection. This file asks the
  * queue's leader, which delays its answer until such a deletion is complete.
  */
-import type { DeadlineItem } from '../../queue/context.ts';
+import type { DeadlineItem } from '../../base/deadlines.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../queue/queue.ts';
 import type { SessionContext } from '../session-context.ts';
 

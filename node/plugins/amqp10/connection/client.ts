@@ -8,12 +8,8 @@ import { framingError } from '../../../../proto/amqp10/frame-parser.ts';
 import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { Descriptor, descriptorName, type Pair, stringOrSymbol } from '../../../../proto/amqp10/values.ts';
 import { LazySet } from '../../../../proto/base/lazy-map.ts';
-import type {
-  AlarmListener,
-  ClientConnection,
-  ConnectionCounters,
-  ConnectionStatus,
-} from '../../../broker/front-end/front-end.ts';
+import type { AlarmListener } from '../../../broker/alarms/alarm-board.ts';
+import type { ClientConnection, ConnectionCounters, ConnectionStatus } from '../../../broker/front-end/front-end.ts';
 import type { Identity, Session } from '../../../broker/front-end/session.ts';
 import { MessageValidator } from '../../../broker/publishing/message-validator.ts';
 import { connectionStatus, runningState } from '../../../network/connection-status.ts';

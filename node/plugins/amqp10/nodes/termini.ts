@@ -14,7 +14,8 @@ import { Refusal } from '../../../broker/base/refusal.ts';
 import type { Session } from '../../../broker/front-end/session.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
-import { isStream, type StreamConsuming } from '../../../broker/stream/stream.ts';
+import type { StreamConsuming } from '../../../broker/queue/stream-types.ts';
+import { isStream } from '../../../broker/stream/stream.ts';
 import { consumingOf } from '../filters/source-filters.ts';
 import { addressOfQueue, declaredName, invalid, parseSource, parseTarget, type QueueAddress } from './addresses.ts';
 

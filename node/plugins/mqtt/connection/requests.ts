@@ -10,7 +10,7 @@ import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts'
 import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
 import { type Disconnect, PublishView, type Subscribe, type Unsubscribe } from '../../../../proto/mqtt/packets.ts';
 import { Undecided } from '../../../access/access.ts';
-import type { AlarmBoard, AlarmListener } from '../../../broker/front-end/front-end.ts';
+import type { AlarmBoard, AlarmListener } from '../../../broker/alarms/alarm-board.ts';
 import { PublishHold } from '../../../network/input/publish-hold.ts';
 import { INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
 import type { MqttClient } from './client.ts';

@@ -3,7 +3,7 @@
 import { usesSubscriptionQueues } from '../../../../cluster/metadata/subscription-queue.ts';
 import { bucketSamples, counter, gauge, histogram } from '../../../base/metric.ts';
 import { type BrokerMeters, DEFAULT_PROTOCOL } from '../../../broker/meters/broker-meters.ts';
-import type { DeathReason } from '../../../broker/queue/context.ts';
+import type { DeathReason } from '../../../broker/meters/drops.ts';
 import type { Metric, Sample } from '../../../plugin-api/metric.ts';
 import type { MetricSources } from '../sources.ts';
 import type { ProtocolTotals, Totals } from '../totals.ts';

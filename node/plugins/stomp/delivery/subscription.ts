@@ -6,7 +6,7 @@ import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { behaviourOf } from '../../../broker/queue/behaviour.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
-import type { StreamConsuming } from '../../../broker/stream/stream.ts';
+import type { StreamConsuming } from '../../../broker/queue/stream-types.ts';
 import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
 import { QueueSubscription } from '../../../network/consuming/queue-subscription.ts';
 import type { StompClient } from '../connection/client.ts';

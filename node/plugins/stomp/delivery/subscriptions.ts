@@ -8,8 +8,8 @@ import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import { delay } from '../../../base/timers.ts';
+import type { AlarmListener } from '../../../broker/alarms/alarm-board.ts';
 import { preconditionFailed, Refusal } from '../../../broker/base/refusal.ts';
-import type { AlarmListener } from '../../../broker/front-end/front-end.ts';
 import { type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import {

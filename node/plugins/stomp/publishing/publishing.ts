@@ -8,9 +8,9 @@
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
+import type { AlarmListener } from '../../../broker/alarms/alarm-board.ts';
 import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
 import { preconditionFailed, Refusal } from '../../../broker/base/refusal.ts';
-import type { AlarmListener } from '../../../broker/front-end/front-end.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/front-end/session.ts';
 import { MessageValidator } from '../../../broker/publishing/message-validator.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';

@@ -11,9 +11,9 @@ import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts'
 import { chunkEntryRecords } from '../../../../proto/stream/chunk.ts';
 import { readPublish } from '../../../../proto/stream/frame-parser.ts';
 import { Code, FrameWriter, Key, StreamError } from '../../../../proto/stream/frames.ts';
+import type { AlarmListener } from '../../../broker/alarms/alarm-board.ts';
 import type { PeerAlarmWatcher } from '../../../broker/alarms/peer-alarms.ts';
 import type { Refusal } from '../../../broker/base/refusal.ts';
-import type { AlarmListener } from '../../../broker/front-end/front-end.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
 import { permissionRefusal } from '../../../broker/publishing/permissions.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';

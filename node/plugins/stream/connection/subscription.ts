@@ -9,15 +9,14 @@ import type { Chunk } from '../../../../proto/stream/chunk.ts';
 import { Code, type FrameReader, Key, malformed, StreamError } from '../../../../proto/stream/frames.ts';
 import type { TimerHandle } from '../../../base/timers.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
-import type {
-  ChunkReader,
-  ChunkSink,
-  ReadRequest,
-  Stream,
-  StreamStart,
-  ValueFilter,
+import type { StreamStart, ValueFilter } from '../../../broker/queue/stream-types.ts';
+import {
+  type ChunkReader,
+  type ChunkSink,
+  type ReadRequest,
+  STREAM_NAME_BYTES_MAX,
+  type Stream,
 } from '../../../broker/stream/stream.ts';
-import { STREAM_NAME_BYTES_MAX } from '../../../broker/stream/stream.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { BORROWED_PIECE_BYTES_MIN } from '../../../network/output/outbox.ts';
 import { invalid } from '../declarations.ts';

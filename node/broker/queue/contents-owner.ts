@@ -1,0 +1,29 @@
+/** What `Contents` and its parts ask of their queue. */
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { Queue } from './queue.ts';
+import type { ReadyLane } from './ready-lane.ts';
+
+/** The stored messages of a lane, including unsettled ones. It may be empty although more messages follow. */
+export interface LogSlice {
+  readonly items: readonly QueuedMessage[];
+  readonly next: number;
+}
+
+export interface LogRequest {
+  readonly lane: ReadyLane;
+  /** Committed positions. `until` is exclusive. */
+  readonly range: { readonly from: number; readonly until: number };
+  /** @param slice null if the queue was deleted or has another leader */
+  done(slice: LogSlice | null): void;
+}
+
+export interface ContentsOwner extends Queue {
+  readonly unsettledCount: number;
+  /** Schedules `flush` for the end of this turn. */
+  wake(): void;
+  /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */
+  dispatch(): boolean;
+  browse(request: LogRequest): void;
+  /** Called when all persistent messages up to this position are on disk. */
+  onStored(position: number): void;
+}
