@@ -72,7 +72,24 @@ function createFolder(): Folder | null {
   }
 }
 
-/** Returns a module that exports `fold` and one page of memory. Source: WebAssembly 2.0, chapter 5, "Binary Format". */
+/**
+ * Returns this module in the binary format (WebAssembly 2.0, chapter 5). 2480, 1872, 1424 and 0 are BLOCK_AT - DISTANCES.
+ *
+ *   (module
+ *     (memory (export "memory") 1 1)
+ *     (func (export "fold") (param $to i32) (param $count i32) (local $at i32)
+ *       (loop $step
+ *         ;; This store occurs six times, with 0, 16, ... 80 added to each offset.
+ *         (v128.store offset=0 (local.get $to)
+ *           (v128.load offset=0 (local.get $to))
+ *           (v128.xor (v128.load offset=2480 (local.get $at)))
+ *           (v128.xor (v128.load offset=1872 (local.get $at)))
+ *           (v128.xor (v128.load offset=1424 (local.get $at)))
+ *           (v128.xor (v128.load offset=0 (local.get $at))))
+ *         (local.set $to (i32.add (local.get $to) (i32.const 96)))
+ *         (local.tee $at (i32.add (local.get $at) (i32.const 96)))
+ *         (br_if $step (i32.lt_u (local.get $count))))))
+ */
 function moduleCode(): Uint8Array {
   const [i32, loop, noResult, branchIf, end] = [0x7f, 0x03, 0x40, 0x0d, 0x0b];
   const [get, set, tee, constant, add, isBelow] = [0x20, 0x21, 0x22, 0x41, 0x6a, 0x49];
