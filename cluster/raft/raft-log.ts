@@ -19,12 +19,12 @@ import {
   ErrCompacted,
   ErrUnavailable,
   HardState,
-  limitSize,
   Snapshot,
   SnapshotMetadata,
   STORAGE_SIZE_FACTOR,
   type Storage,
 } from './port.ts';
+import { limitSize } from './port-sizes.ts';
 
 /** The voters and the learners. There are no joint configurations, because members change one at a time. */
 export interface Membership {

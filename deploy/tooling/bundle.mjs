@@ -15,22 +15,31 @@ const entryPoints = {
 };
 /** Every node loads this module and its imports. */
 const core = 'dist/node/wiring/node.js';
+const common = { bundle: true, platform: 'node', format: 'esm', target: 'node20', logLevel: 'warning', metafile: true };
 
-// The raft library imports one constant from a file that would load a whole framework, and `debug` for a logger that
-// Warren replaces.
-const leftOut = {
-  name: 'left-out',
-  setup(build) {
-    build.onLoad({ filter: /non-ported[\\/]raft-controller\.js$/ }, () => ({
-      contents: 'module.exports = { emptyRaftData: null };',
-    }));
-    build.onLoad({ filter: /port-prefill\.js$/ }, () => ({ contents: '' }));
-    build.onResolve({ filter: /^debug$/ }, ({ path }) => ({ path, namespace: 'left-out' }));
-    build.onLoad({ filter: /.*/, namespace: 'left-out' }, () => ({
-      contents: 'module.exports = () => ({ extend: () => () => {} });',
-    }));
-  },
-};
+// Replaces tsc's output for port.ts by a bundle with the patched raft library, which both the tests and dist/lib use.
+// Decision 0003 has the reason for each patch. Returns the paths of the sources.
+async function bundleRaft(root) {
+  const sizes = JSON.stringify(join(root, 'cluster/raft/port-sizes.ts'));
+  const patches = [
+    [/[\\/]raft-controller\.js$/, () => 'exports.emptyRaftData = null;'],
+    [/[\\/]debug[\\/]src[\\/]index\.js$/, () => 'module.exports = () => ({ extend: () => () => {} });'],
+    [/[\\/]ported[\\/]util\.js$/, (text) => `${text}\nObject.assign(exports, require(${sizes}));`],
+  ];
+  const setup = (build) => {
+    for (const [filter, patch] of patches) {
+      build.onLoad({ filter }, ({ path }) => ({ contents: patch(readFileSync(path, 'utf8')) }));
+    }
+  };
+  const { metafile } = await build({
+    ...common,
+    absWorkingDir: root,
+    entryPoints: ['cluster/raft/port.ts'],
+    outdir: 'dist/cluster/raft',
+    plugins: [{ name: 'patches', setup }],
+  });
+  return Object.keys(metafile.inputs).filter((path) => path.includes('@coaty/')); // nothing is left of `debug`
+}
 
 // Loads these modules with `require`, because `import` needs more time and memory:
 // - It parses a CommonJS package a second time, to find its exports.
@@ -54,30 +63,26 @@ export async function bundle(root) {
   const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const manifestOf = (name) => JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8'));
   const commonJs = Object.keys(dependencies).filter((name) => manifestOf(name).type !== 'module');
+  const raftInputs = await bundleRaft(root);
   const options = {
+    ...common,
     absWorkingDir: root,
     entryPoints,
     outdir: 'dist/lib',
-    bundle: true,
     splitting: true,
     chunkNames: 'chunk-[hash]',
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
     external: Object.keys(dependencies),
     minifyWhitespace: true,
     lineLimit: 120,
     legalComments: 'eof',
-    logLevel: 'warning',
-    metafile: true,
     banner: {
       js: "import { createRequire as bundleRequire } from 'node:module'; const require = bundleRequire(import.meta.url);",
     },
-    plugins: [leftOut, required(['node:http', ...commonJs])],
+    plugins: [required(['node:http', ...commonJs])],
   };
   const { inputs } = (await build({ ...options, write: false, logLevel: 'error' })).metafile;
   await build({ ...options, plugins: [...options.plugins, undividedCore(root, inputs)] });
-  return Object.keys(inputs);
+  return [...raftInputs, ...Object.keys(inputs)];
 }
 
 // esbuild does not know that the core is already loaded when a node loads a module on demand. It would cut the core into

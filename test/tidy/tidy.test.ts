@@ -62,7 +62,7 @@ test('nothing that is shipped imports a test', () => {
 
 test('each package is imported only by the files that may use it', () => {
   const places: readonly (readonly [name: RegExp, places: RegExp])[] = [
-    [/^@coaty\//, /^cluster\/raft\/port(-prefill)?\.ts$/],
+    [/^@coaty\//, /^cluster\/raft\/port\.ts$/],
     [/^(level|classic-level)$/, /^storage\//],
     [/^@grpc\//, /^(cluster\/transport|node\/admin|node\/cli)\//],
     [/^protobufjs/, /^(cluster\/transport|node\/admin)\//],
