@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { entryBytes, writeEntry } from '../../proto/entry/entry-codec.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
+import { plainMessage } from '../../proto/entry/message.ts';
 import { Operation, OperationKind } from '../../proto/entry/operation.ts';
 import { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import { DATA_DIR_DEFAULTS, DATA_VERSION, openDataDir } from '../../storage/directory/data-dir.ts';
@@ -79,7 +79,7 @@ class Queue implements ReplicaLogListener {
 function encodedEntry(): Buffer {
   const [address, content] = [new Address('', 'orders'), Buffer.alloc(BODY_BYTES + 2, 'x')];
   const end = content.length;
-  const message = new Message(address, NO_KEYS, true, -1, -1, content, 0, 2, 2, end, NO_PARTS, BODY_BYTES, false);
+  const message = plainMessage(address, true, -1, content, 0, 2, end);
   const item = new QueuedMessage(1, 0, message, 0, true, BODY_BYTES, 1_700_000_000_000, 0);
   const entry = Buffer.allocUnsafe(entryBytes(item, message));
   writeEntry(entry, 0, item, message, 0);

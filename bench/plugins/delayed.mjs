@@ -88,7 +88,7 @@ async function lateness(count) {
     publisher.send(Buffer.from(String(performance.now() + delayMs)), delayMs);
     await sleep(10);
   }
-  await sleep(11_000);
+  for (let waitedMs = 0; times.length < count && waitedMs < 11_000; waitedMs += 100) await sleep(100);
   if (times.length !== count) throw new Error(`${times.length} of ${count} messages have arrived`);
   await Promise.all([publisher.model.close(), model.close()]);
   await cluster.discard();

@@ -15,13 +15,8 @@ export const root = fileURLToPath(new URL('../..', import.meta.url));
 const startMsMax = 900_000;
 const readyMsMax = 20_000;
 
-/** The settings for `startWithPort` that open the management API. */
-export const managementOn = (port) => [`management.tcp.port=${port}`, 'management.tcp.ip=127.0.0.1'];
-
 class BrokerNode {
   port = 0;
-  /** If it is set, the load generator connects to this port, with TLS. */
-  tlsPort = null;
   /** Additional lines of rabbitmq.conf. Set them before the first start. */
   settings = [];
   /** The plugins of RabbitMQ to enable, likewise. Warren enables a plugin if one of its settings is present. */

@@ -1,7 +1,7 @@
-// Declares and binds many queues with many requests in flight, because amqpbench sends them one by one. Also
+// Declares many queues with many requests in flight, because amqpbench sends them one by one. Also
 // returns the number of messages in a queue. In: a port and names. Out: seconds and counts.
 import { Client } from './client.mjs';
-import { bindQueue, declareQueue, id } from './frames.mjs';
+import { declareQueue, id } from './frames.mjs';
 
 /**
  * Declares `count` queues from `${prefix}${first}` on, with at most `window` unanswered requests. Returns the
@@ -10,15 +10,6 @@ import { bindQueue, declareQueue, id } from './frames.mjs';
 export function declareQueues(port, { prefix, first = 0, count, isDurable, window = 1000 }) {
   const request = (i) => declareQueue(1, `${prefix}${first + i}`, { durable: isDurable });
   return askAll(port, { count, window, request, answer: id.declareOk });
-}
-
-/** Binds each queue `perQueue` times to amq.topic, each time with a different key. Returns the time in seconds. */
-export function bindQueues(port, { prefix, first = 0, count, perQueue, window = 1000 }) {
-  const request = (i) => {
-    const name = `${prefix}${first + Math.floor(i / perQueue)}`;
-    return bindQueue(1, name, 'amq.topic', `${name}.${i % perQueue}.*`);
-  };
-  return askAll(port, { count: count * perQueue, window, request, answer: id.bindOk });
 }
 
 async function askAll(port, { count, window, request, answer }) {

@@ -1,5 +1,5 @@
-// Creates AMQP 0-9-1 frames for Client. They are written by hand, so that they can be wrong, too large or
-// incomplete, and so that creating them is cheap. In: names and numbers. Out: buffers. Knows no sockets.
+// Creates AMQP 0-9-1 frames for Client. They are written by hand, so that creating them is cheap.
+// In: names and numbers. Out: buffers. Knows no sockets.
 // Source: AMQP 0-9-1 specification, chapter 4.
 export const frameEnd = 0xce;
 export const frameOverheadBytes = 8;
@@ -11,31 +11,18 @@ export const id = {
   tune: 0x000a001e,
   connectionOpenOk: 0x000a0029,
   connectionClose: 0x000a0032,
-  connectionCloseOk: 0x000a0033,
   blocked: 0x000a003c,
   unblocked: 0x000a003d,
   channelOpenOk: 0x0014000b,
   channelClose: 0x00140028,
-  channelCloseOk: 0x00140029,
   declareOk: 0x0032000b,
-  purgeOk: 0x0032001f,
   deleteOk: 0x00320029,
-  bindOk: 0x00320015,
-  exchangeDeclareOk: 0x0028000b,
-  exchangeDeleteOk: 0x00280015,
   qosOk: 0x003c000b,
-  consumeOk: 0x003c0015,
   cancel: 0x003c001e,
   cancelOk: 0x003c001f,
   returned: 0x003c0032,
-  deliver: 0x003c003c,
-  getOk: 0x003c0047,
-  getEmpty: 0x003c0048,
   ack: 0x003c0050,
-  nack: 0x003c0078,
   selectOk: 0x0055000b,
-  txSelectOk: 0x005a000b,
-  txCommitOk: 0x005a0015,
 };
 
 export function uint8(value) {
@@ -76,23 +63,8 @@ export function table(fields) {
 }
 
 export const textValue = (text) => Buffer.concat([Buffer.from('S'), longString(text)]);
-export const numberValue = (number) => Buffer.concat([Buffer.from('I'), uint32(number)]);
 export const truthValue = (isTrue) => Buffer.concat([Buffer.from('t'), uint8(isTrue ? 1 : 0)]);
 export const tableValue = (fields) => Buffer.concat([Buffer.from('F'), table(fields)]);
-
-/** Returns `levels` nested tables, each with one field. */
-export function nestedTable(levels) {
-  // The lengths are calculated. Joining buffers level by level would take quadratic time.
-  const levelBytes = 2 + 1 + 4; // name 'n', type 'F', length
-  const bytes = Buffer.alloc(4 + levelBytes * levels);
-  bytes.writeUInt32BE(bytes.length - 4, 0);
-  for (let level = 0; level < levels; level++) {
-    const at = 4 + level * levelBytes;
-    bytes.set([1, 0x6e, 0x46], at);
-    bytes.writeUInt32BE(bytes.length - at - levelBytes, at + 3);
-  }
-  return bytes;
-}
 
 export function frame(type, channel, payload) {
   const bytes = Buffer.alloc(payload.length + frameOverheadBytes);
@@ -117,7 +89,6 @@ const noTable = Buffer.alloc(4);
 const ticket = Buffer.alloc(2);
 
 export const openChannel = (channel) => method(channel, 20, 10, shortString(''));
-export const closeChannel = (channel) => method(channel, 20, 40, uint16(200), shortString(''), uint32(0));
 export const closeChannelOk = (channel) => method(channel, 20, 41);
 
 export function declareQueue(channel, queue, options = {}) {
@@ -130,22 +101,6 @@ export function deleteQueue(channel, queue, { noWait = false } = {}) {
   return method(channel, 50, 40, ticket, shortString(queue), bits(false, false, noWait));
 }
 
-export const purgeQueue = (channel, queue) => method(channel, 50, 30, ticket, shortString(queue), bits(false));
-
-export function bindQueue(channel, queue, exchange, routingKey, { noWait = false, args = noTable } = {}) {
-  const names = [queue, exchange, routingKey].map(shortString);
-  return method(channel, 50, 20, ticket, ...names, bits(noWait), args);
-}
-
-export function declareExchange(channel, exchange, type, { durable = false, noWait = false } = {}) {
-  const flags = bits(false, durable, false, false, noWait);
-  return method(channel, 40, 10, ticket, shortString(exchange), shortString(type), flags, noTable);
-}
-
-export function deleteExchange(channel, exchange, { noWait = false } = {}) {
-  return method(channel, 40, 20, ticket, shortString(exchange), bits(false, noWait));
-}
-
 export const prefetch = (channel, count) => method(channel, 60, 10, uint32(0), uint16(count), bits(false));
 
 export function consume(channel, queue, { noAck = false, noWait = false, tag = '', args = noTable } = {}) {
@@ -153,12 +108,8 @@ export function consume(channel, queue, { noAck = false, noWait = false, tag = '
 }
 
 export const cancel = (channel, tag) => method(channel, 60, 30, shortString(tag), bits(false));
-export const get = (channel, queue, noAck = true) => method(channel, 60, 70, ticket, shortString(queue), bits(noAck));
 export const ack = (channel, tag, isMultiple = true) => method(channel, 60, 80, uint64(tag), bits(isMultiple));
-export const requeue = (channel, tag) => method(channel, 60, 120, uint64(tag), bits(true, true));
 export const selectConfirms = (channel) => method(channel, 85, 10, bits(false));
-export const selectTransactions = (channel) => method(channel, 90, 10);
-export const commit = (channel) => method(channel, 90, 20);
 
 const headersFlag = 1 << 13;
 const deliveryModeFlag = 1 << 12;

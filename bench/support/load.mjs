@@ -75,8 +75,7 @@ export class LoadGenerator {
 
   #start(node, options) {
     const [command, ...first] = this.#command;
-    const target = ['--json', '--port', String(node.tlsPort ?? node.port), '--broker-pid', String(node.pid)];
-    if (node.tlsPort) target.push('--tls', ...(this.#isAmqpbench ? [] : ['--insecure']));
+    const target = ['--json', '--port', String(node.port), '--broker-pid', String(node.pid)];
     return this.#workshop.start(command, [...first, ...target, ...options.map(String)]);
   }
 }

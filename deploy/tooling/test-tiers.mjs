@@ -22,6 +22,7 @@ export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 
 export const nightlyTests = [
   'admin/backup/oversized',
   'admin/backup/uncertain',
+  'bench/scripts',
   // The conformance suite on other queues. Kept: clustered/conformance.
   'conformance/stand-ins/late',
   'conformance/stand-ins/moved',

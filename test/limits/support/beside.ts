@@ -7,10 +7,7 @@ import type { LimitedWarren, Scope } from './limited-warren.ts';
 import { mib } from './process-memory.ts';
 import { Pulse } from './pulse.ts';
 
-/**
- * Longest time for one request of the other client, on a machine that is busy with other tests.
- * bench/hardness measures the actual speed.
- */
+/** Longest time for one request of the other client, on a machine that is busy with other tests. */
 const BEAT_MS_MAX = 2000;
 /**
  * The minimum number of requests of the other client that must be answered. If the expensive client finishes early, one

@@ -1,0 +1,53 @@
+/** Every script in bench/ runs with about a second of load, on Warren only, and prints a result. The figures are not judged. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { repositoryRoot } from '../support/repository-root.ts';
+
+const once = '--rounds 1 --seconds 1';
+const warren = `--brokers warren --warmup 0 ${once}`;
+const rate = /\| [1-9][\d,.]*\/s \|/;
+
+const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> = {
+  'amqp10.mjs': [`--only C ${warren}`, rate],
+  'backup.mjs': ['--megabytes 5', /\| restore \| [\d.]*[1-9]/],
+  'chart.mjs': ['--print', /<\/svg>/],
+  'compare.mjs': [`--against . --only C --starts 1 --warmup 0 ${once}`, /\| [+-][\d.]+ % \|/],
+  'everyday.mjs': [`--only W1 ${warren}`, rate],
+  'failover.mjs': ['--only killed --rounds 1 --brokers warren', /another node \| [1-9]/],
+  'links.mjs': ['--rtt 2 --megabytes 1', /dialer to listener, MB\/s \| [\d.]*[1-9]/],
+  'micro/amqp10-messages.ts': ['0.01', /read with changing heads +[1-9]\d* ns/],
+  'micro/backlog.ts': ['10000', /each byte is written [1-9]/],
+  'micro/stream-store.ts': ['20', /replay +[1-9]/],
+  'mqtt.mjs': [`--on node --only ^qos1.1-to-1.64B$ ${warren}`, rate],
+  'plugins/delayed.mjs': ['--count 5000 --samples 1', /median, p99 \| -?[\d.]+ ms/],
+  'scale.mjs': ['--only queues --up-to 1 --seconds 1', /\| 1 \| [1-9]/],
+  'sick-node.mjs': ['--only follower --settle 0.1 --seconds 1 --brokers warren', /follower.* \| [\d.]+ \([\d.,]+\)/],
+  'soak.mjs': ['--minutes 0.02 --rate 0.2', /lost 0, duplicated 0.*Published [1-9]/s],
+  'start.mjs': ['1', /serving +median +[1-9]/],
+  'stomp.mjs': [`--only ^persistent ${warren}`, rate],
+  'streams.mjs': [`--only large ${warren}`, rate],
+  'table.mjs': [`--only C --brokers warren ${once}`, /\*\*C\*\* .*\| [1-9]/],
+  'work-queues.mjs': [`--only rate ${once}`, /delivery-rate.*\| [1-9]/],
+};
+
+test('every script has a run', () => {
+  const scripts = ['', 'micro/', 'plugins/']
+    .flatMap((folder) => readdirSync(join(repositoryRoot, 'bench', folder)).map((name) => folder + name))
+    .filter((path) => /\.(mjs|ts)$/.test(path) && path !== 'micro/usage.ts');
+  assert.deepEqual(scripts.sort(), Object.keys(runs));
+});
+
+const skip = process.platform !== 'linux' && 'the benchmarks need Linux and a C compiler';
+for (const [script, [words, result]] of Object.entries(runs)) {
+  test(`bench/${script} prints a result`, { skip }, async () => {
+    const path = `bench/${script}`.replace(/(.*)\.ts$/, 'dist/$1.js');
+    const options = { cwd: repositoryRoot, timeout: 120_000 };
+    // Rejects unless the exit code is 0.
+    const { stdout } = await promisify(execFile)(process.execPath, [path, ...words.split(' ')], options);
+    assert.match(stdout, result);
+  });
+}
