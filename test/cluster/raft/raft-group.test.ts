@@ -326,6 +326,21 @@ test('a member that lags far behind gets messages of about a mebibyte, whatever 
   assert.deepEqual(members.get('b')!.committed, a.committed);
 });
 
+test('entries that are not on disk yet are also sent in messages of about a mebibyte', () => {
+  const members = new Map([['a', new Member('a', new SimDisk(), { founds: true })]]);
+  const a = members.get('a')!;
+  converse(members);
+  members.set('b', new Member('b', new SimDisk(), { founds: false }));
+  assert.equal(a.group.proposeMembership({ type: 'add-learner', nodeId: 'b' }), null);
+  converse(members);
+  for (let i = 0; i < 50; i++) assert.equal(a.propose('\u4e2d'.repeat(20_000)), null);
+  let bytesMax = 0;
+  converse(members, (message) => {
+    bytesMax = Math.max(bytesMax, encodeRaftMessage(toShape(message)).length);
+  });
+  assert.ok(bytesMax > 500_000 && bytesMax <= 1.1 * 1024 * 1024, `${bytesMax} bytes`);
+});
+
 test('a member whose next entries were compacted gets a snapshot', () => {
   const members = new Map([['a', new Member('a', new SimDisk(), { founds: true })]]);
   const a = members.get('a')!;
