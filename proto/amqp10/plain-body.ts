@@ -7,7 +7,7 @@
 
 import { decodeProperties, type Properties, rewriteProperties } from '../amqp091/properties.ts';
 import { ByteWriter } from '../base/byte-writer.ts';
-import { Message } from '../entry/message.ts';
+import { joinedMessage, type Message } from '../entry/message.ts';
 import { SHORT_STRING_BYTES_MAX } from './header-values.ts';
 import { MessageLayout } from './message-layout.ts';
 import { CHECKED_BODY_BYTES_MAX, markerOf } from './outgoing-message.ts';
@@ -114,20 +114,5 @@ function withBody(message: Message, parts: readonly Buffer[], marker: keyof Prop
   const { address, extraRoutingKeys: keys, isPersistent, priority, expirationMs } = message;
   const end = properties.length;
   const tail = parts.filter((part) => part.length > 0);
-  const size = tail.reduce((sum, part) => sum + part.length, 0);
-  return new Message(
-    address,
-    keys,
-    isPersistent,
-    priority,
-    expirationMs,
-    properties,
-    0,
-    end,
-    end,
-    end,
-    tail,
-    size,
-    false,
-  );
+  return joinedMessage(address, isPersistent, priority, expirationMs, properties, end, end, tail, keys);
 }

@@ -7,7 +7,7 @@
  *
  * Numbers are big endian. Pure.
  */
-import { Message, NO_KEYS } from './message.ts';
+import { joinedMessage, Message, NO_KEYS } from './message.ts';
 
 export const SERIALS = 2 ** 46;
 
@@ -56,8 +56,7 @@ export function wrap(message: Message, label: Label, queueBytesMax: number): Mes
   if (path !== '') bytes.write(path, at);
   message.bytes.copy(bytes, start, message.propertiesStart, message.propertiesStart + message.headBytes);
   message.bytes.copy(bytes, bodyAt, message.bodyStart, message.bodyEnd);
-  const { address, extraRoutingKeys: keys, bodyTail, bodyBytes } = message;
-  return new Message(address, keys, true, -1, -1, bytes, 0, end, bodyAt, bytes.length, bodyTail, bodyBytes, false);
+  return joinedMessage(message.address, true, -1, -1, bytes, end, bodyAt, message.bodyTail, message.extraRoutingKeys);
 }
 
 export function queueBytesMaxOf({ bytes, propertiesStart }: Message): number {

@@ -88,10 +88,7 @@ export class Message {
   /** Size of the complete body, including the tail. */
   readonly bodyBytes: number;
   isFramed: boolean;
-  /**
-   * Parts of the tail that belong to a pool. Only set if at most one queue will ever have this message. The last user
-   * may then return them to the pool. Otherwise, they are garbage-collected.
-   */
+  /** Parts of the tail that belong to a pool. Only the connection that has read the message sets them; see `retain`. */
   lentParts: readonly Buffer[];
   /** The publisher. A replicated log detects repetitions by (publisher id, sequence). Both are 0 if there is none. */
   publisherId: number;
@@ -186,6 +183,16 @@ export class Message {
   /** The memory that limits and flow control count for this message. */
   get memoryBytes(): number {
     return MESSAGE_OVERHEAD_BYTES + this.bodyBytes + this.headBytes;
+  }
+
+  /**
+   * The rule of ownership: a connection may lend a large message parts from its pool. They are reused as soon as the
+   * first delivery is sent, if that needs no acknowledgement. Any other holder that may read the body later must call
+   * `retain` before that delivery: a log, a second queue, or a sender that may repeat the message. The parts then never
+   * go back to the pool, and are garbage-collected.
+   */
+  retain(): void {
+    this.lentParts = NO_PARTS;
   }
 
   /**
@@ -315,8 +322,6 @@ export function plainMessage(
   bodyEnd: number,
   bodyTail = NO_PARTS,
 ): Message {
-  let bodyBytes = bodyEnd - bodyStart;
-  for (let i = 0; i < bodyTail.length; i++) bodyBytes += bodyTail[i]!.length;
   return new Message(
     address,
     NO_KEYS,
@@ -329,7 +334,42 @@ export function plainMessage(
     bodyStart,
     bodyEnd,
     bodyTail,
-    bodyBytes,
+    bodyEnd - bodyStart + bytesOf(bodyTail),
     false,
   );
+}
+
+/** Returns a message that fills `bytes` with its properties, its sections, and its body up to the tail. */
+export function joinedMessage(
+  address: Address,
+  isPersistent: boolean,
+  priority: number,
+  expirationMs: number,
+  bytes: Buffer,
+  propertiesEnd: number,
+  bodyStart = propertiesEnd,
+  bodyTail = NO_PARTS,
+  extraRoutingKeys = NO_KEYS,
+): Message {
+  return new Message(
+    address,
+    extraRoutingKeys,
+    isPersistent,
+    priority,
+    expirationMs,
+    bytes,
+    0,
+    propertiesEnd,
+    bodyStart,
+    bytes.length,
+    bodyTail,
+    bytes.length - bodyStart + bytesOf(bodyTail),
+    false,
+  );
+}
+
+function bytesOf(parts: readonly Buffer[]): number {
+  let bytes = 0;
+  for (let i = 0; i < parts.length; i++) bytes += parts[i]!.length;
+  return bytes;
 }

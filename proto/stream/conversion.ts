@@ -29,7 +29,7 @@ import { readU32BE } from '../base/integers.ts';
 import type { Address } from '../entry/address.ts';
 import { AddressCache } from '../entry/address-cache.ts';
 import { hasParts } from '../entry/entry-codec.ts';
-import { Message, NO_KEYS, NO_PARTS, partsOf, plainMessage, SectionFlag } from '../entry/message.ts';
+import { joinedMessage, type Message, NO_PARTS, partsOf, plainMessage, SectionFlag } from '../entry/message.ts';
 import { LastHead } from './last-head.ts';
 
 /** The header that says why a stored message is delivered without conversion. */
@@ -158,21 +158,10 @@ export class StreamCodec {
     const inlineEnd = isLarge ? bodyStart : bodyEnd;
     const bytes = Buffer.allocUnsafe(out.at + inlineEnd - bareStart);
     copyBytes(bytes, copyBytes(bytes, 0, out.bytes, 0, out.at), source, bareStart, inlineEnd);
-    const message = new Message(
-      this.addressOf(source, this.replaced[0]!, this.replaced[1]!),
-      NO_KEYS,
-      isDurable,
-      priority,
-      ttlMs,
-      bytes,
-      0,
-      propertiesEnd,
-      out.at + bodyStart - bareStart,
-      bytes.length,
-      isLarge ? partsOf(source.subarray(bodyStart, bodyEnd)) : NO_PARTS,
-      bodyEnd - bodyStart,
-      false,
-    );
+    const address = this.addressOf(source, this.replaced[0]!, this.replaced[1]!);
+    const headBytes = out.at + bodyStart - bareStart;
+    const tail = isLarge ? partsOf(source.subarray(bodyStart, bodyEnd)) : NO_PARTS;
+    const message = joinedMessage(address, isDurable, priority, ttlMs, bytes, propertiesEnd, headBytes, tail);
     if (!isEncoded && bodyEnd === end && message.sectionsBytes > 0) {
       this.lastHead.remember(message, offsetAt, out.at - 8, source, start, bodyStart);
     }

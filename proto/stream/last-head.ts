@@ -8,7 +8,7 @@ import { copyBytes } from '../base/copy-bytes.ts';
 import { readU32BE, writeU32BE } from '../base/integers.ts';
 import { Address } from '../entry/address.ts';
 import { hasParts } from '../entry/entry-codec.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../entry/message.ts';
+import { joinedMessage, type Message } from '../entry/message.ts';
 
 /** Maximum size of a head in each form. */
 const HEAD_BYTES_MAX = 1024;
@@ -75,20 +75,7 @@ export class LastHead {
     copyBytes(bytes, copyBytes(bytes, 0, this.converted, 0, convertedBytes), source, sizeAt, end);
     writeU32BE(bytes, writeU32BE(bytes, this.headerAt, offset / TWO_TO_32), offset);
     writeU32BE(bytes, writeU32BE(bytes, this.annotationAt, offset / TWO_TO_32), offset);
-    return new Message(
-      this.address,
-      NO_KEYS,
-      this.isPersistent,
-      this.priority,
-      this.expirationMs,
-      bytes,
-      0,
-      this.propertiesEnd,
-      convertedBytes + 4,
-      bytes.length,
-      NO_PARTS,
-      bodyBytes,
-      false,
-    );
+    const { address, isPersistent, priority, expirationMs, propertiesEnd } = this;
+    return joinedMessage(address, isPersistent, priority, expirationMs, bytes, propertiesEnd, convertedBytes + 4);
   }
 }

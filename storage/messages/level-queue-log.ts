@@ -9,7 +9,7 @@
 
 import { invariant } from '../../proto/base/invariant.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
-import { MESSAGE_OVERHEAD_BYTES, NO_PARTS } from '../../proto/entry/message.ts';
+import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import { applyReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
@@ -173,8 +173,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   }
 
   private account(item: QueuedMessage, chain: Chain): void {
-    // Keep the buffers out of the pool: the commit needs them, possibly after the message was delivered.
-    item.message!.lentParts = NO_PARTS;
+    item.message!.retain(); // the commit may follow the delivery
     const bytes = MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
     this.pendingBytes += bytes;
     this.store.unwrittenBytes += bytes;

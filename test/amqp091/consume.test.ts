@@ -9,7 +9,7 @@ import type { FieldTable } from '../../proto/amqp091/field-table.ts';
 import type { BasicConsume, Method } from '../../proto/amqp091/methods.generated.ts';
 import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
+import { joinedMessage, type Message, NO_PARTS } from '../../proto/entry/message.ts';
 import { FakeQueue } from '../broker/support/fake-queue.ts';
 import { nameOf, openClient, type Seen, TestClient } from './support/client.ts';
 
@@ -19,23 +19,7 @@ function message(body: Buffer | string, tail: readonly Buffer[] = NO_PARTS): Mes
   const properties = encodeProperties({ contentType: 'text/plain' });
   const head = typeof body === 'string' ? Buffer.from(body, 'latin1') : body;
   const bytes = Buffer.concat([properties, head]);
-  const bodyBytes = head.length + tail.reduce((sum, { length }) => sum + length, 0);
-  const address = new Address('e', 'k');
-  return new Message(
-    address,
-    NO_KEYS,
-    false,
-    -1,
-    -1,
-    bytes,
-    0,
-    properties.length,
-    properties.length,
-    bytes.length,
-    tail,
-    bodyBytes,
-    false,
-  );
+  return joinedMessage(new Address('e', 'k'), false, -1, -1, bytes, properties.length, properties.length, tail);
 }
 
 function consume(queue: string, options: Partial<BasicConsume> = {}): Method {

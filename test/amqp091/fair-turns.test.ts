@@ -11,7 +11,7 @@ import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
 import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
+import { joinedMessage } from '../../proto/entry/message.ts';
 import type { FakeQueue } from '../broker/support/fake-queue.ts';
 import { openClient, type TestClient } from './support/client.ts';
 
@@ -112,9 +112,7 @@ async function holding(count: number): Promise<{ client: TestClient; queue: Fake
   });
   await client.settle();
   const properties = encodeProperties({});
-  const end = properties.length;
-  const address = new Address('', 'q');
-  const message = new Message(address, NO_KEYS, false, -1, -1, properties, 0, end, end, end, NO_PARTS, 0, false);
+  const message = joinedMessage(new Address('', 'q'), false, -1, -1, properties, properties.length);
   for (let position = 1; position <= count; position++) queue.deliver(position, message);
   return { client, queue };
 }

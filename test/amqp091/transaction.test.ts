@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Transaction } from '../../node/amqp091/publishing/transaction.ts';
 import { UnfinishedContents, UnfinishedShare, unfinishedLimits } from '../../node/network/input/unfinished-contents.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
+import { type Message, plainMessage } from '../../proto/entry/message.ts';
 
 const address = new Address('', 'q');
 const route = { generation: 1, address };
@@ -14,21 +14,7 @@ const PROPERTIES = Buffer.from([0, 0]);
 function messageOf(body: Buffer): { readonly message: Message; readonly chunk: Buffer } {
   const chunk = Buffer.concat([Buffer.alloc(1000, 1), PROPERTIES, body, Buffer.alloc(60_000, 2)]);
   const [start, end] = [1000 + PROPERTIES.length, 1000 + PROPERTIES.length + body.length];
-  const message = new Message(
-    address,
-    NO_KEYS,
-    false,
-    -1,
-    -1,
-    chunk,
-    1000,
-    start,
-    start,
-    end,
-    NO_PARTS,
-    body.length,
-    false,
-  );
+  const message = plainMessage(address, false, -1, chunk, 1000, start, end);
   return { message, chunk };
 }
 

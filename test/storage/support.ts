@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
+import { joinedMessage } from '../../proto/entry/message.ts';
 import { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { DatabaseOptions, SpaceWatch } from '../../storage/database/database.ts';
 import { type KeyValueDatabase, WriteBatch, type WriteDone } from '../../storage/database/key-value.ts';
@@ -35,21 +35,7 @@ export interface ItemOptions {
 export function queued(position: number, options: ItemOptions = {}): QueuedMessage {
   const { body = Buffer.from(`body ${position}`), lane = 0, isPersistent = true, epoch = 1 } = options;
   const bytes = Buffer.concat([Buffer.from([0, 0]), body]);
-  const message = new Message(
-    ADDRESS,
-    NO_KEYS,
-    isPersistent,
-    -1,
-    -1,
-    bytes,
-    0,
-    2,
-    2,
-    bytes.length,
-    NO_PARTS,
-    body.length,
-    false,
-  );
+  const message = joinedMessage(ADDRESS, isPersistent, -1, -1, bytes, 2);
   return new QueuedMessage(epoch, position, message, lane, isPersistent, body.length, 1_700_000_000_000, 0);
 }
 

@@ -91,6 +91,12 @@ test('each package is imported only by the files that may use it', () => {
   });
 });
 
+test('only the validator and the codecs of entries call the constructor of Message', () => {
+  const places = /^(proto\/entry|cluster\/raft)\/|\/message-validator\.ts$/; // raft has a class of the same name
+  const others = production.filter(({ path }) => !places.test(path));
+  check(others, ({ code }) => (code.includes('new Message(') ? 'must use a factory of message.ts' : null));
+});
+
 test('private members are used only in known files, and only patch releases of their packages are accepted', () => {
   const owners: Readonly<Record<string, string>> = {
     'cluster/transport/peer/descriptors.ts': 'node',

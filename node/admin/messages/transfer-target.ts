@@ -6,7 +6,7 @@
 import { type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import type { Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import { joinedMessage, type Message } from '../../../proto/entry/message.ts';
 import { notFound } from '../../broker/base/names.ts';
 import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
 import { PublishResult, type Route, type Session } from '../../broker/front-end/session.ts';
@@ -145,21 +145,10 @@ function messageOf(address: Address, peeked: PeekedMessage, properties: Properti
   const raw = Buffer.from(peeked.propertiesBase64, 'base64');
   const sections = Buffer.from(peeked.sectionsBase64 ?? '', 'base64');
   const bytes = Buffer.concat([raw, sections, ...body.slice(0, 1)]);
-  return new Message(
-    address,
-    NO_KEYS,
-    peeked.isPersistent,
-    properties.priority ?? -1,
-    Number(properties.expiration ?? -1),
-    bytes,
-    0,
-    raw.length,
-    raw.length + sections.length,
-    bytes.length,
-    body.slice(1),
-    body.reduce((sum, chunk) => sum + chunk.length, 0),
-    false,
-  );
+  const expirationMs = Number(properties.expiration ?? -1);
+  const priority = properties.priority ?? -1;
+  const bodyAt = raw.length + sections.length;
+  return joinedMessage(address, peeked.isPersistent, priority, expirationMs, bytes, raw.length, bodyAt, body.slice(1));
 }
 
 function accepted(route: Route | Refusal): Route {

@@ -5,7 +5,7 @@
  * The publishes are stored in a ring of parallel arrays, at slot `sequence & mask`. An object per publish and queue
  * would make garbage collection the largest cost of a fan-out.
  */
-import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import type { QueueLane } from '../calls/queue-session.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
@@ -86,7 +86,7 @@ export class RemotePublishes {
   add(message: Message, sink: PublishSink, token: number, lane: QueueLane | null): boolean {
     if (this.span > this.slots.mask) this.grow();
     const sequence = this.nextSequence++;
-    message.lentParts = NO_PARTS; // keep its buffers out of the pool: the message may be sent again after its delivery
+    message.retain(); // it may be sent again after its delivery
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     const { id } = this.queue;

@@ -12,7 +12,7 @@
 import { invariant } from '../../../proto/base/invariant.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { type Message, NO_KEYS, NO_PARTS } from '../../../proto/entry/message.ts';
+import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import { notFound } from '../base/names.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -143,7 +143,7 @@ export class BrokerPublisher implements Publisher {
     counters.publishIn++;
     if (route.isPerMessage || message.extraRoutingKeys.length > 0) return this.publishByMessage(route, message, token);
     const targets = route.targets;
-    if (targets.length > 1) message.lentParts = NO_PARTS;
+    if (targets.length > 1) message.retain();
     counters.publishOut += targets.length;
     this.meters.onPublish(this.identity.vhost, message, targets.length);
     return targets.length === 0 ? this.unroutable(route) : this.writer.write(targets, message, token);
@@ -182,7 +182,7 @@ export class BrokerPublisher implements Publisher {
   }
 
   private publishByMessage(route: PublisherRoute, message: Message, token: number): PublishResult {
-    message.lentParts = NO_PARTS; // keep its buffers out of the pool: reply consumers and the firehose may use them too
+    message.retain(); // reply consumers and the firehose may read it too
     const matches = this.walk(route, message);
     if (matches.fault !== null) {
       if (matches.isRefused) this.refusal = new Refusal('precondition-failed', matches.fault);

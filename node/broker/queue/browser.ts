@@ -7,7 +7,7 @@
  * No state is kept between requests, so the caller can continue with another leader.
  * The log allows one read per lane, so the browser takes turns with the lane's own reads.
  */
-import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents } from './contents.ts';
 import type { ContentsOwner, LogRequest } from './contents-owner.ts';
@@ -165,7 +165,7 @@ export class Browser {
         position = item.position;
         break;
       }
-      message.lentParts = NO_PARTS; // keep its buffers out of the pool: the caller may read the body after its delivery
+      message.retain(); // the caller may read the body after its delivery
       bytes += message.memoryBytes;
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }

@@ -6,7 +6,6 @@
  * The messages are passed in slices, so a backlog on disk needs no additional memory.
  */
 import type { Carry } from '../../../cluster/replicas/leaderships.ts';
-import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import type { Contents } from './contents.ts';
@@ -79,7 +78,7 @@ function read(
 
 function copyOf(item: QueuedMessage): QueuedMessage {
   const { epoch, position, message, lane, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-  message!.lentParts = NO_PARTS; // keep its buffers out of the pool until it is written
+  message!.retain(); // it is written later
   const copy = new QueuedMessage(epoch, position, message, lane, false, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;

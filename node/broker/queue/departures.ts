@@ -5,7 +5,7 @@
  * While a watch lasts, each such message is either in the log or in the watch. One whose content is only on disk stays in
  * the log until it has been read. Messages that clients consume are not kept.
  */
-import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents } from './contents.ts';
 
@@ -82,7 +82,7 @@ export class Watch {
       this.close();
       return;
     }
-    message.lentParts = NO_PARTS; // the next queue must not return its buffers to the pool
+    message.retain(); // it goes on to another queue
     message.own();
     this.items.push(new QueuedMessage(epoch, position, message, lane, true, bodyBytes, 0, 0));
     this.count(message.memoryBytes);

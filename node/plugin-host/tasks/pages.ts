@@ -2,7 +2,7 @@
 import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { labelOf, unwrap, wrap } from '../../../proto/entry/envelope.ts';
-import { Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import { joinedMessage, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { Slice } from '../../broker/queue/browser.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
@@ -33,8 +33,7 @@ export async function readPage(
   const messages = page.rows.map(({ exchange, routingKey, keys, base64, at, position, bodyBytes }) => {
     const address = new Address(exchange, routingKey);
     const bytes = Buffer.from(base64, 'base64');
-    const end = bytes.length;
-    const envelope = new Message(address, keys, true, -1, -1, bytes, 0, at, at, end, NO_PARTS, end - at, false);
+    const envelope = joinedMessage(address, true, -1, -1, bytes, at, at, NO_PARTS, keys);
     return new StoredMessage(envelope, position, bodyBytes, null);
   });
   return { messages, next: page.next };

@@ -10,7 +10,7 @@ import {
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import { encodeProperties, NO_PROPERTIES, type Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../../proto/entry/message.ts';
+import { joinedMessage } from '../../../proto/entry/message.ts';
 
 /** Every type of value, nested ones included. */
 export const EVERY_FIELD: FieldTable = [
@@ -172,9 +172,7 @@ export function publishFrames(channel: number, routingKey: string, properties: B
     mandatory: false,
     immediate: false,
   });
-  const address = new Address('', routingKey);
-  const end = properties.length;
-  const message = new Message(address, NO_KEYS, false, -1, -1, properties, 0, end, end, end, NO_PARTS, 0, false);
+  const message = joinedMessage(new Address('', routingKey), false, -1, -1, properties, properties.length);
   const header = Buffer.alloc(headerFrameBytes(message));
   writeHeaderFrame(header, 0, channel, body.length, properties, 0, properties.length);
   if (body.length === 0) return Buffer.concat([method, header]);

@@ -29,7 +29,7 @@ import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../../proto/entry/message.ts';
+import { joinedMessage, type Message } from '../../../proto/entry/message.ts';
 import { FakeStore } from './fake-store.ts';
 
 export class FakeClock implements Clock {
@@ -391,22 +391,7 @@ export const SUBSCRIBE_DEFAULTS: SubscribeRequest = {
 export function messageOf(body: string, options: MessageOptions = {}): Message {
   const bytes = Buffer.from(`\0\0${body}`);
   const { isPersistent = false, priority = -1, expirationMs = -1 } = options;
-  const length = bytes.length;
-  return new Message(
-    ADDRESS,
-    NO_KEYS,
-    isPersistent,
-    priority,
-    expirationMs,
-    bytes,
-    0,
-    2,
-    2,
-    length,
-    NO_PARTS,
-    length - 2,
-    false,
-  );
+  return joinedMessage(ADDRESS, isPersistent, priority, expirationMs, bytes, 2);
 }
 
 export function bodyOf(message: Message): string {
