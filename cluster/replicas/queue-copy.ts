@@ -10,29 +10,27 @@
 
 import { queueText } from '../../proto/base/resource-text.ts';
 import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
-import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import { choiceOf, type ReplicatedDefinition } from '../metadata/election.ts';
 import { type FetchMode, FollowerLog } from '../replication/follower-log.ts';
 import type { InSyncChange } from '../replication/in-sync-set.ts';
 import { LeaderLog } from '../replication/leader-log.ts';
-import type { LeaderOptions, LeaderOutput } from '../replication/leader-output.ts';
+import type { LeaderNode, LeaderOutput } from '../replication/leader-output.ts';
 import type { Replica } from '../replication/replica.ts';
 import { type QueueRole, Severity } from '../replication/role.ts';
+import { BUSY_MS, whenToSend } from '../replication/when-to-send.ts';
 import type { DamagedCopies } from './damaged-copies.ts';
 import type { Disputes } from './disputes.ts';
-import { Gathering } from './gathering.ts';
 import type { CommitListener, LeadershipListener } from './leaderships.ts';
-import { Held } from './piggyback.ts';
+import type { SendScheduler } from './send-scheduler.ts';
 
 /** Longest wait of a hand-over for the confirms of dead letters. Their queue may be moving too, with a slow replica. */
 const DEAD_LETTERS_MS_MAX = 2000;
 
 /** What a replica needs from its node. */
-export interface CopyHost {
-  readonly nodeId: string;
+export interface CopyHost extends LeaderNode {
   readonly incarnation: number;
-  readonly leaderOptions: LeaderOptions;
+  readonly scheduler: Pick<SendScheduler, 'wake' | 'delay' | 'hold'>;
   readonly listener: LeadershipListener;
   readonly disputes: Disputes;
   readonly damaged: DamagedCopies;
@@ -42,25 +40,14 @@ export interface CopyHost {
   mayLead(nodeId: string): boolean;
   /** Returns whether that node, or this one, is drained or about to stop. */
   isLeaving(nodeId: string): boolean;
-  severityOf(nodeId: string): Severity;
   fetchModeOf(queue: QueueDefinition): FetchMode;
   /**
    * Returns whether that node will not answer: its link broke since this node started, its disk is stalled,
    * or the cluster considers it dead.
    */
   isAway(nodeId: string): boolean;
-  send(nodeId: string, frame: OutgoingFrame): void;
-  /** Returns false if too much data is waiting for that node. The replica is woken when there is room. */
-  canSend(nodeId: string, copy: QueueCopy): boolean;
   isLeaseHeld(): boolean;
-  isWitnessed(): boolean;
   propose(copy: QueueCopy, change: InSyncChange): void;
-  /** Requests a call of `flush` at the end of this turn. */
-  wake(copy: QueueCopy): void;
-  /** Requests a call of `onDelayEnded` a moment later. */
-  startDelay(copy: QueueCopy): void;
-  /** Requests a call of `sendHeld`, when another queue writes or after a while. */
-  hold(copy: QueueCopy, nowMs: number): void;
   /** Requests a call of `join` when there is a link to the leader. */
   wantJoin(copy: QueueCopy, wasRefused: boolean): void;
   warn(text: string): void;
@@ -75,11 +62,14 @@ export class QueueCopy implements LeaderOutput {
   changedAt: number;
   leader: LeaderLog | null = null;
   follower: FollowerLog | null = null;
-  /** Used by the host only. */
+  /** True while a call of `flush` is requested or running. */
   isWoken = false;
   /** Used by JoinPlan only: the delay after the last refusal. */
   refusedMs = 0;
-  readonly held = new Held();
+  /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
+  heldSinceMs = Infinity;
+  /** See `BUSY_MS`. */
+  isBusy = false;
   private readonly host: CopyHost;
   /** Null while the broker does not serve this queue. */
   private commits: CommitListener | null = null;
@@ -87,7 +77,9 @@ export class QueueCopy implements LeaderOutput {
   isHandingOver = false;
   private endsAtMs = 0;
   private advancedAtMs = Number.NEGATIVE_INFINITY;
-  private readonly gathering = new Gathering(() => this.host.startDelay(this));
+  /** End of the log at the last batch, and the time of the last batch with messages. */
+  private sent = -1;
+  private publishedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: CopyHost, replica: Replica, queue: ReplicatedDefinition, assignment: number, changedAt: number) {
     this.host = host;
@@ -139,9 +131,7 @@ export class QueueCopy implements LeaderOutput {
     this.endRole();
     const { host, replica, queue } = this;
     const nowMs = host.nowMs();
-    const role = host.roleOf(this);
-    this.gathering.hurry();
-    this.leader = new LeaderLog(host.nodeId, replica, role, this, host.leaderOptions, nowMs);
+    this.leader = new LeaderLog(host, replica, host.roleOf(this), this, nowMs);
     this.advancedAtMs = nowMs;
     for (const { nodeId } of queue.replication.replicas) {
       if (nodeId !== host.nodeId && host.isAway(nodeId)) this.leader.onLinkDown(nodeId);
@@ -155,7 +145,7 @@ export class QueueCopy implements LeaderOutput {
     const isUncompared = role.uncompared.includes(host.nodeId);
     const identity = { incarnation: host.incarnation, assignment, isUncompared };
     this.follower = new FollowerLog(this.replica, role, identity, host.fetchModeOf(this.queue), {
-      send: (frame) => host.send(this.queue.leader, frame),
+      send: (frame) => host.links.send(this.queue.leader, frame),
       onRefused: () => host.wantJoin(this, true),
       onLoss: (cut, watermark) => host.warn(lossText(this.name, cut, watermark)),
       onDispute: () => host.disputes.add(this),
@@ -168,7 +158,7 @@ export class QueueCopy implements LeaderOutput {
 
   private readableLast(): number {
     const { host, follower } = this;
-    const isSound = !host.damaged.has(this) && host.severityOf(host.nodeId) === Severity.none;
+    const isSound = !host.damaged.has(this) && host.health.severityOf(host.nodeId) === Severity.none;
     return isSound && follower !== null ? follower.readableLast : -1;
   }
 
@@ -201,44 +191,36 @@ export class QueueCopy implements LeaderOutput {
    * @returns true if operations were sent
    */
   flush(nowMs: number, advanceAfterMs: number): boolean {
-    const { leader, gathering } = this;
+    const { leader, sent, host } = this;
     if (leader === null) return false;
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);
-    const { sent } = gathering;
-    if (this.mayHold(leader)) {
-      const hasNews = this.replica.last > sent || leader.isWatermarkDue || this.commits?.hasHeldSettles === true;
-      if (hasNews) this.host.hold(this, nowMs);
-      return false;
+    let when = whenToSend(leader, sent, this.queue.type, this.commits);
+    if (when !== 'with-next-write' && this.commits?.hasHeldSettles === true) {
+      this.commits.releaseSettles?.();
+      when = whenToSend(leader, sent, this.queue.type, this.commits);
     }
-    if (this.commits?.hasHeldSettles === true) this.commits.releaseSettles?.();
-    // Consumers of other types get only committed messages, so only their settles are delayed.
-    if (gathering.delays(this.replica.last, this.queue.type === 'classic' ? -1 : leader.lastPublish)) return false;
-    this.feed(leader, nowMs);
-    if (this.tellWhenCommitted(leader)) this.feed(leader, nowMs); // the flush has committed the remaining operations
-    return gathering.sent > sent;
+    if (when === 'with-next-write') host.scheduler.hold(this, nowMs);
+    if (when === 'soon') host.scheduler.delay(this);
+    if (when !== 'now') return false;
+    this.send(leader, nowMs);
+    if (this.tellWhenCommitted(leader)) this.send(leader, nowMs); // the flush has committed the remaining operations
+    return this.sent > sent;
   }
 
-  /** Returns true if all that is left to send are settles and the watermark, and no client waits for them. */
-  private mayHold(leader: LeaderLog): boolean {
-    const { gathering } = this;
-    if (this.commits === null || this.queue.type === 'stream' || !gathering.isPatient(this.replica.last)) return false;
-    return leader.lastPublish <= gathering.sent && leader.hasSentToAll(gathering.sent);
-  }
-
-  private feed(leader: LeaderLog, nowMs: number): void {
+  private send(leader: LeaderLog, nowMs: number): void {
     if (!leader.flush()) return;
-    this.held.onSent(nowMs, leader.lastPublish > this.gathering.sent);
-    this.gathering.onSent(this.replica.last);
-  }
-
-  /** Makes the next `flush` send the held settles and the watermark. */
-  sendHeld(): void {
-    this.gathering.hurry();
+    if (leader.lastPublish > this.sent) {
+      this.isBusy = nowMs - this.publishedAtMs <= BUSY_MS;
+      this.publishedAtMs = nowMs;
+    }
+    leader.isAwaited = false;
+    this.heldSinceMs = Infinity;
+    this.sent = this.replica.last;
   }
 
   onDelayEnded(): void {
-    if (this.gathering.onDelayEnded(this.replica.last)) this.host.wake(this);
+    if (this.replica.last > this.sent || this.leader?.isAwaited === true) this.leader?.hurry();
   }
 
   /**
@@ -258,7 +240,7 @@ export class QueueCopy implements LeaderOutput {
     if (this.leader === null) return;
     this.leader.advance(nowMs);
     this.commits?.advance?.(nowMs);
-    if (this.commits === null) this.host.wake(this); // `tellWhenCommitted` may succeed now, even without a new commit
+    if (this.commits === null) this.wake(); // `tellWhenCommitted` may succeed now, even without a new commit
   }
 
   /** Answers requests that were waiting for the lease (rule 39). */
@@ -308,7 +290,8 @@ export class QueueCopy implements LeaderOutput {
     const { host, leader, queue } = this;
     if (leader === null || !host.isLeaving(host.nodeId)) return false;
     return queue.replication.replicas.some(
-      ({ nodeId }) => host.severityOf(nodeId) === Severity.slow && leader.isFollowedBy(nodeId) && host.mayLead(nodeId),
+      ({ nodeId }) =>
+        host.health.severityOf(nodeId) === Severity.slow && leader.isFollowedBy(nodeId) && host.mayLead(nodeId),
     );
   }
 
@@ -325,7 +308,7 @@ export class QueueCopy implements LeaderOutput {
     const members = this.members();
     const asked = wished !== null && members.includes(wished) ? [wished] : members;
     // A commit would wait for the disk of this node, although the next leader needs only the operations.
-    const isSick = host.severityOf(host.nodeId) !== Severity.none;
+    const isSick = host.health.severityOf(host.nodeId) !== Severity.none;
     const complete = asked.filter((id) => (isSick ? leader?.reachOf(id) === replica.last : leader?.canHandOverTo(id)));
     const able = complete.length === 0 && isLate ? asked : complete;
     return choiceOf(queue.id, able);
@@ -385,18 +368,6 @@ export class QueueCopy implements LeaderOutput {
 
   // LeaderOutput
 
-  send(nodeId: string, frame: OutgoingFrame): void {
-    this.host.send(nodeId, frame);
-  }
-
-  canSend(nodeId: string): boolean {
-    return this.host.canSend(nodeId, this);
-  }
-
-  severityOf(nodeId: string): Severity {
-    return this.host.severityOf(nodeId);
-  }
-
   propose(change: InSyncChange): void {
     this.host.propose(this, change);
   }
@@ -409,21 +380,14 @@ export class QueueCopy implements LeaderOutput {
     return this.queue.replication.replicas.length === 1 || this.host.isLeaseHeld();
   }
 
-  isWitnessed(): boolean {
-    return this.host.isWitnessed();
-  }
-
   onCommitted(watermark: number): void {
     this.commits?.onCommitted(watermark);
   }
 
   wake(): void {
-    this.host.wake(this);
-  }
-
-  hurry(): void {
-    this.gathering.hurry();
-    this.host.wake(this);
+    if (this.isWoken) return;
+    this.isWoken = true;
+    this.host.scheduler.wake(this);
   }
 }
 

@@ -4,9 +4,10 @@
  */
 import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import { PeerChannel, type PeerNetwork } from '../peer-network.ts';
-import { ReplicaOutbox, type ReplicaSender } from './replica-outbox.ts';
+import type { LeaderLinks, ReplicaSender } from '../replication/leader-output.ts';
+import { ReplicaOutbox } from './replica-outbox.ts';
 
-export class ReplicaLinks {
+export class ReplicaLinks implements LeaderLinks {
   private readonly network: PeerNetwork;
   /** By node. Created with the first frame of a link. */
   private readonly outboxes = new Map<string, ReplicaOutbox>();
@@ -46,7 +47,6 @@ export class ReplicaLinks {
     for (const nodeId of this.known) network.send(nodeId, network.linkOf(nodeId), PeerChannel.bulk, Buffer.from(frame));
   }
 
-  /** Returns false if too much data is waiting for that node. `sender` is then woken when there is room. */
   canSend(nodeId: string, sender: ReplicaSender): boolean {
     return this.outboxOf(nodeId)?.canSend(sender) ?? true;
   }

@@ -10,12 +10,7 @@ import { queueIdOf } from '../../proto/peer/replication-frames.ts';
 import { headOf, type OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import { LARGE_BYTES, LinkPace, PACED_BYTES_MAX, type PacedFrames } from '../link-pace.ts';
 import { PEER_QUEUE_HIGH_BYTES, PeerChannel, type PeerNetwork } from '../peer-network.ts';
-
-/** A replica with frames to send. */
-export interface ReplicaSender {
-  readonly queue: { readonly id: number };
-  wake(): void;
-}
+import type { ReplicaSender } from '../replication/leader-output.ts';
 
 export class ReplicaOutbox implements PacedFrames {
   readonly link: number;
@@ -93,9 +88,9 @@ export class ReplicaOutbox implements PacedFrames {
     }
   }
 
-  private hasRoom({ queue }: ReplicaSender): boolean {
+  private hasRoom({ replica }: ReplicaSender): boolean {
     if (this.waitingBytes <= PEER_QUEUE_HIGH_BYTES) return true;
-    return !this.waiting.has(queue.id) && this.waitingBytes <= PACED_BYTES_MAX;
+    return !this.waiting.has(replica.queueId) && this.waitingBytes <= PACED_BYTES_MAX;
   }
 
   private readonly onDrained = (): void => {

@@ -4,7 +4,7 @@
  *   append    -> an operation. `onStored` reaches its position when every required replica has stored it
  *                Without followers, it is deferred while a commit is running (see deferred-publishes)
  *   keep      -> without followers, a transient message is deferred for a short time, and needs no commit
- *   settle    -> collected, and sent with the next publish or when `piggyback` releases it, because every operation
+ *   settle    -> collected, and sent with the next publish or when `whenToSend` releases it, because every operation
  *                costs each replica a sync
  *   requeue   -> the same
  *   a bound   -> the same, see `Permit`
@@ -34,6 +34,7 @@ import type {
 import { delayedPart } from '../../storage/messages/return-table.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import { Permit } from '../replication/permit.ts';
+import { KEPT_MS } from '../replication/when-to-send.ts';
 import { DeferredPublishes, type DeferredTarget, hasPublisher, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
@@ -56,8 +57,6 @@ const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
  * so a slow disk causes back-pressure even if every message is settled immediately.
  */
 export const DEFERRING_BYTES_MAX = 4 * 1024 * 1024;
-/** Minimum time for which a transient message is deferred, unless something ends the deferral. */
-export const KEPT_MS = 40;
 
 export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListener, DeferredTarget, Flushable {
   // Before the stores, so that settles are written with the publishes of their turn.

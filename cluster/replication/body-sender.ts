@@ -11,7 +11,7 @@ import { encodeFrame, ReplicationKind } from '../../proto/peer/replication-frame
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import type { FollowerSession } from './follower-session.ts';
 import type { Followers } from './followers.ts';
-import type { LeaderOutput } from './leader-output.ts';
+import type { LeaderLinks, ReplicaSender } from './leader-output.ts';
 import type { LogReader, LogReads } from './log-reads.ts';
 import type { SyncPace } from './sync-pace.ts';
 import { type SyncWindow, WINDOW_BYTES, type WindowUser } from './sync-window.ts';
@@ -30,7 +30,8 @@ const TRANSFER_BYTES_MAX = WINDOW_BYTES - 1.5 * READ_BYTES_MAX;
 export interface BodySource {
   readonly reads: Pick<LogReads, 'add'>;
   readonly followers: Pick<Followers, 'get'>;
-  readonly output: Pick<LeaderOutput, 'send' | 'canSend'>;
+  readonly links: LeaderLinks;
+  readonly sender: ReplicaSender;
 }
 
 export class BodySender {
@@ -121,7 +122,7 @@ class Transfer implements WindowUser, LogReader {
 
   onRoom(): void {
     const { nodeId, fetches, isWithheld } = this.session;
-    if (this.isOver || isWithheld || !this.source.output.canSend(nodeId)) return;
+    if (this.isOver || isWithheld || !this.source.links.canSend(nodeId, this.source.sender)) return;
     this.isReading = true;
     this.count(this.readBytes);
     this.source.reads.add(this, fetches[0]!, fetches[1]!, this.readBytes, null);
@@ -167,7 +168,7 @@ class Transfer implements WindowUser, LogReader {
       this.unwritten.push(frame.length);
       this.count(frame.length);
     }
-    this.source.output.send(nodeId, frame);
+    this.source.links.send(nodeId, frame);
   }
 
   onReceipt(): void {

@@ -3,15 +3,11 @@
  * and requested. All of this ends with the session (rules 7 and 32).
  */
 import { encodeBatch, type FrameHead } from '../../proto/peer/replication-frames.ts';
-import type { LeaderOutput } from './leader-output.ts';
-import { type Replica, UNKNOWN } from './replica.ts';
+import type { SendingLog } from './leader-output.ts';
+import { UNKNOWN } from './replica.ts';
+import { GATHERED_MAX } from './when-to-send.ts';
 
 const NO_BYTES = Buffer.alloc(0);
-/**
- * Maximum number of operations that the leader collects while a follower stores the previous batch. If there are more,
- * they are sent immediately, which keeps a fast follower busy.
- */
-export const GATHERED_MAX = 16;
 
 export class FollowerSession implements FrameHead {
   readonly nodeId: string;
@@ -82,21 +78,22 @@ export class FollowerSession implements FrameHead {
    * @param isWatermarkDue if true, does not wait for the answer to the previous batch, and sends a new watermark even
    *   without operations
    */
-  feed(replica: Replica, output: LeaderOutput, nowMs: number, isWatermarkDue: boolean, lastPublish: number): void {
-    const { tail, watermark, last } = replica;
+  feed(log: SendingLog, nowMs: number, isWatermarkDue: boolean): void {
+    const { tail, watermark, last } = log.replica;
+    const { links } = log.node;
     if (!isWatermarkDue && this.isStoring(last)) return;
     for (let batch = tail.at(this.next); batch !== null && !this.isWithheld; batch = tail.at(this.next)) {
-      if (!output.canSend(this.nodeId)) return;
+      if (!links.canSend(this.nodeId, log)) return;
       const { epoch, first, count, bytes } = batch;
-      output.send(this.nodeId, encodeBatch(this, watermark, epoch, first, count, bytes));
+      links.send(this.nodeId, encodeBatch(this, watermark, epoch, first, count, bytes));
       this.next = batch.last + 1;
-      this.sentPublish = Math.min(lastPublish, batch.last);
+      this.sentPublish = Math.min(log.lastPublish, batch.last);
       this.sentWatermark = watermark;
       if (this.owesSinceMs < 0) this.owesSinceMs = nowMs;
     }
     if (!isWatermarkDue || this.sentWatermark >= watermark || this.next <= watermark) return;
-    if (!output.canSend(this.nodeId)) return;
+    if (!links.canSend(this.nodeId, log)) return;
     this.sentWatermark = watermark;
-    output.send(this.nodeId, encodeBatch(this, watermark, this.epoch, this.next, 0, NO_BYTES));
+    links.send(this.nodeId, encodeBatch(this, watermark, this.epoch, this.next, 0, NO_BYTES));
   }
 }

@@ -8,32 +8,21 @@ import { encodeFrame, type FrameHead, type JoinFrame, ReplicationKind } from '..
 import { answerJoin } from './diff-sync.ts';
 import { FollowerSession } from './follower-session.ts';
 import { type InSyncSet, ReplicaHealth } from './in-sync-set.ts';
-import type { LeaderOutput } from './leader-output.ts';
+import type { SendingLog } from './leader-output.ts';
 import type { Replica } from './replica.ts';
 import { type QueueRole, replicaOf, Severity } from './role.ts';
 
 export class Followers {
-  private readonly replica: Replica;
-  private readonly output: LeaderOutput;
+  private readonly log: SendingLog;
   private readonly set: Pick<InSyncSet, 'required'>;
-  private readonly lagMaxMs: number;
   private readonly sessions = new Map<string, FollowerSession>();
   /** Replicas whose link broke in this epoch and that have not joined again. */
   private readonly broken = new Set<string>();
   private readonly startedMs: number;
 
-  /** @param lagMaxMs time after which a missing join or answer is overdue */
-  constructor(
-    replica: Replica,
-    output: LeaderOutput,
-    set: Pick<InSyncSet, 'required'>,
-    lagMaxMs: number,
-    nowMs: number,
-  ) {
-    this.replica = replica;
-    this.output = output;
+  constructor(log: SendingLog, set: Pick<InSyncSet, 'required'>, nowMs: number) {
+    this.log = log;
     this.set = set;
-    this.lagMaxMs = lagMaxMs;
     this.startedMs = nowMs;
   }
 
@@ -43,7 +32,7 @@ export class Followers {
 
   /** Opens a session and sends the answer to the join. */
   admit(nodeId: string, join: JoinFrame, role: QueueRole, nowMs: number): void {
-    const { replica } = this;
+    const { replica, node } = this.log;
     const isWithheld = this.mustWithhold(nodeId);
     const asked = isWithheld ? { ...join, isSyncOpen: true } : join;
     const { frames, next, isIncomplete } = answerJoin(replica, asked, role.uncompared.includes(nodeId));
@@ -55,7 +44,7 @@ export class Followers {
     session.isDisputing = isIncomplete && !role.isUncleanAllowed;
     this.sessions.set(nodeId, session);
     this.broken.delete(nodeId);
-    for (const frame of frames) this.output.send(nodeId, frame);
+    for (const frame of frames) node.links.send(nodeId, frame);
   }
 
   /**
@@ -63,20 +52,21 @@ export class Followers {
    * would stay full. So their sessions end regularly, and each new one begins with a diff sync (rule 49).
    */
   withholdFromFull(nowMs: number): void {
+    const { replica, node } = this.log;
     for (const session of this.sessions.values()) {
       session.isWithheld = this.mustWithhold(session.nodeId);
-      const isOutdated = session.next <= this.replica.watermark && nowMs - session.openedAtMs > this.lagMaxMs;
+      const isOutdated = session.next <= replica.watermark && nowMs - session.openedAtMs > node.replicaLagMaxMs;
       if (session.isWithheld && isOutdated) this.endSession(session.nodeId, 'the disk of this replica is full');
     }
   }
 
   private mustWithhold(nodeId: string): boolean {
-    return this.output.severityOf(nodeId) >= Severity.full && !this.set.required.includes(nodeId);
+    return this.log.node.health.severityOf(nodeId) >= Severity.full && !this.set.required.includes(nodeId);
   }
 
   refuse(nodeId: string, head: FrameHead, reason: string): void {
     const { queueId, epoch, session } = head;
-    this.output.send(nodeId, encodeFrame({ kind: ReplicationKind.refused, queueId, epoch, session, reason }));
+    this.log.node.links.send(nodeId, encodeFrame({ kind: ReplicationKind.refused, queueId, epoch, session, reason }));
   }
 
   /** Ends a session and tells the follower, which then joins again. */
@@ -111,11 +101,11 @@ export class Followers {
   }
 
   /** Sends each follower the batches that it lacks, see `FollowerSession.feed`. */
-  feed(nowMs: number, isWatermarkDue: boolean, lastPublish: number): void {
+  feed(nowMs: number, isWatermarkDue: boolean): void {
     for (const session of this.sessions.values()) {
-      if (session.next < this.replica.tail.first) {
+      if (session.next < this.log.replica.tail.first) {
         this.endSession(session.nodeId, 'the leader’s memory begins after what was sent');
-      } else session.feed(this.replica, this.output, nowMs, isWatermarkDue, lastPublish);
+      } else session.feed(this.log, nowMs, isWatermarkDue);
     }
   }
 
@@ -126,14 +116,14 @@ export class Followers {
 
   /** True if all followers are storing a batch, so that new operations can wait. */
   get areStoring(): boolean {
-    const { last } = this.replica;
+    const { last } = this.log.replica;
     for (const session of this.sessions.values()) if (!session.isStoring(last)) return false;
     return this.sessions.size > 0;
   }
 
   /** True if all operations and the watermark were sent to all followers. */
   get isAllSent(): boolean {
-    const { last, watermark } = this.replica;
+    const { last, watermark } = this.log.replica;
     for (const { next, sentWatermark } of this.sessions.values()) {
       if (next <= last || sentWatermark < watermark) return false;
     }
@@ -153,13 +143,13 @@ export class Followers {
   healthOf(nodeId: string, completeAt: number, nowMs: number): ReplicaHealth {
     const session = this.sessions.get(nodeId);
     if (session === undefined) return this.isAbsent(nodeId, nowMs) ? ReplicaHealth.lost : ReplicaHealth.unknown;
-    if (session.isMissed(nowMs, this.lagMaxMs)) return ReplicaHealth.lost;
+    if (session.isMissed(nowMs, this.log.node.replicaLagMaxMs)) return ReplicaHealth.lost;
     return session.stored >= completeAt ? ReplicaHealth.complete : ReplicaHealth.behind;
   }
 
   /** Returns true if a replica without a session has lost its link, or its join is overdue. */
   private isAbsent(nodeId: string, nowMs: number): boolean {
-    return this.broken.has(nodeId) || nowMs - this.startedMs > this.lagMaxMs;
+    return this.broken.has(nodeId) || nowMs - this.startedMs > this.log.node.replicaLagMaxMs;
   }
 }
 

@@ -7,7 +7,7 @@
  * applies a newer version of the record. Proposals are checked when they are applied (rules 10 to 12). This class never
  * proposes to shrink the set below its minimum size, or to give up the second copy for a mirror that may return (rule 55).
  */
-import type { LeaderOutput } from './leader-output.ts';
+import type { LeaderNode } from './leader-output.ts';
 import { type QueueRole, type ReplicaRole, Severity } from './role.ts';
 
 /** The contents of an AlterInSync command. */
@@ -35,7 +35,7 @@ export type ReplicaHealth = (typeof ReplicaHealth)[keyof typeof ReplicaHealth];
 
 export class InSyncSet {
   private readonly self: string;
-  private readonly nodes: Pick<LeaderOutput, 'severityOf'>;
+  private readonly nodes: LeaderNode['health'];
   private role: QueueRole;
   private outstanding: InSyncChange[] = [];
   /** True while a proposal is in transit and has not failed. */
@@ -45,7 +45,7 @@ export class InSyncSet {
   /** True if nothing could be committed for `SILENCE_MS_MAX`. No mirror is awaited then. */
   isStuck = false;
 
-  constructor(self: string, role: QueueRole, nodes: Pick<LeaderOutput, 'severityOf'>) {
+  constructor(self: string, role: QueueRole, nodes: LeaderNode['health']) {
     this.self = self;
     this.nodes = nodes;
     this.role = role;

@@ -2,7 +2,7 @@
  * The leader's side of a queue's log: assigns positions, sends operations to the followers, decides what is committed.
  *
  * In: operations of the queue, frames of followers, stored positions of the local disk, the applied record (QueueRole),
- * and the time. Out: LeaderOutput. There is one object per epoch; the Replica outlives it. How a queue uses it:
+ * and the time. Out: frames and LeaderOutput. There is one object per epoch; the Replica outlives it. Use by a queue:
  *
  *   publish     Call admit(publisher, sequence). If it returns -1, publish() the entry for nextPosition. Otherwise it
  *               returns the position of the original: confirm when that is committed, and mayConfirm is true (rule 20).
@@ -29,7 +29,7 @@ import { provenCommitted } from './diff-sync.ts';
 import type { FollowerSession } from './follower-session.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
 import { InSyncSet, ReplicaHealth } from './in-sync-set.ts';
-import type { LeaderOptions, LeaderOutput } from './leader-output.ts';
+import type { LeaderNode, LeaderOutput, SendingLog } from './leader-output.ts';
 import { type LogReader, LogReads } from './log-reads.ts';
 import { PUBLISHER_ID_MAX } from './publisher-table.ts';
 import { type Replica, type ReplicaOwner, UNKNOWN } from './replica.ts';
@@ -41,7 +41,8 @@ const FLOWING_MS = 200;
 /** Maximum number of ranges in one settle of holes. */
 const HOLE_RANGES_MAX = 32_768;
 
-export class LeaderLog implements ReplicaOwner {
+export class LeaderLog implements ReplicaOwner, SendingLog {
+  readonly node: LeaderNode;
   readonly replica: Replica;
   readonly epoch: number;
   /** End of the log when this epoch began. */
@@ -60,6 +61,8 @@ export class LeaderLog implements ReplicaOwner {
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   isWatermarkDue = false;
+  /** True if the next batch must not be delayed. Initially true, because clients are waiting for the new leader. */
+  isAwaited = true;
   /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
   /** Since when operations wait without any commit. Infinity if none wait. */
@@ -72,26 +75,22 @@ export class LeaderLog implements ReplicaOwner {
   lastPublish = -1;
   isStopped = false;
 
-  constructor(
-    self: string,
-    replica: Replica,
-    role: QueueRole,
-    output: LeaderOutput,
-    options: LeaderOptions,
-    nowMs: number,
-  ) {
+  constructor(node: LeaderNode, replica: Replica, role: QueueRole, output: LeaderOutput, nowMs: number) {
+    const self = node.nodeId;
     invariant(role.leader === self && role.epoch > replica.history.lastEpoch, 'a leader begins an epoch of its own');
+    this.node = node;
     this.replica = replica;
     this.role = role;
     this.epoch = role.epoch;
     this.output = output;
     this.nowMs = nowMs;
     this.flowedMs = nowMs;
-    this.set = new InSyncSet(self, role, output);
+    this.set = new InSyncSet(self, role, node.health);
     this.batch = new BatchBuilder(replica, role.epoch);
-    this.followers = new Followers(replica, output, this.set, options.replicaLagMaxMs, nowMs);
+    this.followers = new Followers(this, this.set, nowMs);
     this.reads = new LogReads(replica);
-    this.bodies = new BodySender({ reads: this.reads, followers: this.followers, output }, options.pace);
+    const { reads, followers } = this;
+    this.bodies = new BodySender({ reads, followers, links: node.links, sender: this }, node.syncPace);
     replica.owner = this;
     this.startLast = replica.last;
     const bound = Bound.of(replica.publishers);
@@ -182,7 +181,7 @@ export class LeaderLog implements ReplicaOwner {
 
   /** False while another replica may lead (rule 57). */
   get mayDeliver(): boolean {
-    return this.role.replicas.length === 1 || this.output.isWitnessed();
+    return this.role.replicas.length === 1 || this.node.isWitnessed();
   }
 
   /** Returns memory for an entry that `publish` then need not copy. `publish` must be the next call. */
@@ -253,7 +252,7 @@ export class LeaderLog implements ReplicaOwner {
     }
     if (!this.batch.add(operation)) return;
     this.batch.close();
-    this.output.hurry();
+    this.hurry();
   }
 
   // The end of a turn
@@ -274,14 +273,15 @@ export class LeaderLog implements ReplicaOwner {
     this.batch.close();
     const isWatermarkDue = isUrgent || this.isWatermarkDue;
     this.isWatermarkDue = false;
-    this.followers.feed(this.nowMs, isWatermarkDue, this.lastPublish);
+    this.followers.feed(this.nowMs, isWatermarkDue);
     this.replica.evict();
     return true;
   }
 
   /** Ends the delay of new operations, because a client may be waiting until they are committed. */
   hurry(): void {
-    this.output.hurry();
+    this.isAwaited = true;
+    this.output.wake();
   }
 
   /** Requests a call of `flush`. */

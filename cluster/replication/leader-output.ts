@@ -1,18 +1,47 @@
 /**
- * What the log of a leader needs from its node.
+ * What the log of a leader needs from its node, and from the replica that runs it.
  */
 import type { OutgoingFrame } from '../../proto/peer/split-frame.ts';
 import type { InSyncChange } from './in-sync-set.ts';
+import type { Replica } from './replica.ts';
 import type { Severity } from './role.ts';
 import type { SyncPace } from './sync-pace.ts';
 
-export interface LeaderOutput {
+/** A leader with frames to send. */
+export interface ReplicaSender {
+  readonly replica: Pick<Replica, 'queueId'>;
+  wake(): void;
+}
+
+/** Implemented by `ReplicaLinks`. */
+export interface LeaderLinks {
   /** Sends a frame. The frame belongs to the network afterwards. */
   send(nodeId: string, frame: OutgoingFrame): void;
-  /** Returns false if too much data is waiting for that node. `flush` is called again when there is room. */
-  canSend(nodeId: string): boolean;
-  /** Returns how sick a node is, also this one. `advance` is called after a change. */
-  severityOf(nodeId: string): Severity;
+  /** Returns false if too much data is waiting for that node. `sender` is then woken when there is room. */
+  canSend(nodeId: string, sender: ReplicaSender): boolean;
+}
+
+/** Shared by all leaders of a node. */
+export interface LeaderNode {
+  readonly nodeId: string;
+  /** Setting `cluster.replica_lag_max`. A replica that takes longer to answer leaves the in-sync set. */
+  readonly replicaLagMaxMs: number;
+  readonly syncPace: SyncPace;
+  readonly links: LeaderLinks;
+  /** Tells how sick a node is, also this one. `advance` is called after a change. */
+  readonly health: { severityOf(nodeId: string): Severity };
+  /** Returns whether this node would know if it had been replaced (rule 57). */
+  isWitnessed(): boolean;
+}
+
+/** The parts of `LeaderLog` that its followers are fed from. */
+export interface SendingLog extends ReplicaSender {
+  readonly replica: Replica;
+  readonly node: LeaderNode;
+  readonly lastPublish: number;
+}
+
+export interface LeaderOutput {
   /** Proposes a change to the metadata log. If it is refused or gets no answer, `onProposalEnded` is called. */
   propose(change: InSyncChange): void;
   /**
@@ -20,21 +49,7 @@ export interface LeaderOutput {
    * replaced without noticing.
    */
   isLeaseValid(): boolean;
-  /** Returns whether this node would know if it had been replaced (rule 57). */
-  isWitnessed(): boolean;
   onCommitted(watermark: number): void;
-  /** Requests a call of `flush` at the end of this turn, or a moment later. */
+  /** Requests a call of `flush`, at the time that `whenToSend` chooses. */
   wake(): void;
-  /** Requests a call of `flush` without delay, because a client is waiting. */
-  hurry(): void;
-}
-
-export interface LeaderOptions {
-  /**
-   * Maximum time that a replica may take to answer. A slower replica leaves the in-sync set. Setting
-   * `cluster.replica_lag_max`.
-   */
-  readonly replicaLagMaxMs: number;
-  /** Shared by all leaders of the node. */
-  readonly pace: SyncPace;
 }

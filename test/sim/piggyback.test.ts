@@ -7,7 +7,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { HELD_MS_MAX } from '../../cluster/replicas/piggyback.ts';
+import { HELD_MS_MAX } from '../../cluster/replication/when-to-send.ts';
 import { type Queue, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { OperationKind, readOperations } from '../../proto/entry/operation.ts';
 import { decodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';

@@ -118,9 +118,9 @@ test('a replay skips nothing while the replica of its node lacks chunks', async 
   await replay.append();
   const { driver } = world.brokerOf(leader)!;
   // The follower gets its sync point and later chunks, but none of those that it has missed.
-  const { send } = driver;
-  driver.send = (nodeId, frame) => {
-    if (headOf(frame)[0] !== ReplicationKind.bodies) send.call(driver, nodeId, frame);
+  const { send } = driver.links;
+  driver.links.send = (nodeId, frame) => {
+    if (headOf(frame)[0] !== ReplicationKind.bodies) send.call(driver.links, nodeId, frame);
   };
   world.start(follower, world.nodes);
   await world.liveUntil(() => world.brokerOf(follower) !== null, 10_000, 'the restart');

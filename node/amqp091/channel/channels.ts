@@ -72,21 +72,11 @@ export class Channels implements Ending {
     return channel !== null && channel.state === 'open' && !channel.isBusy && channel.publishing.isCopying;
   }
 
-  /** Hot path. */
-  onPublish(
-    number: number,
-    bytes: Buffer,
-    argsStart: number,
-    argsEnd: number,
-    headerStart: number,
-    headerEnd: number,
-    bodyStart: number,
-    bodyEnd: number,
-  ): void {
+  /** Returns the channel that takes a publish, or null if it is closing. Hot path. @throws AmqpError 504 */
+  publishingOn(number: number): Channel | null {
     const channel = this.find(number);
     if (channel === null) throw expectedChannelOpen(MethodId.basicPublish);
-    if (channel.state !== 'open') return;
-    channel.onPublish(bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
+    return channel.state === 'open' ? channel : null;
   }
 
   remove(channel: Channel): void {

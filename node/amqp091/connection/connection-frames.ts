@@ -70,7 +70,8 @@ export class ConnectionFrames implements FrameSink {
     if (!connection.alarmBlocker.mayTake(argsStart, bodyEnd)) return;
     connection.counters.receivedFrames += bodyEnd === bodyStart ? 2 : 3;
     connection.gate.countFrame();
-    connection.channelSet.onPublish(channel, bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
+    const receiver = connection.channelSet.publishingOn(channel);
+    receiver?.onPublish(bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
   }
 
   onHeartbeat(): void {

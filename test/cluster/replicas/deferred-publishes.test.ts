@@ -6,10 +6,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReplicatedDefinition } from '../../../cluster/metadata/election.ts';
 import { type CopyHost, QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
-import { DEFERRING_BYTES_MAX, KEPT_MS, ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
+import { DEFERRING_BYTES_MAX, ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
 import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
+import { KEPT_MS } from '../../../cluster/replication/when-to-send.ts';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
@@ -60,7 +61,8 @@ class OneCopy {
       (this.log = new ReplicatedQueueLog(leader, this.bench.context.turn, new AddressCache(), () => true));
     return {
       nodeId: 'a',
-      leaderOptions: { replicaLagMaxMs: 1000, pace: new SyncPace() },
+      replicaLagMaxMs: 1000,
+      syncPace: new SyncPace(),
       listener: { onLeading, onDeposed: () => this.log.end() },
       nowMs: () => 0,
       roleOf: () => ({
@@ -76,10 +78,8 @@ class OneCopy {
         isShort: false,
         isUncleanAllowed: false,
       }),
-      wake: () => {},
-      startDelay: () => {},
-      hold: () => {},
-      severityOf: () => 0,
+      scheduler: { wake: () => {}, delay: () => {}, hold: () => {} },
+      health: { severityOf: () => 0 },
     } as unknown as CopyHost;
   }
 

@@ -18,7 +18,8 @@ function leading(
   const host = {
     nodeId: 'a',
     incarnation: 1,
-    leaderOptions: { replicaLagMaxMs: 1000, pace: new SyncPace() },
+    replicaLagMaxMs: 1000,
+    syncPace: new SyncPace(),
     listener: { onLeading: () => ({ onCommitted: () => {} }) },
     nowMs: () => 0,
     roleOf: () => ({
@@ -36,11 +37,10 @@ function leading(
       changedAt: 1,
       metadataIndex: 1,
     }),
+    health: { severityOf: () => 0 },
     isAway: () => true,
     isLeaseHeld,
-    wake: () => {},
-    startDelay: () => {},
-    hold: () => {},
+    scheduler: { wake: () => {}, delay: () => {}, hold: () => {} },
   } as unknown as CopyHost;
   let log: SimReplicaLog | null = null;
   const replica = new Replica(7, { open: (_id, listener) => (log = new SimReplicaLog(listener, state())) }, 1000);

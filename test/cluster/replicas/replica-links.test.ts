@@ -54,18 +54,18 @@ for (const [what, bytes] of [
 test('only the queue with a backlog is paused, and it is woken once', (t) => {
   const { links, send, takeAll } = setUp();
   const wake = t.mock.fn();
-  const sender = { queue: { id: 1 }, wake };
+  const sender = { replica: { queueId: 1 }, wake };
   let count = 0;
   for (; links.canSend('b', sender); count++) send(1, LARGE);
   assert.ok(count * LARGE.length <= PEER_QUEUE_HIGH_BYTES + MIB);
-  assert.equal(links.canSend('b', { queue: { id: 2 }, wake }), true);
+  assert.equal(links.canSend('b', { replica: { queueId: 2 }, wake }), true);
   assert.equal(takeAll().length, count);
   assert.equal(wake.mock.callCount(), 1);
 });
 
 test('large batches get a fifth of a link or more while small ones keep it full', () => {
   const { network, links, send, take } = setUp();
-  const sender = { queue: { id: 2 }, wake() {} };
+  const sender = { replica: { queueId: 2 }, wake() {} };
   const medium = Buffer.alloc(64 * 1024);
   send(1, LARGE, 32);
   for (let left = 32; left > 0; ) {

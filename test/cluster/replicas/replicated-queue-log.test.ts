@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import { UncommittedReturns } from '../../../cluster/replicas/uncommitted-returns.ts';
 import { LeaderLog } from '../../../cluster/replication/leader-log.ts';
-import type { LeaderOutput } from '../../../cluster/replication/leader-output.ts';
+import type { LeaderNode, LeaderOutput } from '../../../cluster/replication/leader-output.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
 import { Severity } from '../../../cluster/replication/role.ts';
 import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
@@ -26,7 +26,12 @@ const QUEUE = 7;
 const LARGE = 700_000;
 
 /** Runs several leaderships, one after the other, on the same disk. */
-class Bench implements LeaderOutput, Flushable {
+class Bench implements LeaderNode, LeaderOutput, Flushable {
+  readonly nodeId = 'a';
+  readonly replicaLagMaxMs = 1000;
+  readonly syncPace = new SyncPace();
+  readonly links = { send: () => {}, canSend: () => true };
+  readonly health = { severityOf: () => Severity.none };
   readonly turnStage = TurnStage.confirms;
   isDirty = false;
   readonly turn = turnQueue();
@@ -62,7 +67,7 @@ class Bench implements LeaderOutput, Flushable {
       changedAt: 1,
       metadataIndex: 1,
     };
-    this.leader = new LeaderLog('a', this.replica, role, this, { replicaLagMaxMs: 1000, pace: new SyncPace() }, 0);
+    this.leader = new LeaderLog(this, this.replica, role, this, 0);
     return this.leader;
   }
 
@@ -115,18 +120,11 @@ class Bench implements LeaderOutput, Flushable {
     this.turn.markDirty(this);
   }
 
-  hurry(): void {}
-
   onCommitted(watermark: number): void {
     this.log?.onCommitted(watermark);
   }
 
-  send(): void {}
-  canSend(): boolean {
-    return true;
-  }
   propose(): void {}
-  readonly severityOf = (): Severity => Severity.none;
 
   readonly isWitnessed = (): boolean => true;
 
@@ -322,14 +320,14 @@ test('a message that a quorum queue moves to its end is there once if the epoch 
   assert.deepEqual(await bench.read(), ['b1', 'a1']);
 });
 
-test('a barrier ends the delay of a commit, unless no client waits for it', async (t) => {
+test('a barrier ends the delay of a commit, unless no client waits for it', async () => {
   const bench = new Bench();
   const log = await bench.lead();
-  const { mock } = t.mock.method(bench, 'hurry');
+  bench.leader!.isAwaited = false;
   log.barrier(bench.listener, 1, true);
-  assert.equal(mock.callCount(), 0);
+  assert.equal(bench.leader!.isAwaited, false);
   log.barrier(bench.listener, 2);
-  assert.equal(mock.callCount(), 1);
+  assert.equal(bench.leader!.isAwaited, true);
   bench.append('a');
   await bench.committed();
   assert.deepEqual(bench.listener.barriers, [1, 2]);

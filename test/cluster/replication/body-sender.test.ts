@@ -45,11 +45,12 @@ class SyncingQueue {
       this.events.push(() => reader.onRead(first, last, ENTRIES.slice(first, last + 1)));
     };
     const send = (frame: Buffer): void => void this.events.push(() => this.receive(frame));
-    const output = {
+    const links = {
       send: (_: string, frame: Buffer) => send(frame),
       canSend: () => this.sentBytes < this.linkBytesMax,
     };
-    this.sender = new BodySender({ reads: { add }, followers: { get: () => this.session }, output }, pace);
+    const sender = { replica: { queueId: 1 }, wake() {} };
+    this.sender = new BodySender({ reads: { add }, followers: { get: () => this.session }, links, sender }, pace);
     this.follower = new FollowerLog(
       new Replica(1, { open: (_, listener) => new SimReplicaLog(listener, new SimReplicaState()) }, 0),
       { epoch: 1, metadataIndex: 1 } as QueueRole,

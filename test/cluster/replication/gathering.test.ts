@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GATHERED_MAX } from '../../../cluster/replication/follower-session.ts';
+import { GATHERED_MAX } from '../../../cluster/replication/when-to-send.ts';
 import { ScriptedWorld } from './model/scripted-world.ts';
 
 /** Returns a world in which a leads. It has sent one message to b and c, which have not answered yet. */

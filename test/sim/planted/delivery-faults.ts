@@ -11,7 +11,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader that may have been replaced delivers nothing (rule 57)',
     file: 'cluster/replication/leader-log.js',
-    from: 'this.output.isWitnessed()',
+    from: 'this.node.isWitnessed()',
     to: 'true',
     by: { lives: 'isolation' },
   },

@@ -197,25 +197,26 @@ export class ModelNode {
       return witnessedAtMs === world.nowMs;
     };
     const leader: LeaderLog = new LeaderLog(
-      this.id,
+      {
+        nodeId: this.id,
+        replicaLagMaxMs: LAG_MAX_MS,
+        syncPace: new SyncPace(),
+        links: { send: (nodeId, frame) => world.send(this.id, nodeId, joinFrame(frame)), canSend: () => true },
+        health: { severityOf: (nodeId) => world.nodes.get(nodeId)?.severity ?? Severity.none },
+        isWitnessed: () => isWitnessed() || !world.rules.has('witness'),
+      },
       replica,
       role,
       {
-        send: (nodeId, frame) => world.send(this.id, nodeId, joinFrame(frame)),
-        canSend: () => true,
-        severityOf: (nodeId) => world.nodes.get(nodeId)?.severity ?? Severity.none,
         propose: (change) => world.propose({ type: 'alter', from: this.id, change }),
         isLeaseValid: () => {
           return leader.isAlone || !world.rules.has('lease') || world.register.head.epoch === role.epoch;
         },
-        isWitnessed: () => isWitnessed() || !world.rules.has('witness'),
         onCommitted: (watermark) => this.queue?.onCommitted(watermark),
-        hurry: () => {},
         wake: () => {
           this.isWoken = true;
         },
       },
-      { replicaLagMaxMs: LAG_MAX_MS, pace: new SyncPace() },
       world.nowMs,
     );
     this.leader = leader;

@@ -1,0 +1,102 @@
+/**
+ * Flushes the leaders of a node at the time that `whenToSend` has chosen. Each kind of delay has one timer for all
+ * queues, so a queue that is added later waits for a shorter time.
+ *
+ *   wake    at the end of this turn
+ *   delay   after BATCH_DELAY_MS
+ *   hold    in the queue's own next batch, which shares the frame and the rows of the log;
+ *           or after a batch of any queue, which shares socket writes and commits; or after HELD_MS_MAX
+ */
+import { BATCH_DELAY_MS, HELD_MS_MAX, OWN_BATCH_MS } from '../replication/when-to-send.ts';
+import type { ReplicationOptions } from './options.ts';
+import type { QueueCopy } from './queue-copy.ts';
+
+export interface SchedulerHost {
+  /** Requests a call of `flush` at the end of this turn. */
+  requestFlush(): void;
+  /** Returns true if the replica has sent operations. */
+  flushCopy(copy: QueueCopy, nowMs: number): boolean;
+}
+
+export class SendScheduler {
+  private readonly after: ReplicationOptions['after'];
+  private readonly host: SchedulerHost;
+  private woken: QueueCopy[] = [];
+  private readonly delayed = new Set<QueueCopy>();
+  /** Also has replicas that have sent their own batch since. */
+  private readonly held = new Set<QueueCopy>();
+  private holdTimer: 'off' | 'running' | 'ended' = 'off';
+
+  constructor(after: ReplicationOptions['after'], host: SchedulerHost) {
+    this.after = after;
+    this.host = host;
+  }
+
+  wake(copy: QueueCopy): void {
+    this.woken.push(copy);
+    this.host.requestFlush();
+  }
+
+  delay(copy: QueueCopy): void {
+    if (this.delayed.size === 0) this.after(BATCH_DELAY_MS, this.endDelay);
+    this.delayed.add(copy);
+  }
+
+  hold(copy: QueueCopy, nowMs: number): void {
+    copy.heldSinceMs = Math.min(copy.heldSinceMs, nowMs);
+    this.held.add(copy);
+    if (this.holdTimer === 'off') this.startHoldTimer(HELD_MS_MAX);
+  }
+
+  flush(nowMs: number): void {
+    const copies = this.woken;
+    this.woken = [];
+    let isWriting = false;
+    for (const copy of copies) if (this.host.flushCopy(copy, nowMs)) isWriting = true;
+    if (!isWriting && this.holdTimer !== 'ended') return;
+    copies.length = 0;
+    this.takeHeld(nowMs, isWriting, copies);
+    for (const copy of copies) {
+      if (copy.leader === null) continue;
+      copy.leader.isAwaited = true;
+      if (!copy.isWoken) this.host.flushCopy(copy, nowMs);
+    }
+  }
+
+  /** Moves the held replicas that must send now to `taken`. */
+  private takeHeld(nowMs: number, isWriting: boolean, taken: QueueCopy[]): void {
+    const isDue = isWriting || nowMs - this.oldestMs(nowMs) >= OWN_BATCH_MS;
+    for (const copy of this.held) {
+      if (copy.heldSinceMs < Infinity) {
+        if (!isDue || (copy.isBusy && nowMs - copy.heldSinceMs < OWN_BATCH_MS)) continue;
+        copy.heldSinceMs = Infinity;
+        taken.push(copy);
+      }
+      this.held.delete(copy);
+    }
+    if (this.holdTimer === 'running') return;
+    if (this.held.size === 0) this.holdTimer = 'off';
+    else this.startHoldTimer(Math.floor(this.oldestMs(nowMs) + HELD_MS_MAX - nowMs));
+  }
+
+  private oldestMs(nowMs: number): number {
+    let oldestMs = nowMs;
+    for (const copy of this.held) oldestMs = Math.min(oldestMs, copy.heldSinceMs);
+    return oldestMs;
+  }
+
+  private startHoldTimer(ms: number): void {
+    this.holdTimer = 'running';
+    this.after(ms, this.endHoldTimer);
+  }
+
+  private readonly endHoldTimer = (): void => {
+    this.holdTimer = 'ended';
+    this.host.requestFlush();
+  };
+
+  private readonly endDelay = (): void => {
+    for (const copy of this.delayed) copy.onDelayEnded();
+    this.delayed.clear();
+  };
+}

@@ -1,0 +1,65 @@
+/** Tests when the delays end that `whenToSend` asks for (decision 0025). The test ends the timers and the turns. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
+import { SendScheduler } from '../../../cluster/replicas/send-scheduler.ts';
+import { BATCH_DELAY_MS, HELD_MS_MAX, OWN_BATCH_MS } from '../../../cluster/replication/when-to-send.ts';
+
+class Bench {
+  readonly timers: { readonly ms: number; readonly run: () => void }[] = [];
+  /** Names of the replicas that were flushed, or whose delay has ended. */
+  readonly names: string[] = [];
+  readonly scheduler = new SendScheduler((ms, run) => void this.timers.push({ ms, run }), {
+    requestFlush: () => {},
+    flushCopy: ({ name }) => this.names.push(name) > 0,
+  });
+
+  copy(name: string, isBusy = false): QueueCopy {
+    const onDelayEnded = (): void => void this.names.push(name);
+    return { name, isBusy, heldSinceMs: Infinity, leader: {}, onDelayEnded } as QueueCopy;
+  }
+
+  /** Returns the length of the only timer. */
+  endTimer(): number {
+    assert.equal(this.timers.length, 1);
+    const { ms, run } = this.timers.pop()!;
+    run();
+    return ms;
+  }
+}
+
+test('one timer ends the delays of all queues, and a later delay starts another', () => {
+  const bench = new Bench();
+  const [a, b] = [bench.copy('a'), bench.copy('b')];
+  for (const copy of [a, b, a]) bench.scheduler.delay(copy);
+  assert.deepEqual([bench.endTimer(), bench.names], [BATCH_DELAY_MS, ['a', 'b']]);
+  bench.scheduler.delay(b);
+  assert.deepEqual([bench.endTimer(), bench.names], [BATCH_DELAY_MS, ['a', 'b', 'b']]);
+});
+
+test('a batch of another queue releases held settles, but a busy queue first waits for its own batch', () => {
+  const bench = new Bench();
+  const { scheduler } = bench;
+  scheduler.hold(bench.copy('busy', true), 0);
+  scheduler.hold(bench.copy('quiet'), 0);
+  for (const nowMs of [OWN_BATCH_MS - 1, OWN_BATCH_MS]) {
+    scheduler.wake(bench.copy('writer'));
+    scheduler.flush(nowMs);
+  }
+  assert.deepEqual(bench.names, ['writer', 'quiet', 'writer', 'busy']);
+});
+
+test('without another batch, settles are held for a limited time from the oldest one that is still unsent', () => {
+  const bench = new Bench();
+  const { scheduler } = bench;
+  const [early, late] = [bench.copy('early'), bench.copy('late')];
+  scheduler.hold(early, 0);
+  scheduler.hold(late, 10);
+  scheduler.hold(late, 15);
+  early.heldSinceMs = Infinity; // it has sent a batch
+  assert.equal(bench.endTimer(), HELD_MS_MAX);
+  scheduler.flush(HELD_MS_MAX);
+  assert.deepEqual([bench.names, bench.endTimer()], [[], 10]);
+  scheduler.flush(HELD_MS_MAX + 10);
+  assert.deepEqual([bench.names, late.leader!.isAwaited, bench.timers], [['late'], true, []]);
+});
