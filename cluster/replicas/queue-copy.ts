@@ -220,7 +220,9 @@ export class QueueCopy implements LeaderOutput {
   }
 
   onDelayEnded(): void {
-    if (this.replica.last > this.sent || this.leader?.isAwaited === true) this.leader?.hurry();
+    if (this.replica.last <= this.sent && this.leader?.isAwaited !== true) return;
+    if (this.leader !== null) this.leader.isAwaited = true;
+    this.wake();
   }
 
   /**

@@ -51,6 +51,8 @@ export class LedQueue implements DeadlineItem {
    * and may follow requests that were dropped when it ended (rule 34).
    */
   readonly clientNodes = new WeakSet<object>();
+  /** The log that the queue appends to. Its `hurry` commits without delay. */
+  readonly output: Pick<LeaderLog, 'hurry'>;
   private readonly leader: LeaderLog;
   /** Null for a stream, whose consumers hold no messages at the leader. */
   private readonly log: ReplicatedQueueLog | null;
@@ -83,6 +85,7 @@ export class LedQueue implements DeadlineItem {
     this.epoch = leader.epoch;
     this.leader = leader;
     this.log = log;
+    this.output = log ?? leader;
     this.deadlines = deadlines;
     this.unheard = new Map(members);
   }
@@ -100,11 +103,6 @@ export class LedQueue implements DeadlineItem {
 
   get isOpen(): boolean {
     return this.state === 'open';
-  }
-
-  /** Commits without delay, because a publisher may be waiting. */
-  hurry(): void {
-    (this.log ?? this.leader).hurry();
   }
 
   /**

@@ -387,7 +387,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (this.mustWait(queueId, again)) return;
     holder?.returnKept();
     if (holder !== undefined) this.drop(holder, cause);
-    this.ledOf(queueId)?.hurry(); // a client that has closed its channel expects its acks to be safe
+    this.ledOf(queueId)?.output.hurry(); // a client that has closed its channel expects its acks to be safe
   }
 
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {
@@ -396,7 +396,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     if (question === QueueQuestion.hurry) {
-      this.ledOf(queueId)?.hurry();
+      this.ledOf(queueId)?.output.hurry();
       return;
     }
     if (this.mustWait(queueId, () => this.onQuestion(request, queueId, question, flags))) return;
