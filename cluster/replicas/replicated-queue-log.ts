@@ -20,7 +20,7 @@ import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { hasParts } from '../../proto/entry/entry-codec.ts';
-import { MESSAGE_OVERHEAD_BYTES, NO_PARTS } from '../../proto/entry/message.ts';
+import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';
 import { OPERATION_PAIRS_MAX } from '../../proto/entry/operation.ts';
 import { PART_LANE, PartEntries, partEntryCount } from '../../proto/entry/part-entry.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
@@ -201,7 +201,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   append(item: QueuedMessage): void {
     if (this.isKeeping) this.endDeferring();
-    item.message!.lentParts = NO_PARTS; // keep its buffers out of the pool: the log still needs them after the delivery
+    item.message!.retain(); // the log needs the body after the delivery
     item.storeState = StoreState.writing;
     this.awaitCommit(item);
     const { publisherId, sequence } = item.message!;
