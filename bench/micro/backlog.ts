@@ -2,6 +2,7 @@
  * Counts what the store of one node reads and writes for a backlog. The logs of ten replicas are filled with messages of
  * 1 KiB, and then drained. As on a node of three, a third of them are read for their consumers. Needs Linux.
  */
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,9 +35,9 @@ class Queue implements ReplicaLogListener {
     this.log = store.open(queueId, this);
   }
 
-  async fill(entry: Buffer): Promise<void> {
+  async fill(entries: readonly Buffer[]): Promise<void> {
     while (this.last + 1 < perQueue) {
-      for (let i = 0; i < PER_COMMIT; i++) this.log.append(Operation.publish(1, ++this.last, true, 0, 0, entry));
+      for (const entry of entries) this.log.append(Operation.publish(1, ++this.last, true, 0, 0, entry));
       await this.committed();
     }
   }
@@ -77,7 +78,7 @@ class Queue implements ReplicaLogListener {
 }
 
 function encodedEntry(): Buffer {
-  const [address, content] = [new Address('', 'orders'), Buffer.alloc(BODY_BYTES + 2, 'x')];
+  const [address, content] = [new Address('', 'orders'), randomBytes(BODY_BYTES + 2).fill(0, 0, 2)];
   const end = content.length;
   const message = plainMessage(address, true, -1, content, 0, 2, end);
   const item = new QueuedMessage(1, 0, message, 0, true, BODY_BYTES, 1_700_000_000_000, 0);
@@ -117,8 +118,8 @@ async function measure(name: string, work: (queue: Queue, index: number) => Prom
   );
 }
 
-const entry = encodedEntry();
-await measure('fill', (queue) => queue.fill(entry));
+const entries = Array.from({ length: PER_COMMIT }, encodedEntry); // different, so that the store cannot compress them
+await measure('fill', (queue) => queue.fill(entries));
 await measure('drain', (queue, index) => queue.drain(index % 3 === 1));
 await store.close();
 await dataDir.unlock();
