@@ -31,7 +31,7 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'stomp.mjs': [`--only ^persistent ${warren}`, rate],
   'streams.mjs': [`--only large ${warren}`, rate],
   'table.mjs': [`--only C --brokers warren ${once}`, /\*\*C\*\* .*\| [1-9]/],
-  'work-queues.mjs': [`--only rate ${once}`, /delivery-rate.*\| [1-9]/],
+  'work-queues.mjs': ['--only retries --retries 1000 --failures 1000', /lateness: median, p99 \| -?[\d.,]+ ms/],
 };
 
 test('every script has a run', () => {
