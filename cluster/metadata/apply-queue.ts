@@ -49,7 +49,7 @@ export function declareQueue(
 }
 
 /**
- * Returns the leader and the first record of a new queue. The queue is empty, so every replica on a live node
+ * Returns the leader and the first roster of a new queue. The queue is empty, so every replica on a live node
  * is in sync. If that is only the leader, one on a silent node is in sync too, and confirms wait for it (rule 55).
  */
 function placed(

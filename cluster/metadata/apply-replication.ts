@@ -1,7 +1,7 @@
 /**
- * Applies changes of a queue's record: its in-sync set, its replicas and its leader.
+ * Applies changes of a queue's roster: its in-sync set, its replicas and its leader.
  *
- * Every command names the state on which its sender based the decision: epoch and version of the record, and the
+ * Every command names the state on which its sender based the decision: epoch and version of the roster, and the
  * incarnation and assignment of each replica that it adds. If the state has changed since then, the command is refused,
  * and the sender decides again.
  *
@@ -55,7 +55,7 @@ export function changeRecord(state: MetadataState, command: ReplicationCommand):
 
 /**
  * Applies each command independently. A refused command changes nothing. Its sender finds this out by reading the
- * queue's record.
+ * queue's roster.
  */
 export function* changeEach(state: MetadataState, commands: readonly ReplicationCommand[]): Removal {
   for (const command of commands) {
@@ -74,7 +74,7 @@ function alterInSync(state: MetadataState, command: AlterInSync): CommandReply {
   const wrong =
     wrongMembers(queue, inSync, marked) ??
     wrongAdded(state, replication, command) ??
-    belowFloor(state, replication, inSync, replication.minInSync);
+    belowMinInSync(state, replication, inSync, replication.minInSync);
   if (wrong !== null) return refused(`${queueText(command.queue)}: ${wrong}`);
   const after = { ...withCompared(replication, command.added), inSync, marked };
   put(state, { ...queue, replication: withRestored(state, after) });
@@ -89,7 +89,7 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   const { vhost, name, id } = command.queue;
   const queue = state.get('queues', rowKey(vhost, name));
   if (queue === null || queue.id !== id) return gone(command.queue);
-  const { move: planned = null, ...before } = queue.replication ?? singleReplicaRecord(queue.leader);
+  const { move: planned = null, ...before } = queue.replication ?? singleReplicaRoster(queue.leader);
   if (before.version !== command.version)
     return refused(`version ${before.version} of the record, got ${command.version}`);
   const { minInSync, promoteOnFailure, size = before.size, move = planned } = command;
@@ -109,8 +109,8 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   if (queue.leader !== '' && !command.replicas.includes(queue.leader)) {
     return refused(`${queueText(command.queue)}: its leader can't be dropped`);
   }
-  const floor = belowFloor(state, before, inSync, minInSync);
-  if (floor !== null) return refused(`${queueText(command.queue)}: ${floor}`);
+  const problem = belowMinInSync(state, before, inSync, minInSync);
+  if (problem !== null) return refused(`${queueText(command.queue)}: ${problem}`);
   const replication = {
     ...before,
     replicas: [...kept, ...added],
@@ -125,7 +125,7 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   const isRaised = minInSync > before.minInSync && added.length === 0;
   const needed = isRaised ? minInSync : before.neededCount;
   const after = { ...queue, owner: null, replication: needing(state, replication, needed) };
-  // The queue gets its first record. Its leader begins a new epoch, in which its log is the log of a replica.
+  // The queue gets its first roster. Its leader begins a new epoch, in which its log is the log of a replica.
   if (queue.replication === null) install(state, after, queue.leader);
   else if (isAbandoned(state, after)) install(state, after, NO_LEADER);
   else put(state, after);
@@ -221,7 +221,7 @@ function reportDamage(state: MetadataState, command: ReportDamage): CommandReply
   }
   const others = replication.inSync.filter((member) => member !== nodeId);
   const marked = replication.marked.filter((member) => member !== nodeId);
-  const mayLeave = belowFloor(state, replication, others, replication.minInSync) === null;
+  const mayLeave = belowMinInSync(state, replication, others, replication.minInSync) === null;
   const changes = mayLeave ? { inSync: others, marked } : { marked: [...marked, nodeId] };
   install(state, { ...queue, replication: { ...replication, ...changes } }, leader);
   return { type: 'ok' };
@@ -236,7 +236,7 @@ export function canLeadInstead(tables: Tables, { leader, replication }: Replicat
 }
 
 /**
- * Returns the record after the promotion of a member. Members that have not reported are marked, because they
+ * Returns the roster after the promotion of a member. Members that have not reported are marked, because they
  * may lack messages or have more than the new leader.
  */
 function withUncompared(
@@ -263,8 +263,8 @@ function withCompared(replication: QueueReplication, added: AlterInSync['added']
   return uncompared.length === 0 ? rest : { ...rest, uncompared };
 }
 
-/** Returns the record of a queue that has a single replica and no record yet. */
-export function singleReplicaRecord(leader: string): QueueReplication {
+/** Returns the roster of a queue that has a single replica and no roster yet. */
+export function singleReplicaRoster(leader: string): QueueReplication {
   return {
     version: 0,
     replicas: [{ nodeId: leader, assignment: 0 }],
@@ -327,20 +327,20 @@ function wrongAdded(
 }
 
 /**
- * Checks that a smaller set keeps `floor` disc members, and at least one if there was one (rule 11). Returns
+ * Checks that a smaller set keeps `minInSync` disc members, and at least one if there was one (rule 11). Returns
  * null or the problem.
  */
-function belowFloor(
+function belowMinInSync(
   state: MetadataState,
   { inSync: before }: QueueReplication,
   inSync: readonly string[],
-  floor: number,
+  minInSync: number,
 ): string | null {
   if (before.every((nodeId) => inSync.includes(nodeId))) return null;
   const discs = discCount(state, inSync);
   const discsBefore = discCount(state, before);
-  const wanted = Math.max(floor, discsBefore > 0 ? 1 : 0);
-  // A set that is already below the floor may lose members without a disk.
+  const wanted = Math.max(minInSync, discsBefore > 0 ? 1 : 0);
+  // A set that is already below the minimum may lose members without a disk.
   if (discs >= wanted || discs === discsBefore) return null;
   return `${discs} disc members would stay in sync, the floor is ${wanted}`;
 }

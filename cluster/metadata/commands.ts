@@ -47,15 +47,15 @@ const PROMOTE_ON_FAILURE = oneOf('when-synced', 'always');
 
 /**
  * The replicas of a new queue, chosen by the proposer: node ids, the leader first. Null for a queue that lives on one
- * node and has no replication record.
+ * node and has no roster.
  */
 const PLACEMENT = record({ replicas: texts, minInSync: int, promoteOnFailure: PROMOTE_ON_FAILURE });
 export type Placement = ValueOf<typeof PLACEMENT>;
 
-/** The commands that change the replication record of one queue. */
+/** The commands that change the roster of one queue. */
 const REPLICATION_COMMANDS = {
   /**
-   * Sent by a leader to set the in-sync set. `epoch` and `version` are those of the record that the decision is based
+   * Sent by a leader to set the in-sync set. `epoch` and `version` are those of the roster that the decision is based
    * on (rule 10).
    */
   'alter-in-sync': {
@@ -73,7 +73,7 @@ const REPLICATION_COMMANDS = {
   },
   /**
    * Sets the replicas of a queue. Sent by the controller when policies or nodes change, or by an operator for a
-   * quorum queue. `version` is 0 for a queue without a record.
+   * quorum queue. `version` is 0 for a queue without a roster.
    */
   'set-replicas': {
     queue: QUEUE_REF,

@@ -76,7 +76,7 @@ export interface Owner {
 export interface ReplicaDefinition {
   readonly nodeId: string;
   /**
-   * Version of the record that added this replica. A replica that is removed and added again has another
+   * Version of the roster that added this replica. A replica that is removed and added again has another
    * number (rule 15).
    */
   readonly assignment: number;
@@ -88,9 +88,9 @@ export interface ReplicaMove {
   readonly to: string;
 }
 
-/** The replicated part of a queue's record. */
+/** The replicated part of a queue's roster. */
 export interface QueueReplication {
-  /** Increased by each change of the queue's record, including elections (rule 10). */
+  /** Increased by each change of the queue's roster, including elections (rule 10). */
   readonly version: number;
   /** In the order in which they were added. */
   readonly replicas: readonly ReplicaDefinition[];

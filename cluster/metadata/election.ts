@@ -3,14 +3,14 @@
  *
  * Candidates are the live members of the in-sync set. Members without a mark (rule 19) come first, then
  * members that are not drained, then disc nodes. Among equal candidates, the queue's id decides, so that the queues of
- * a dead node are spread over the other nodes. Without a candidate, the record does not change, and the first member
+ * a dead node are spread over the other nodes. Without a candidate, the roster does not change, and the first member
  * that comes back leads.
  *
  * A marked member has restarted, and its disk may have lost its last writes. If only such members are left,
  * the queue has no leader at first. The members compare their logs, and the most complete one is promoted
  * (rules 41 and 42, `Promotions`).
  *
- * Queues with a single replica and without a record cannot be led by another node.
+ * Queues with a single replica and without a roster cannot be led by another node.
  *
  * Source: replication rules 10, 18, 19, 37, 38, 41, 53. RabbitMQ promotes the oldest synchronised mirror and does
  * not compare logs.
@@ -24,7 +24,7 @@ import { withoutMember, withoutNode } from './missing-copies.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
-/** A queue with a record of its replicas. */
+/** A queue with a roster of its replicas. */
 export type ReplicatedDefinition = QueueDefinition & { readonly replication: QueueReplication };
 
 export function isReplicated(queue: QueueDefinition): queue is ReplicatedDefinition {
@@ -116,7 +116,7 @@ export function* electAfterRegister(state: MetadataState, nodeId: string): Remov
     const leader = mustElect ? electLeader(state, after) : null;
     if (leader !== null) install(state, after, leader);
     else if (isMember)
-      // Store the record even if the node is marked already, because the new version invalidates decisions about its
+      // Store the roster even if the node is marked already, because the new version invalidates decisions about its
       // former incarnation.
       put(state, after);
     else continue;
@@ -135,14 +135,14 @@ export function* electAfterNodeDown(state: MetadataState, nodeId: string): Remov
     if (leader !== null) install(state, after, leader);
     else if (queue.leader !== nodeId && after.replication !== queue.replication) put(state, after);
     else if (queue.leader === nodeId && queue.replication.promoteOnFailure === 'always') vacate(state, queue);
-    else continue; // no other member can lead, so the record keeps its dead leader until one can
+    else continue; // no other member can lead, so the roster keeps its dead leader until one can
     yield;
   }
 }
 
 /**
- * Returns the record with a dead node removed from the in-sync set. This saves one proposal per queue. Returns the
- * record unchanged if too few other members would stay. Then the leader has to propose the change itself, which proves
+ * Returns the roster with a dead node removed from the in-sync set. This saves one proposal per queue. Returns the
+ * roster unchanged if too few other members would stay. Then the leader has to propose the change itself, which proves
  * that it is still alive.
  */
 function without(state: MetadataState, replication: QueueReplication, nodeId: string): QueueReplication {
@@ -165,7 +165,7 @@ export function electAfterNodeUp(state: MetadataState, nodeId: string): void {
 }
 
 /**
- * Removes a node that has left the cluster from all records. Queues that had their only replica there are
+ * Removes a node that has left the cluster from all rosters. Queues that had their only replica there are
  * deleted.
  */
 export function removeNodeFromQueues(state: MetadataState, node: NodeDefinition, isReplaced: boolean): void {
@@ -194,7 +194,7 @@ export function* endTransientCopies(state: MetadataState, node: NodeDefinition):
   }
 }
 
-/** Stores a record that has lost the member `nodeId`. If that was the leader, the queue gets another one or none. */
+/** Stores a roster that has lost the member `nodeId`. If that was the leader, the queue gets another one or none. */
 function putWithout(state: MetadataState, queue: ReplicatedDefinition, nodeId: string): void {
   if (queue.leader === nodeId) install(state, queue, electLeader(state, queue) ?? NO_LEADER);
   else put(state, queue);
@@ -213,7 +213,7 @@ export function isLeaderless(state: MetadataState, queue: QueueDefinition): bool
   return !isUp(state, queue.leader);
 }
 
-/** Stores a changed record with the next version, without an election. */
+/** Stores a changed roster with the next version, without an election. */
 export function put(state: MetadataState, queue: ReplicatedDefinition): void {
   const { replication } = queue;
   state.put('queues', { ...queue, replication: { ...replication, version: replication.version + 1 } });

@@ -1,5 +1,5 @@
 /**
- * Keeps account, in a queue's record, of the copies that the queue lacks.
+ * Keeps account, in a queue's roster, of the copies that the queue lacks.
  *
  *   neededCount   the in-sync set is too small, and the leader commits nothing until it has grown (rule 11)
  *   lostDisks     the nodes whose replicas were lost with their disks, until these replicas are complete again
@@ -17,7 +17,7 @@ export function discCount(tables: Tables, nodeIds: readonly string[]): number {
 }
 
 /**
- * Returns the record of a queue that commits only with `count` disc members, or with its minimum if that is lower. A
+ * Returns the roster of a queue that commits only with `count` disc members, or with its minimum if that is lower. A
  * leader alone satisfies a count of 1, even on a ram node.
  */
 export function needing(
@@ -32,7 +32,7 @@ export function needing(
 }
 
 /**
- * Returns the record without a node that was removed from the cluster.
+ * Returns the roster without a node that was removed from the cluster.
  * @param isReplaced whether the node returns with an empty disk
  */
 export function withoutNode(
@@ -48,7 +48,7 @@ export function withoutNode(
   return withLostDisks(after, isReplaced ? [...others, node.name] : others);
 }
 
-/** Returns the record without a member that has lost its messages. The queue needs as many members as it had. */
+/** Returns the roster without a member that has lost its messages. The queue needs as many members as it had. */
 export function withoutMember(
   tables: Tables,
   before: QueueReplication,
@@ -62,7 +62,7 @@ export function withoutMember(
   return needing(tables, after, Math.max(had, before.neededCount ?? 0));
 }
 
-/** Returns the record after a change of its in-sync set. It lists only the copies that are still missing. */
+/** Returns the roster after a change of its in-sync set. It lists only the copies that are still missing. */
 export function withRestored(tables: Tables, replication: QueueReplication): QueueReplication {
   const { inSync, replicas, lostDisks = [] } = replication;
   const isMissing = (name: string): boolean =>
@@ -75,7 +75,7 @@ function withLostDisks(replication: QueueReplication, lostDisks: readonly string
   return lostDisks.length === 0 ? rest : { ...rest, lostDisks };
 }
 
-/** Returns the record with the note that `nodeId` leads from `epoch` on, although it may lack confirmed messages. */
+/** Returns the roster with the note that `nodeId` leads from `epoch` on, although it may lack confirmed messages. */
 export function withLoss(
   tables: Tables,
   replication: QueueReplication,

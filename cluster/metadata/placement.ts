@@ -2,8 +2,8 @@
  * Decides where the replicas of a queue should be, and finds the next step towards that.
  *
  * In: the wishes of the policy and of the queue's arguments, the nodes, and the number of replicas on each. Out: the
- * wanted replicas in order (for a new queue, the leader first), or one command that brings the record closer to them. A
- * declaration uses the list. The controller proposes the commands one by one until the record matches.
+ * wanted replicas in order (for a new queue, the leader first), or one command that brings the roster closer to them. A
+ * declaration uses the list. The controller proposes the commands one by one until the roster matches.
  *
  * A change never puts existing data at risk. New replicas are added first. Old ones are removed when all
  * wanted replicas on live nodes are in sync. The leader is never removed; the leadership is moved to a wanted
@@ -15,7 +15,7 @@
  * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14, 43, 56.
  */
 import { findField } from '../../proto/amqp091/field-table.ts';
-import { singleReplicaRecord } from './apply-replication.ts';
+import { singleReplicaRoster } from './apply-replication.ts';
 import type { MoveLeader, Placement, QueueRef, SetReplicas } from './commands.ts';
 import type { NodeDefinition, QueueDefinition, QueueReplication, ReplicaMove } from './definitions.ts';
 import { isSubscriptionQueue } from './subscription-queue.ts';
@@ -66,11 +66,11 @@ export function replicationWish(
   if (queue.type === 'stream') return streamWish(queue, policy);
   const mode = policy?.['ha-mode'];
   const params = policy?.['ha-params'];
-  const floor = policy?.['ha-min-in-sync'];
+  const minInSync = policy?.['ha-min-in-sync'];
   const common = {
     count: 0,
     names: [],
-    minInSync: typeof floor === 'number' && Number.isInteger(floor) && floor >= 1 ? floor : null,
+    minInSync: typeof minInSync === 'number' && Number.isInteger(minInSync) && minInSync >= 1 ? minInSync : null,
     promoteOnFailure: policy?.['ha-promote-on-failure'] === 'always' ? ('always' as const) : ('when-synced' as const),
     isQuorum: false,
   };
@@ -147,7 +147,7 @@ export function locateLeader(nodes: readonly PlacementNode[], clientNode: string
 }
 
 /**
- * Returns the replicas of a new queue. Null if the cluster has one node: the queue then has no record and is
+ * Returns the replicas of a new queue. Null if the cluster has one node: the queue then has no roster and is
  * on `leader`.
  * @param wish null for a single replica
  */
@@ -156,13 +156,13 @@ export function placeQueue(
   nodes: readonly PlacementNode[],
   leader: string,
 ): Placement | null {
-  if (nodes.length < 2) return null; // a single node needs no record
+  if (nodes.length < 2) return null; // a single node needs no roster
   if (wish === null) return { replicas: [leader], minInSync: 1, promoteOnFailure: 'when-synced' };
   const staying = nodes.filter((node) => !isLeaving(node));
   const named = wish.mode === 'nodes' ? namedNodes(wish, staying).filter(isAlive) : [];
   const first = named.length > 0 && !named.some((node) => node.nodeId === leader) ? named[0]!.nodeId : leader;
   const replicas = wishedReplicas(wish, staying, first, []);
-  return { replicas, minInSync: floorOf(wish, replicas, nodes), promoteOnFailure: wish.promoteOnFailure };
+  return { replicas, minInSync: minInSyncOf(wish, replicas, nodes), promoteOnFailure: wish.promoteOnFailure };
 }
 
 /**
@@ -181,10 +181,10 @@ export function nextStep(
   if (queue.replication === null && wish === null && !isLeft) return null;
   if (queue.replication === null && nodes.length < 2) return null;
   if (!isAlive(nodeOf(nodes, queue.leader))) return stepWithoutLeader(queue, wish);
-  const record = queue.replication ?? singleReplicaRecord(queue.leader);
-  const present = record.replicas.map((replica) => replica.nodeId);
-  const { move, isGivenUp } = moveOf(record, wish, nodes, mayBeginMove);
-  const target = targetOf(queue, record, wish, nodes, move);
+  const roster = queue.replication ?? singleReplicaRoster(queue.leader);
+  const present = roster.replicas.map((replica) => replica.nodeId);
+  const { move, isGivenUp } = moveOf(roster, wish, nodes, mayBeginMove);
+  const target = targetOf(queue, roster, wish, nodes, move);
   if (target === null) return null; // no live node can take over
   const { wished, isFull } = target;
   const ref: QueueRef = { vhost: queue.vhost, name: queue.name, id: queue.id };
@@ -192,19 +192,19 @@ export function nextStep(
   const missing = wished.filter((nodeId) => !present.includes(nodeId));
   const surplus = present.filter((nodeId) => !wished.includes(nodeId));
   if (missing.length === 0 && isFull && !wished.includes(queue.leader)) {
-    const to = wished.find((nodeId) => isComplete(record, nodes, nodeId));
+    const to = wished.find((nodeId) => isComplete(roster, nodes, nodeId));
     if (to === undefined) return null;
-    return { type: 'move-leader', queue: ref, epoch: queue.epoch, version: record.version, to };
+    return { type: 'move-leader', queue: ref, epoch: queue.epoch, version: roster.version, to };
   }
   // A replica that was not compared may have confirmed messages that all others lack (rule 43).
-  const kept = [queue.leader, ...(promoteOnFailure === 'always' ? [] : (record.uncompared ?? []))];
+  const kept = [queue.leader, ...(promoteOnFailure === 'always' ? [] : (roster.uncompared ?? []))];
   const dropped = missing.length === 0 && isFull ? surplus.filter((nodeId) => !kept.includes(nodeId)) : [];
   const replicas = [...present.filter((nodeId) => !dropped.includes(nodeId)), ...missing];
-  const minInSync = wish === null ? 1 : floorOf(wish, wished, nodes, record.lostDisks);
+  const minInSync = wish === null ? 1 : minInSyncOf(wish, wished, nodes, roster.lostDisks);
   const step = {
     type: 'set-replicas',
     queue: ref,
-    version: record.version,
+    version: roster.version,
     replicas,
     minInSync,
     promoteOnFailure,
@@ -215,8 +215,8 @@ export function nextStep(
   const isSame =
     replicas.length === present.length &&
     missing.length === 0 &&
-    minInSync === record.minInSync &&
-    promoteOnFailure === record.promoteOnFailure;
+    minInSync === roster.minInSync &&
+    promoteOnFailure === roster.promoteOnFailure;
   return isSame ? null : step;
 }
 
@@ -242,14 +242,14 @@ function moveOf(
  */
 function targetOf(
   { id, leader }: QueueDefinition,
-  record: QueueReplication,
+  roster: QueueReplication,
   wish: ReplicationWish | null,
   nodes: readonly PlacementNode[],
   move: ReplicaMove | null,
 ): { readonly wished: readonly string[]; readonly isFull: boolean } | null {
   const [arriving, parting] = move === null ? [[], []] : [[move.to], [move.from]];
-  const present = record.replicas.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== move?.from);
-  const complete = present.filter((nodeId) => record.inSync.includes(nodeId));
+  const present = roster.replicas.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== move?.from);
+  const complete = present.filter((nodeId) => roster.inSync.includes(nodeId));
   const staying = nodes.filter((node) => !isLeaving(node));
   const isLeft = isLeaving(nodeOf(nodes, leader)) || leader === move?.from;
   const first = isLeft ? heirOf(id, staying, [arriving, complete, present]) : leader;
@@ -258,13 +258,13 @@ function targetOf(
   const among = (some: readonly PlacementNode[]): string[] =>
     wish === null ? [first] : wishedReplicas(wish, some, first, [arriving, complete, running, present, parting]);
   const usual = among(staying);
-  const fit = fitNodes(record, wish, staying);
+  const fit = fitNodes(roster, wish, staying);
   const wished = fit === null ? usual : [...new Set([...among(fit), ...usual])].slice(0, usual.length);
   // A move is never urgent, so it also waits for replicas that are down or have restarted.
   const isFull = wished.every((nodeId) =>
     move === null
-      ? record.inSync.includes(nodeId) || !isAlive(nodeOf(nodes, nodeId))
-      : isComplete(record, nodes, nodeId),
+      ? roster.inSync.includes(nodeId) || !isAlive(nodeOf(nodes, nodeId))
+      : isComplete(roster, nodes, nodeId),
   );
   return { wished, isFull };
 }
@@ -372,7 +372,7 @@ function wishedReplicas(
  * Returns the minimum size of the in-sync set for these replicas.
  * @param lostDisks names of nodes with a new disk. They still count while they are no members, before they register
  */
-export function floorOf(
+export function minInSyncOf(
   wish: ReplicationWish,
   replicas: readonly string[],
   nodes: readonly PlacementNode[],

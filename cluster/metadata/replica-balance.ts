@@ -1,6 +1,6 @@
 /**
  * Plans the moves of replicas for `rebalance`: first to spread each queue over the zones, then to give all nodes about
- * the same number of replicas. A plan is stored in the records of the queues, and `placement` carries it out. Pure.
+ * the same number of replicas. A plan is stored in the rosters of the queues, and `placement` carries it out. Pure.
  *
  * Each move spreads its queue better, or equally well and reduces the difference between two nodes. So the number of
  * moves is finite. A plan moves at most one replica of a queue; the next plan continues.

@@ -127,7 +127,7 @@ export class DamagedCopies {
   private report(copy: QueueCopy, damage: Damage): void {
     const { metadata, node, clock } = this.options;
     const over = (): void => {
-      damage.reportAtMs = clock.monotonicMs() + AGAIN_MS; // the record shows whether it was applied
+      damage.reportAtMs = clock.monotonicMs() + AGAIN_MS; // the roster shows whether it was applied
     };
     const { vhost, name, id, epoch, replication } = copy.queue;
     const { version } = replication;

@@ -51,7 +51,7 @@ export class HandOver {
   isOver = false;
 
   /**
-   * @param propose submits `move-leader`. It is called again if the record shows no change
+   * @param propose submits `move-leader`. It is called again if the roster shows no change
    * @param isStopping whether this node is stopping
    * @param done called with the number of queues that were not handed over
    */

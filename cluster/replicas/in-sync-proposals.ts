@@ -92,7 +92,7 @@ export class InSyncProposals {
   }
 }
 
-/** Returns true if the record has not changed since the proposal. An applied change has increased its version. */
+/** Returns true if the roster has not changed since the proposal. An applied change has increased its version. */
 function isStillAsked({ copy, change }: Asked): boolean {
   const { queue, leader } = copy;
   return leader?.epoch === change.epoch && queue.replication.version === change.baseVersion;

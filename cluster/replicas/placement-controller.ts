@@ -1,9 +1,9 @@
 /**
- * Changes the records of queues step by step until they match the policies: adds replicas, waits until they
+ * Changes the rosters of queues step by step until they match the policies: adds replicas, waits until they
  * are in sync, moves leaders, and removes surplus replicas. `metadata/placement` decides about each step.
  * Only the controller does this.
  *
- * A queue is checked after its record has changed. All queues are checked after a change of policies, nodes,
+ * A queue is checked after its roster has changed. All queues are checked after a change of policies, nodes,
  * features or controller. That scan is spread over several ticks. There is at most one pending change per queue.
  *
  * Queues with a planned move of a replica are also checked in turn, because they wait for other moves and healthy nodes.
@@ -214,7 +214,7 @@ export class PlacementController implements MetadataListener {
       }
     };
     this.metadata.submit(together(steps), false, {
-      // No new check is needed: a changed record is already queued, and a refused change would fail again.
+      // No new check is needed: a changed roster is already queued, and a refused change would fail again.
       resolve: over,
       reject: () => {
         over();

@@ -2,7 +2,7 @@
  * This node's replica of one queue, with its role in the current epoch: leader or follower. While the queue has no
  * leader, the replica is a follower that sends no join.
  *
- *   record applied -> take(queue) -> LeaderLog | FollowerLog of that epoch, on the same Replica
+ *   roster applied -> take(queue) -> LeaderLog | FollowerLog of that epoch, on the same Replica
  *
  * The broker is told about a leadership when all operations of former epochs are committed.
  * `cluster/replication` makes all decisions.
@@ -55,10 +55,10 @@ export interface CopyHost extends LeaderNode {
 
 export class QueueCopy implements LeaderOutput {
   readonly replica: Replica;
-  /** Assignment number in the record. If it changes, this is another replica (rule 15). */
+  /** Assignment number in the roster. If it changes, this is another replica (rule 15). */
   readonly assignment: number;
   queue: ReplicatedDefinition;
-  /** Metadata index of the last change to the queue's record or to the incarnation of one of its nodes (rule 16). */
+  /** Metadata index of the last change to the queue's roster or to the incarnation of one of its nodes (rule 16). */
   changedAt: number;
   leader: LeaderLog | null = null;
   follower: FollowerLog | null = null;
@@ -114,7 +114,7 @@ export class QueueCopy implements LeaderOutput {
     return this.commits === null && !this.isHandingOver && !this.replica.log.hasKnownLanes;
   }
 
-  /** Applies a change of the record or of its nodes. */
+  /** Applies a change of the roster or of its nodes. */
   take(queue: ReplicatedDefinition, changedAt: number): void {
     this.queue = queue;
     this.changedAt = changedAt;
@@ -180,7 +180,7 @@ export class QueueCopy implements LeaderOutput {
     this.host.listener.onDeposed(this.queue.id);
   }
 
-  /** Ends the sessions, then deletes the data (rule 15). */
+  /** Ends the feeds, then deletes the data (rule 15). */
   remove(): void {
     this.endRole();
     this.replica.log.remove();
@@ -325,9 +325,9 @@ export class QueueCopy implements LeaderOutput {
   // Following
 
   /** Joins the leader. Call this when there is a link to it. */
-  join(session: number, metadataIndex: number): void {
+  join(feedId: number, metadataIndex: number): void {
     this.follower?.onMetadataIndex(metadataIndex);
-    this.follower?.join(session);
+    this.follower?.join(feedId);
   }
 
   /** Allows the deletion of messages that the leader lacks, and joins the leader again. */

@@ -1,7 +1,7 @@
 /**
  * Decides where replicas go, according to the current metadata. Used for declarations of queues, and by the
- * controller, which changes records until they match the policies. Counts the replicas on each node as
- * records change, so that the cost of a decision does not depend on the number of queues.
+ * controller, which changes rosters until they match the policies. Counts the replicas on each node as
+ * rosters change, so that the cost of a decision does not depend on the number of queues.
  *
  * Subscribe it after the source of policies. `metadata/placement` contains the rules.
  */
@@ -105,7 +105,7 @@ export class QueuePlacement implements MetadataListener {
 
   /**
    * Returns the placement for `declare-queue`. Returns null for a queue that stays with its owner, and in a cluster of
-   * one node. Such a queue lives on `nodeId` and has no record.
+   * one node. Such a queue lives on `nodeId` and has no roster.
    */
   ofNew(queue: QueueDefinition, nodeId: string): Placement | null {
     if (this.view.size('nodes') < 2 || this.staysWithOwner(queue)) return null;
@@ -119,7 +119,7 @@ export class QueuePlacement implements MetadataListener {
   }
 
   /**
-   * Returns the next command that brings the record closer to the policy, or null if there is nothing to do
+   * Returns the next command that brings the roster closer to the policy, or null if there is nothing to do
    * now. For the controller.
    * @param nodes the current nodes. Callers that check many queues in one turn compute them once
    */

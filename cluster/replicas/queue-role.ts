@@ -7,7 +7,7 @@ import type { QueueRole } from '../replication/role.ts';
 
 /**
  * Returns the role of the replicas.
- * @param changedAt index at which the record, or the incarnation of one of its nodes, last changed here
+ * @param changedAt index at which the roster, or the incarnation of one of its nodes, last changed here
  */
 export function roleOf(
   queue: ReplicatedDefinition,

@@ -127,7 +127,7 @@ export class SecondCopies {
     return inSync.length === 2 && inSync.some((nodeId) => this.isTroubled(nodeId)) && needsTwo(queue, this.options);
   }
 
-  /** Returns the nodes, with a mark on those for which the queue has waited long enough. */
+  /** Returns the nodes, with a flag on those for which the queue has waited long enough. */
   withUnfit(queue: QueueDefinition, nodes: PlacementNode[]): PlacementNode[] {
     if (this.troubles.size === 0 || !needsTwo(queue, this.options)) return nodes;
     return nodes.map((node) => {

@@ -85,7 +85,7 @@ export class SickLeaders implements PeerListener {
     );
     this.isAsked = true;
     const over = (): void => {
-      this.isAsked = false; // the records show which moves were applied
+      this.isAsked = false; // the rosters show which moves were applied
     };
     metadata.submit(together(moves), false, { resolve: over, reject: over });
   }

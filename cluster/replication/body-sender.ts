@@ -9,7 +9,7 @@
  */
 import { encodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
-import type { FollowerSession } from './follower-session.ts';
+import type { FollowerFeed } from './follower-feed.ts';
 import type { Followers } from './followers.ts';
 import type { LeaderLinks, ReplicaSender } from './leader-output.ts';
 import type { LogReader, LogReads } from './log-reads.ts';
@@ -66,12 +66,12 @@ export class BodySender {
    * @param ranges pairs of first and last position
    * @returns false if there are too many
    */
-  fetch(session: FollowerSession, ranges: readonly number[]): boolean {
-    const { fetches } = session;
+  fetch(feed: FollowerFeed, ranges: readonly number[]): boolean {
+    const { fetches } = feed;
     if (fetches.length + ranges.length > 2 * FETCH_RANGES_MAX) return false;
-    let transfer = this.transfers.find((one) => one.session === session);
+    let transfer = this.transfers.find((one) => one.feed === feed);
     if (transfer === undefined) {
-      transfer = new Transfer(this.source, this.pace.windowTo(session.nodeId), session);
+      transfer = new Transfer(this.source, this.pace.windowTo(feed.nodeId), feed);
       this.transfers.push(transfer);
     }
     if (ranges.length === 0) transfer.onReceipt();
@@ -91,9 +91,9 @@ export class BodySender {
   }
 }
 
-/** Answers the requests of one session, with one read at a time. */
+/** Answers the requests of one feed, with one read at a time. */
 class Transfer implements WindowUser, LogReader {
-  readonly session: FollowerSession;
+  readonly feed: FollowerFeed;
   private readonly source: BodySource;
   private readonly window: SyncWindow;
   /** Sizes of the answers that await a receipt. */
@@ -103,25 +103,25 @@ class Transfer implements WindowUser, LogReader {
   private readBytes = READ_BYTES_MIN;
   private isReading = false;
 
-  constructor(source: BodySource, window: SyncWindow, session: FollowerSession) {
+  constructor(source: BodySource, window: SyncWindow, feed: FollowerFeed) {
     this.source = source;
     this.window = window;
-    this.session = session;
+    this.feed = feed;
   }
 
   get isOver(): boolean {
-    const { session } = this;
-    return this.source.followers.get(session.nodeId) !== session || (session.fetches.length === 0 && this.bytes === 0);
+    const { feed } = this;
+    return this.source.followers.get(feed.nodeId) !== feed || (feed.fetches.length === 0 && this.bytes === 0);
   }
 
   resume(): void {
-    const isReady = !this.isReading && this.session.fetches.length > 0 && this.bytes < TRANSFER_BYTES_MAX;
+    const isReady = !this.isReading && this.feed.fetches.length > 0 && this.bytes < TRANSFER_BYTES_MAX;
     if (isReady) this.window.wait(this);
     else this.window.run();
   }
 
   onRoom(): void {
-    const { nodeId, fetches, isWithheld } = this.session;
+    const { nodeId, fetches, isWithheld } = this.feed;
     if (this.isOver || isWithheld || !this.source.links.canSend(nodeId, this.source.sender)) return;
     this.isReading = true;
     this.count(this.readBytes);
@@ -130,16 +130,16 @@ class Transfer implements WindowUser, LogReader {
 
   onRead(first: number, last: number, entries: readonly StoredEntry[]): void {
     if (this.isOver) return;
-    const { session, readBytes } = this;
+    const { feed, readBytes } = this;
     this.isReading = false;
     this.count(-readBytes);
     this.answer(first, last, entries);
-    session.fetched = last;
-    if (last >= session.fetches[1]!) {
-      session.fetches.splice(0, 2);
+    feed.fetched = last;
+    if (last >= feed.fetches[1]!) {
+      feed.fetches.splice(0, 2);
       this.readBytes = Math.max(READ_BYTES_MIN, readBytes / 2);
     } else {
-      session.fetches[0] = last + 1;
+      feed.fetches[0] = last + 1;
       this.readBytes = Math.min(READ_BYTES_MAX, readBytes * 2);
     }
     this.resume();
@@ -162,8 +162,8 @@ class Transfer implements WindowUser, LogReader {
   }
 
   private send(first: number, last: number, entries: readonly StoredEntry[]): void {
-    const { nodeId, queueId, epoch, session, sendsReceipts } = this.session;
-    const frame = encodeFrame({ kind: ReplicationKind.bodies, queueId, epoch, session, first, last, entries });
+    const { nodeId, queueId, epoch, feedId, sendsReceipts } = this.feed;
+    const frame = encodeFrame({ kind: ReplicationKind.bodies, queueId, epoch, feedId, first, last, entries });
     if (sendsReceipts) {
       this.unwritten.push(frame.length);
       this.count(frame.length);
@@ -172,7 +172,7 @@ class Transfer implements WindowUser, LogReader {
   }
 
   onReceipt(): void {
-    this.session.sendsReceipts = true;
+    this.feed.sendsReceipts = true;
     const bytes = this.unwritten.shift();
     if (bytes !== undefined) this.count(-bytes);
   }

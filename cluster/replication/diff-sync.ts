@@ -61,8 +61,8 @@ export function answerJoin(replica: Replica, join: JoinFrame, isUncompared: bool
   const cut = cutOf(replica, join);
   const isInMemory = cut + 1 >= replica.tail.first;
   if (cut >= join.watermark && !join.isSyncOpen && isInMemory) {
-    const { queueId, epoch, session } = join;
-    const frame = encodeFrame({ kind: ReplicationKind.cut, queueId, epoch, session, cut });
+    const { queueId, epoch, feedId } = join;
+    const frame = encodeFrame({ kind: ReplicationKind.cut, queueId, epoch, feedId, cut });
     return { frames: [frame], next: cut + 1, isIncomplete: isUncompared && cut < join.last };
   }
   const { watermark, history } = replica;
@@ -81,7 +81,7 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
   const ranges = live.toRanges();
   const publishers = replica.publishers.all(position);
   const counts = replica.log.counts(position);
-  const { queueId, epoch, session } = join;
+  const { queueId, epoch, feedId } = join;
   const pairsMax = 2 * LIST_ITEMS_MAX;
   const parts = Math.max(
     1,
@@ -97,7 +97,7 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
         kind: ReplicationKind.sync,
         queueId,
         epoch,
-        session,
+        feedId,
         isLast: part === parts - 1,
         cut,
         position,

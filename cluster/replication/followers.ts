@@ -1,12 +1,12 @@
 /**
- * The followers of one leader during one epoch. Opens and ends their sessions, sends them new batches, and judges their
+ * The followers of one leader during one epoch. Opens and ends their feeds, sends them new batches, and judges their
  * health. `LeaderLog` derives the watermark and the in-sync set from this.
  *
  * Source: rules 7, 9, 13, 15, 16, 32, 49.
  */
 import { encodeFrame, type FrameHead, type JoinFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { answerJoin } from './diff-sync.ts';
-import { FollowerSession } from './follower-session.ts';
+import { FollowerFeed } from './follower-feed.ts';
 import { type InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { SendingLog } from './leader-output.ts';
 import type { Replica } from './replica.ts';
@@ -15,7 +15,7 @@ import { type QueueRole, replicaOf, Severity } from './role.ts';
 export class Followers {
   private readonly log: SendingLog;
   private readonly set: Pick<InSyncSet, 'required'>;
-  private readonly sessions = new Map<string, FollowerSession>();
+  private readonly feeds = new Map<string, FollowerFeed>();
   /** Replicas whose link broke in this epoch and that have not joined again. */
   private readonly broken = new Set<string>();
   private readonly startedMs: number;
@@ -26,37 +26,37 @@ export class Followers {
     this.startedMs = nowMs;
   }
 
-  get(nodeId: string): FollowerSession | undefined {
-    return this.sessions.get(nodeId);
+  get(nodeId: string): FollowerFeed | undefined {
+    return this.feeds.get(nodeId);
   }
 
-  /** Opens a session and sends the answer to the join. */
+  /** Opens a feed and sends the answer to the join. */
   admit(nodeId: string, join: JoinFrame, role: QueueRole, nowMs: number): void {
     const { replica, node } = this.log;
     const isWithheld = this.mustWithhold(nodeId);
     const asked = isWithheld ? { ...join, isSyncOpen: true } : join;
     const { frames, next, isIncomplete } = answerJoin(replica, asked, role.uncompared.includes(nodeId));
-    const { session: number, incarnation, assignment } = join;
-    const session = new FollowerSession(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);
-    session.owesSinceMs = nowMs; // the follower must report its stored position
-    session.openedAtMs = nowMs;
-    session.isWithheld = isWithheld;
-    session.isDisputing = isIncomplete && !role.isUncleanAllowed;
-    this.sessions.set(nodeId, session);
+    const { feedId: number, incarnation, assignment } = join;
+    const feed = new FollowerFeed(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);
+    feed.owesSinceMs = nowMs; // the follower must report its stored position
+    feed.openedAtMs = nowMs;
+    feed.isWithheld = isWithheld;
+    feed.isDisputing = isIncomplete && !role.isUncleanAllowed;
+    this.feeds.set(nodeId, feed);
     this.broken.delete(nodeId);
     for (const frame of frames) node.links.send(nodeId, frame);
   }
 
   /**
    * Stops sending messages to full nodes that no commit waits for. They still have to delete what was settled, or they
-   * would stay full. So their sessions end regularly, and each new one begins with a diff sync (rule 49).
+   * would stay full. So their feeds end regularly, and each new one begins with a diff sync (rule 49).
    */
   withholdFromFull(nowMs: number): void {
     const { replica, node } = this.log;
-    for (const session of this.sessions.values()) {
-      session.isWithheld = this.mustWithhold(session.nodeId);
-      const isOutdated = session.next <= replica.watermark && nowMs - session.openedAtMs > node.replicaLagMaxMs;
-      if (session.isWithheld && isOutdated) this.endSession(session.nodeId, 'the disk of this replica is full');
+    for (const feed of this.feeds.values()) {
+      feed.isWithheld = this.mustWithhold(feed.nodeId);
+      const isOutdated = feed.next <= replica.watermark && nowMs - feed.openedAtMs > node.replicaLagMaxMs;
+      if (feed.isWithheld && isOutdated) this.endFeed(feed.nodeId, 'the disk of this replica is full');
     }
   }
 
@@ -65,66 +65,66 @@ export class Followers {
   }
 
   refuse(nodeId: string, head: FrameHead, reason: string): void {
-    const { queueId, epoch, session } = head;
-    this.log.node.links.send(nodeId, encodeFrame({ kind: ReplicationKind.refused, queueId, epoch, session, reason }));
+    const { queueId, epoch, feedId } = head;
+    this.log.node.links.send(nodeId, encodeFrame({ kind: ReplicationKind.refused, queueId, epoch, feedId, reason }));
   }
 
-  /** Ends a session and tells the follower, which then joins again. */
-  endSession(nodeId: string, reason: string): void {
-    const session = this.sessions.get(nodeId);
-    if (session === undefined) return;
-    this.sessions.delete(nodeId);
-    this.refuse(nodeId, session, reason);
+  /** Ends a feed and tells the follower, which then joins again. */
+  endFeed(nodeId: string, reason: string): void {
+    const feed = this.feeds.get(nodeId);
+    if (feed === undefined) return;
+    this.feeds.delete(nodeId);
+    this.refuse(nodeId, feed, reason);
   }
 
-  /** Ends a session without telling the follower. */
+  /** Ends a feed without telling the follower. */
   forget(nodeId: string): void {
-    this.sessions.delete(nodeId);
+    this.feeds.delete(nodeId);
   }
 
   forgetAll(): void {
-    this.sessions.clear();
+    this.feeds.clear();
   }
 
   /** Counts a replica as lost until it joins again. */
-  markBroken(nodeId: string): void {
+  setBroken(nodeId: string): void {
     this.broken.add(nodeId);
   }
 
-  /** Ends the sessions of replicas that were removed or reassigned, or whose node has restarted. */
+  /** Ends the feeds of replicas that were removed or reassigned, or whose node has restarted. */
   onRole(role: QueueRole): void {
-    for (const session of [...this.sessions.values()]) {
-      const member = replicaOf(role, session.nodeId);
-      const isSame = member?.assignment === session.assignment && member.incarnation === session.incarnation;
-      if (!isSame) this.endSession(session.nodeId, 'another assignment or life of this replica');
+    for (const feed of [...this.feeds.values()]) {
+      const member = replicaOf(role, feed.nodeId);
+      const isSame = member?.assignment === feed.assignment && member.incarnation === feed.incarnation;
+      if (!isSame) this.endFeed(feed.nodeId, 'another assignment or life of this replica');
     }
   }
 
-  /** Sends each follower the batches that it lacks, see `FollowerSession.feed`. */
+  /** Sends each follower the batches that it lacks, see `FollowerFeed.sendBatches`. */
   feed(nowMs: number, isWatermarkDue: boolean): void {
-    for (const session of this.sessions.values()) {
-      if (session.next < this.log.replica.tail.first) {
-        this.endSession(session.nodeId, 'the leader’s memory begins after what was sent');
-      } else session.feed(this.log, nowMs, isWatermarkDue);
+    for (const feed of this.feeds.values()) {
+      if (feed.next < this.log.replica.tail.first) {
+        this.endFeed(feed.nodeId, 'the leader’s memory begins after what was sent');
+      } else feed.sendBatches(this.log, nowMs, isWatermarkDue);
     }
   }
 
   haveUpTo(position: number): boolean {
-    for (const { next } of this.sessions.values()) if (next <= position) return false;
+    for (const { next } of this.feeds.values()) if (next <= position) return false;
     return true;
   }
 
   /** True if all followers are storing a batch, so that new operations can wait. */
   get areStoring(): boolean {
     const { last } = this.log.replica;
-    for (const session of this.sessions.values()) if (!session.isStoring(last)) return false;
-    return this.sessions.size > 0;
+    for (const feed of this.feeds.values()) if (!feed.isStoring(last)) return false;
+    return this.feeds.size > 0;
   }
 
   /** True if all operations and the watermark were sent to all followers. */
   get isAllSent(): boolean {
     const { last, watermark } = this.log.replica;
-    for (const { next, sentWatermark } of this.sessions.values()) {
+    for (const { next, sentWatermark } of this.feeds.values()) {
       if (next <= last || sentWatermark < watermark) return false;
     }
     return true;
@@ -132,8 +132,8 @@ export class Followers {
 
   /** Returns true while the leader expects a join or an answer from this replica. */
   isAwaited(nodeId: string, nowMs: number): boolean {
-    const session = this.sessions.get(nodeId);
-    return session === undefined ? !this.isAbsent(nodeId, nowMs) : session.owesSinceMs >= 0;
+    const feed = this.feeds.get(nodeId);
+    return feed === undefined ? !this.isAbsent(nodeId, nowMs) : feed.owesSinceMs >= 0;
   }
 
   /**
@@ -141,13 +141,13 @@ export class Followers {
    * @param completeAt the position that a replica must have stored to be complete (rule 13)
    */
   healthOf(nodeId: string, completeAt: number, nowMs: number): ReplicaHealth {
-    const session = this.sessions.get(nodeId);
-    if (session === undefined) return this.isAbsent(nodeId, nowMs) ? ReplicaHealth.lost : ReplicaHealth.unknown;
-    if (session.isMissed(nowMs, this.log.node.replicaLagMaxMs)) return ReplicaHealth.lost;
-    return session.stored >= completeAt ? ReplicaHealth.complete : ReplicaHealth.behind;
+    const feed = this.feeds.get(nodeId);
+    if (feed === undefined) return this.isAbsent(nodeId, nowMs) ? ReplicaHealth.lost : ReplicaHealth.unknown;
+    if (feed.isMissed(nowMs, this.log.node.replicaLagMaxMs)) return ReplicaHealth.lost;
+    return feed.stored >= completeAt ? ReplicaHealth.complete : ReplicaHealth.behind;
   }
 
-  /** Returns true if a replica without a session has lost its link, or its join is overdue. */
+  /** Returns true if a replica without a feed has lost its link, or its join is overdue. */
   private isAbsent(nodeId: string, nowMs: number): boolean {
     return this.broken.has(nodeId) || nowMs - this.startedMs > this.log.node.replicaLagMaxMs;
   }

@@ -4,7 +4,7 @@
  *
  * The required set contains the members of the applied in-sync set, and the members of every proposed set that may
  * still be accepted, whether it is in transit, lost or unanswered (rule 6). A proposal stops counting when this node
- * applies a newer version of the record. Proposals are checked when they are applied (rules 10 to 12). This class never
+ * applies a newer version of the roster. Proposals are checked when they are applied (rules 10 to 12). This class never
  * proposes to shrink the set below its minimum size, or to give up the second copy for a mirror that may return (rule 55).
  */
 import type { LeaderNode } from './leader-output.ts';

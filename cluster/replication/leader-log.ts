@@ -1,7 +1,7 @@
 /**
  * The leader's side of a queue's log: assigns positions, sends operations to the followers, decides what is committed.
  *
- * In: operations of the queue, frames of followers, stored positions of the local disk, the applied record (QueueRole),
+ * In: operations of the queue, frames of followers, stored positions of the local disk, the applied roster (QueueRole),
  * and the time. Out: frames and LeaderOutput. There is one object per epoch; the Replica outlives it. Use by a queue:
  *
  *   publish     Call admit(publisher, sequence). If it returns -1, publish() the entry for nextPosition. Otherwise it
@@ -26,7 +26,7 @@ import { BatchBuilder } from './batch-builder.ts';
 import { BodySender, FETCH_RANGES_MAX } from './body-sender.ts';
 import { Bound, UNKNOWN_BOUND } from './bound.ts';
 import { provenCommitted } from './diff-sync.ts';
-import type { FollowerSession } from './follower-session.ts';
+import type { FollowerFeed } from './follower-feed.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
 import { InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { LeaderNode, LeaderOutput, SendingLog } from './leader-output.ts';
@@ -298,7 +298,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   onJoin(nodeId: string, join: JoinFrame): void {
     if (this.isStopped) return;
-    this.followers.forget(nodeId); // every join ends the former session
+    this.followers.forget(nodeId); // every join ends the former feed
     this.deferredJoins.delete(nodeId);
     const reason = whyJoinIsRefused(this.replica, this.role, nodeId, join);
     if (reason === null) this.admitFollower(nodeId, join);
@@ -330,27 +330,27 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   }
 
   onStoredAnswer(nodeId: string, frame: StoredFrame): void {
-    const session = this.sessionOf(nodeId, frame);
-    if (session === null || frame.position <= session.stored) return;
-    session.stored = Math.min(frame.position, this.replica.last);
-    session.owesSinceMs = session.stored + 1 < session.next ? this.nowMs : -1;
-    if (session.next <= this.replica.last) this.output.wake(); // to send the collected operations
+    const feed = this.feedOf(nodeId, frame);
+    if (feed === null || frame.position <= feed.stored) return;
+    feed.stored = Math.min(frame.position, this.replica.last);
+    feed.owesSinceMs = feed.stored + 1 < feed.next ? this.nowMs : -1;
+    if (feed.next <= this.replica.last) this.output.wake(); // to send the collected operations
     this.advanceWatermark();
     if (!this.set.isWhole) this.review();
   }
 
-  private sessionOf(nodeId: string, head: FrameHead): FollowerSession | null {
-    const session = this.followers.get(nodeId);
-    if (session === undefined || this.isStopped) return null;
-    return session.epoch === head.epoch && session.session === head.session ? session : null;
+  private feedOf(nodeId: string, head: FrameHead): FollowerFeed | null {
+    const feed = this.followers.get(nodeId);
+    if (feed === undefined || this.isStopped) return null;
+    return feed.epoch === head.epoch && feed.feedId === head.feedId ? feed : null;
   }
 
   onFetch(nodeId: string, frame: FetchFrame): void {
-    const session = this.sessionOf(nodeId, frame);
-    if (session === null) return;
+    const feed = this.feedOf(nodeId, frame);
+    if (feed === null) return;
     this.output.wake(); // so that `advance` is called, which continues the transfer
-    if (!this.bodies.fetch(session, frame.ranges))
-      this.followers.endSession(nodeId, `more than ${FETCH_RANGES_MAX} ranges asked for at once`);
+    if (!this.bodies.fetch(feed, frame.ranges))
+      this.followers.endFeed(nodeId, `more than ${FETCH_RANGES_MAX} ranges asked for at once`);
   }
 
   /** Reads live messages for the queue. A message is live until its settle is committed. Results arrive in order. */
@@ -370,7 +370,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.followers.forget(nodeId);
     this.deferredJoins.delete(nodeId);
     if (replicaOf(this.role, nodeId) === null) return;
-    this.followers.markBroken(nodeId);
+    this.followers.setBroken(nodeId);
     this.review();
   }
 
@@ -382,7 +382,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.retryDeferredJoins();
   }
 
-  /** Applies another version of the record in the same epoch. */
+  /** Applies another version of the roster in the same epoch. */
   onRole(role: QueueRole): void {
     invariant(role.epoch === this.epoch, 'a leader serves one epoch');
     this.batch.close(); // close the batch now: a role without followers builds no batches
@@ -448,10 +448,10 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   /** Returns whether `nodeId` can take over without losing an operation. The queue must have stopped appending. */
   canHandOverTo(nodeId: string): boolean {
-    const session = this.followers.get(nodeId);
+    const feed = this.followers.get(nodeId);
     const { last, watermark } = this.replica;
     const isMember = this.role.inSync.includes(nodeId) && !this.role.marked.includes(nodeId);
-    return isMember && watermark === last && session?.stored === last && session.sentWatermark === last;
+    return isMember && watermark === last && feed?.stored === last && feed.sentWatermark === last;
   }
 
   /** Returns whether a replica lacks only the latest operations, so that it is complete soon after the last one. */
@@ -459,10 +459,10 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return (this.followers.get(nodeId)?.stored ?? UNKNOWN) !== UNKNOWN && this.healthOf(nodeId) !== ReplicaHealth.lost;
   }
 
-  /** Returns the position up to which a follower is known to have everything. UNKNOWN without a session. */
+  /** Returns the position up to which a follower is known to have everything. UNKNOWN without a feed. */
   reachOf(nodeId: string): number {
-    const session = this.followers.get(nodeId);
-    return session === undefined ? UNKNOWN : Math.max(session.stored, session.fetched);
+    const feed = this.followers.get(nodeId);
+    return feed === undefined ? UNKNOWN : Math.max(feed.stored, feed.fetched);
   }
 
   /** Recomputes the watermark, and reports it if it has risen (rules 6 to 8). */

@@ -4,7 +4,7 @@
  */
 export interface ReplicaRole {
   readonly nodeId: string;
-  /** Version of the record that added the replica (rule 15). */
+  /** Version of the roster that added the replica (rule 15). */
   readonly assignment: number;
   /** The registered incarnation of its node. */
   readonly incarnation: number;
@@ -16,7 +16,7 @@ export interface QueueRole {
   readonly epoch: number;
   /** '' while there is no leader (rules 37 and 41). */
   readonly leader: string;
-  /** Increased by each accepted change of the record (rule 10). */
+  /** Increased by each accepted change of the roster (rule 10). */
   readonly version: number;
   readonly replicas: readonly ReplicaRole[];
   readonly inSync: readonly string[];
@@ -39,7 +39,7 @@ export interface QueueRole {
   readonly isUncleanAllowed: boolean;
   /** The epoch of the last promotion that may have lost operations (rule 37). */
   readonly lossEpoch?: number | undefined;
-  /** Metadata index of the last change to the record or to the incarnation of one of its nodes (rule 16). */
+  /** Metadata index of the last change to the roster or to the incarnation of one of its nodes (rule 16). */
   readonly changedAt: number;
   /** Index up to which this node has applied the metadata log. */
   readonly metadataIndex: number;

@@ -13,7 +13,6 @@ import { membersOf } from '../../cluster/metadata/members.ts';
 import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
-import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
@@ -31,7 +30,7 @@ import { type BrokerForFrontEnds, ClientEvents } from './front-end/front-end.ts'
 import type { MessageStamp } from './front-end/message-stamp.ts';
 import { ReplyDirectory } from './front-end/reply-to.ts';
 import type { Identity, Session } from './front-end/session.ts';
-import { LedQueues } from './led/led-queues.ts';
+import { Leaderships } from './leadership/leaderships.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
 import { DropLog } from './meters/drop-log.ts';
 import type { RemotePeers } from './peers/remote-peers.ts';
@@ -141,7 +140,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private readonly deadlines: DeadlineHeap;
   private readonly session: SessionContext;
   /** Null on a single node. */
-  private readonly led: LedQueues | null;
+  /** Creates and ends the replicated queues that this node leads. Null on a single node. */
+  readonly leaderships: Leaderships | null;
   private lastHolder = 0;
   private lastConnection = 0;
   private lastPublisher = 0;
@@ -199,7 +199,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       meters: this.meters,
       limits: parts.limits,
     };
-    this.led = parts.remote === null ? null : this.createLedQueues(parts.remote, queueContext);
+    this.leaderships = parts.remote === null ? null : this.createLeaderships(parts.remote, queueContext);
     this.session = {
       ...feeding,
       topology,
@@ -229,9 +229,9 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     metadata.subscribe(this);
   }
 
-  private createLedQueues(remote: RemotePeers, queues: QueueContext): LedQueues {
+  private createLeaderships(remote: RemotePeers, queues: QueueContext): Leaderships {
     const { nodeId, metadata, policies } = this.parts;
-    return new LedQueues({
+    return new Leaderships({
       nodeId,
       queues,
       find: (queueId) => {
@@ -254,17 +254,12 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
   }
 
-  /** Creates and ends the replicated queues that this node leads. Null on a single node. */
-  get leaderships(): LeadershipListener | null {
-    return this.led;
-  }
-
-  private bindRemote(remote: RemotePeers, led: LedQueues): void {
+  private bindRemote(remote: RemotePeers, leaderships: Leaderships): void {
     const { clock, metadata, nodeId, incarnation } = this.parts;
     remote.bind({
       nodeId,
       incarnation,
-      led,
+      leaderships,
       publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id)?.joinedAt ?? 0, life),
       deadlines: this.deadlines,
       monotonicMs: () => clock.monotonicMs(),
@@ -325,7 +320,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const local = queue instanceof StreamClient ? queue.upstream : queue;
     if (definition.replication === null || remote === null) return null;
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
-    this.led?.retire(local);
+    this.leaderships?.retire(local);
     const client = new QueueClient(definition, policy, remote.leader, owner, this.hasFeature);
     if (local instanceof LocalQueue && !isInternalQueue(definition)) passHolders(local, client, remote);
     if (!(queue instanceof StreamClient)) return client;
@@ -343,7 +338,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const { metadata, nodeId, remote, streams } = this.parts;
     const isKept = (queue: QueueDefinition): boolean => remote === null || membersOf(queue).includes(nodeId);
     streams.keepOnly(new Set([...metadata.view.rows('queues')].filter(isKept).map(({ id }) => id)));
-    if (this.parts.remote !== null && this.led !== null) this.bindRemote(this.parts.remote, this.led);
+    if (this.parts.remote !== null && this.leaderships !== null) this.bindRemote(this.parts.remote, this.leaderships);
   }
 
   onChanges(changes: readonly Change[]): void {
@@ -354,7 +349,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
         this.parts.remote?.onNodeDown(change.key, change.after === null);
       }
       if (change.table === 'queues') this.countQueues(change.before, change.after);
-      if (change.table === 'queues' && change.after !== null) this.led?.answer(change.after.id);
+      if (change.table === 'queues' && change.after !== null) this.leaderships?.answer(change.after.id);
       if (change.after !== null) continue;
       if (change.table === 'queues' && change.before !== null) this.parts.remote?.forgetQueue(change.before.id);
       if (change.table === 'users') this.connections.closeOfUser(change.key, `user '${change.key}' is deleted`);

@@ -29,8 +29,8 @@ export interface FrontEndSettings {
   readonly maxMessageBytes: number;
   /** 0 for never. */
   readonly consumerTimeoutMs: number;
-  /** True for the connections of tasks inside the process. See `PublisherSink.isLink`. */
-  readonly isForLinks?: boolean;
+  /** True for the connections of tasks inside the process. See `PublisherSink.isMover`. */
+  readonly isForMovers?: boolean;
 }
 
 export interface ProductInfo {

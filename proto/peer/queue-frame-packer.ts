@@ -1,5 +1,5 @@
 /**
- * Packs the records of `queue-frames` into frames, for the writers of requests and of answers. It manages the buffers,
+ * Packs the calls of `queue-frames` into frames, for the writers of requests and of answers. It manages the buffers,
  * ends a frame when it is large enough, and sends large bodies in parts.
  */
 import { ByteWriter } from '../base/byte-writer.ts';
@@ -50,19 +50,19 @@ class BodyParts implements BodyFrames {
 }
 
 /**
- * The common part of both writers: the current frame, and the record of entries at its end.
+ * The common part of both writers: the current frame, and the call with entries at its end.
  *
  *   out.bytes  [finished frame][finished frame][current frame      ...]
  *                                              ^ start       ^ out.at
  */
 export class QueueFramePacker {
-  /** Allocates no memory before the first record. */
+  /** Allocates no memory before the first call. */
   protected readonly out = new ByteWriter(0);
   protected start = 0;
   private readonly kind: number;
   private readonly partType: number;
   private readonly sink: FrameSink;
-  /** Offset of the record of entries that is being written, or -1. */
+  /** Offset of the call with entries that is being written, or -1. */
   private blockAt = -1;
   private blockCount = 0;
 
@@ -99,8 +99,8 @@ export class QueueFramePacker {
     this.start = 0;
   }
 
-  /** Begins a record without entries. */
-  protected record(type: number): ByteWriter {
+  /** Begins a call without entries. */
+  protected call(type: number): ByteWriter {
     this.endBlock();
     if (this.pendingBytes >= FRAME_BYTES_AIM) this.flush();
     this.begin();
@@ -119,7 +119,7 @@ export class QueueFramePacker {
     return this.blockAt >= 0;
   }
 
-  /** Begins the entries of a record, after its other fields were written. */
+  /** Begins the entries of a call, after its other fields were written. */
   protected beginBlock(): void {
     this.out.u32(0);
     this.blockAt = this.out.reserve(RECORD_HEADER_BYTES);

@@ -1,5 +1,5 @@
 /**
- * Writes the frames of `queue-frames`. Entries of one queue or holder share one record, and bodies of large
+ * Writes the frames of `queue-frames`. Entries of one queue or holder share one call, and bodies of large
  * messages follow in parts. A message for several queues is written once.
  */
 
@@ -31,7 +31,7 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   private blockQueue = -1;
   private nextSequence = -1;
   private blockRepeats = false;
-  /** End of the last record if it contains settles and can be extended; else -1. */
+  /** End of the last call if it contains settles and can be extended; else -1. */
   private runEnd = -1;
   private runQueue = 0;
   private runHolder = 0;
@@ -47,7 +47,7 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   private originalSequence = 0;
   private isOriginalRedelivered = false;
 
-  /** @param mayShare returns whether the reader knows the records `copy` and `forget` */
+  /** @param mayShare returns whether the reader knows the calls `copy` and `forget` */
   constructor(kind: number, sink: FrameSink, mayShare: () => boolean = () => false) {
     super(kind, RequestType.part, sink);
     this.mayShare = mayShare;
@@ -82,7 +82,7 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   }
 
   private beginPublish(type: number, queueId: number, sequence: number, isRepeated: boolean): void {
-    const out = this.record(type);
+    const out = this.call(type);
     out.u64(queueId);
     out.u64(sequence);
     out.u8(isRepeated ? 1 : 0);
@@ -100,12 +100,12 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
    * node.
    */
   forget(): void {
-    if (this.original !== null && hasParts(this.original.bodyBytes) && this.mayShare()) this.record(RequestType.forget);
+    if (this.original !== null && hasParts(this.original.bodyBytes) && this.mayShare()) this.call(RequestType.forget);
     this.original = null;
   }
 
   onSubscribe(fields: SubscribeFields): void {
-    const out = this.record(RequestType.subscribe);
+    const out = this.call(RequestType.subscribe);
     out.u64(fields.request);
     out.u64(fields.queueId);
     out.u64(fields.holder);
@@ -126,49 +126,49 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   }
 
   onAttach(queueId: number, holder: number, held: readonly HeldMessage[], isComplete = false): void {
-    const out = this.record(isComplete ? RequestType.attachAll : RequestType.attach);
+    const out = this.call(isComplete ? RequestType.attachAll : RequestType.attach);
     out.u64(queueId);
     out.u64(holder);
     writeHeld(out, held);
   }
 
   onCancel(request: number, queueId: number, holder: number): void {
-    const out = this.record(RequestType.cancel);
+    const out = this.call(RequestType.cancel);
     out.u64(request);
     out.u64(queueId);
     out.u64(holder);
   }
 
   onFlow(queueId: number, holder: number, isOpen: boolean): void {
-    const out = this.record(RequestType.flow);
+    const out = this.call(RequestType.flow);
     out.u64(queueId);
     out.u64(holder);
     out.u8(isOpen ? 1 : 0);
   }
 
   onCredit(holder: number, limit: number, question: CreditQuestion | null): void {
-    const out = this.record(RequestType.credit);
+    const out = this.call(RequestType.credit);
     out.u64(holder);
     out.u64(limit);
     out.u64(question?.token ?? 0);
     if (question !== null) out.u8(question.isDrain ? 1 : 0);
   }
 
-  onMark(holder: number, mark: number): void {
-    const out = this.record(RequestType.mark);
+  onCheckpoint(holder: number, checkpoint: number): void {
+    const out = this.call(RequestType.checkpoint);
     out.u64(holder);
-    out.u64(mark);
+    out.u64(checkpoint);
   }
 
   onGet(request: number, queueId: number, holder: number, isAutoAck: boolean): void {
-    const out = this.record(RequestType.get);
+    const out = this.call(RequestType.get);
     out.u64(request);
     out.u64(queueId);
     out.u64(holder);
     out.u8(isAutoAck ? 1 : 0);
   }
 
-  /** Writes `count` settles, beginning with `number` and `position`. Consecutive settles share one record. */
+  /** Writes `count` settles, beginning with `number` and `position`. Consecutive settles share one call. */
   onSettle(
     queueId: number,
     number: number,
@@ -194,7 +194,7 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
       this.out.bytes.writeUInt32BE(this.runCount, this.out.at - 4);
       return;
     }
-    const out = this.record(change === undefined ? RequestType.settle : RequestType.modify);
+    const out = this.call(change === undefined ? RequestType.settle : RequestType.modify);
     out.u64(queueId);
     out.u64(number);
     out.u64(holder);
@@ -222,14 +222,14 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   }
 
   onRelease(queueId: number, holder: number, cause: ReleaseCause = 'abandoned'): void {
-    const out = this.record(cause === 'abandoned' ? RequestType.release : RequestType.releaseFor);
+    const out = this.call(cause === 'abandoned' ? RequestType.release : RequestType.releaseFor);
     out.u64(queueId);
     out.u64(holder);
     if (cause !== 'abandoned') out.u8(RELEASE_CAUSES.indexOf(cause));
   }
 
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {
-    const out = this.record(RequestType.question);
+    const out = this.call(RequestType.question);
     out.u64(request);
     out.u64(queueId);
     out.u8(question);
@@ -237,7 +237,7 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   }
 
   onAsk(request: number, queueId: number, holder: number, question: string): void {
-    const out = this.record(RequestType.ask);
+    const out = this.call(RequestType.ask);
     out.u64(request);
     out.u64(queueId);
     out.u64(holder);
@@ -245,14 +245,14 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
   }
 
   onLead(request: number, queueId: number, epoch: number): void {
-    const out = this.record(RequestType.lead);
+    const out = this.call(RequestType.lead);
     out.u64(request);
     out.u64(queueId);
     out.u32(epoch);
   }
 }
 
-/** A record that answers consecutive publishes to one queue. */
+/** A call that answers consecutive publishes to one queue. */
 interface PublishedRun {
   readonly queueId: number;
   readonly outcome: number;
@@ -263,7 +263,7 @@ interface PublishedRun {
 /** Writes answers. */
 export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHandler {
   private blockHolder = -1;
-  /** Answers that are not written yet, by queue. They are written before any other record. */
+  /** Answers that are not written yet, by queue. They are written before any other call. */
   private readonly runs = new Map<number, PublishedRun>();
   private lastRun: PublishedRun | null = null;
   private lastSettled = -1;
@@ -276,14 +276,14 @@ export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHa
   onDelivery(holder: number, item: QueuedMessage, message: Message): void {
     this.writeRuns();
     if (!this.isBlockOpen || this.blockHolder !== holder) {
-      this.record(AnswerType.deliveries).u64(holder);
+      this.call(AnswerType.deliveries).u64(holder);
       this.beginBlock();
       this.blockHolder = holder;
     }
     this.entry(item, message, false);
   }
 
-  /** Adds an answer. Consecutive sequences of a queue share one record, even if other queues answer in between. */
+  /** Adds an answer. Consecutive sequences of a queue share one call, even if other queues answer in between. */
   onPublished(queueId: number, outcome: number, first: number, count: number): void {
     const run = this.lastRun?.queueId === queueId ? this.lastRun : this.runs.get(queueId);
     if (run?.outcome === outcome && run.first + run.count === first) {
@@ -297,9 +297,9 @@ export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHa
 
   private writeRuns(): void {
     if (this.lastRun === null) return;
-    this.lastRun = null; // reset this first, because `record` and `flush` call this method again
+    this.lastRun = null; // reset this first, because `call` and `flush` call this method again
     for (const { queueId, outcome, first, count } of this.runs.values()) {
-      const out = this.record(AnswerType.published);
+      const out = this.call(AnswerType.published);
       out.u64(queueId);
       out.u8(outcome);
       out.u64(first);
@@ -308,49 +308,49 @@ export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHa
     this.runs.clear();
   }
 
-  protected override record(type: number): ByteWriter {
+  protected override call(type: number): ByteWriter {
     this.writeRuns();
-    return super.record(type);
+    return super.call(type);
   }
 
   onReply(request: number, body: string, got: QueuedMessage | null): void {
-    const out = this.record(AnswerType.reply);
+    const out = this.call(AnswerType.reply);
     out.u64(request);
     longText(out, body);
     out.u8(got === null ? 0 : 1);
     if (got === null) return;
     this.beginBlock();
-    this.blockHolder = -1; // no further entries may follow in this record
+    this.blockHolder = -1; // no further entries may follow in this call
     this.entry(got, got.message!, false);
   }
 
   onFlow(queueId: number, isOpen: boolean): void {
-    const out = this.record(AnswerType.flow);
+    const out = this.call(AnswerType.flow);
     out.u64(queueId);
     out.u8(isOpen ? 1 : 0);
   }
 
   onCancelled(holder: number, reason: string): void {
-    const out = this.record(AnswerType.cancelled);
+    const out = this.call(AnswerType.cancelled);
     out.u64(holder);
     text(out, reason);
   }
 
   onCreditAnswer(holder: number, token: number, available: number): void {
-    const out = this.record(AnswerType.credit);
+    const out = this.call(AnswerType.credit);
     out.u64(holder);
     out.u64(token);
     out.u64(available);
   }
 
-  onMark(holder: number, mark: number): void {
-    const out = this.record(AnswerType.mark);
+  onCheckpoint(holder: number, checkpoint: number): void {
+    const out = this.call(AnswerType.checkpoint);
     out.u64(holder);
-    out.u64(mark);
+    out.u64(checkpoint);
   }
 
   onAckTimeout(holder: number, timeoutMs: number): void {
-    const out = this.record(AnswerType.ackTimeout);
+    const out = this.call(AnswerType.ackTimeout);
     out.u64(holder);
     out.u64(timeoutMs);
   }
@@ -366,7 +366,7 @@ export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHa
       this.out.u64(through);
       return;
     }
-    const out = this.record(AnswerType.settled);
+    const out = this.call(AnswerType.settled);
     out.u64(queueId);
     out.u64(through);
     this.lastSettled = out.at;

@@ -2,23 +2,23 @@
  * Frames between the node of a client and the node that leads a queue: publishes, settles and questions in
  * one direction, answers and deliveries in the other.
  *
- *   frame      [kind][version] record record ...
- *   record     [type u8] fields; numbers big endian, ids and positions u64, texts with a u16 length before them
+ *   frame      [kind][version] call call ...
+ *   call       [type u8] fields; numbers big endian, ids and positions u64, texts with a u16 length before them
  *   entries    ... [bytes u32] and a record of `proto/entry/entry-codec`: consecutive publishes to one queue, or
  *              consecutive deliveries to one holder
  *   part       a part of the last entry's body, if that is stored outside (see `hasParts`). Parts follow directly,
  *              in frames of their own, until the body is complete
  *   modify     the fields of a settle, and a Modification: [flags u8][bytes u32] annotations, then those of
  *              [deliveryTimeMs u64][deliveryCount u32] that its flags name. These two need `work_queues`
- *   mark       a number among the deliveries to a holder, which the other node returns. Needs `delivery_windows`
+ *   checkpoint a number among the deliveries to a holder, which the other node returns. Needs `delivery_windows`
  *   attachAll  `attach` with `isComplete`. Needs `kept_deliveries`
  *   releaseFor `release` with the index of its cause in `RELEASE_CAUSES`, as u8. Needs `held_messages`
  *   copy       a publish of the link's last published message to another queue, without the content
- *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
+ *   forget     no copy follows, so the reader can free that message. Both calls need the feature `shared_publishes`
  *
  * Requests and answers are two kinds of frames, because on one link a node has clients for some queues and
  * leads others. All state belongs to one link. On the next link, sequence numbers, holders and lists of held
- * messages bring the other node up to date. The lane for large messages has two more kinds with the same
+ * messages bring the other node up to date. The path for large messages has two more kinds with the same
  * formats. Each kind has its own reader, so frames of other kinds may come between the parts of a body.
  *
  * Pure. A malformed frame throws a RangeError.
@@ -31,7 +31,7 @@ import type { QueuedMessage } from '../entry/queued-message.ts';
 export const QUEUE_FRAME_VERSION = 1;
 
 /**
- * The maximum number of messages that one holder can hold, or that one record can settle. A channel has the same limit.
+ * The maximum number of messages that one holder can hold, or that one call can settle. A channel has the same limit.
  */
 export const HELD_MAX = 2_000_000;
 /** Maximum size of one part of a body. */
@@ -54,7 +54,7 @@ export const RequestType = {
   credit: 14,
   modify: 15,
   ask: 16,
-  mark: 17,
+  checkpoint: 17,
   attachAll: 18,
   releaseFor: 19,
 } as const;
@@ -69,7 +69,7 @@ export const AnswerType = {
   ackTimeout: 7,
   settled: 8,
   credit: 9,
-  mark: 10,
+  checkpoint: 10,
 } as const;
 
 /**
@@ -139,7 +139,7 @@ export interface SubscribeFields {
   readonly prefetch: number;
   readonly ackTimeoutMs: number;
   readonly isFlowOpen: boolean;
-  /** This flag and the records `credit` need the feature `amqp_1_0`. */
+  /** This flag and the calls `credit` need the feature `amqp_1_0`. */
   readonly hasCredit: boolean;
   readonly consumerTag: string;
   /** JSON. */
@@ -166,10 +166,10 @@ export interface QueueRequestHandler {
   onAttach(queueId: number, holder: number, held: readonly HeldMessage[], isComplete?: boolean): void;
   onCancel(request: number, queueId: number, holder: number): void;
   onFlow(queueId: number, holder: number, isOpen: boolean): void;
-  /** `limit` counts the deliveries since the holder's last record `subscribe`. */
+  /** `limit` counts the deliveries since the holder's last call `subscribe`. */
   onCredit(holder: number, limit: number, question: CreditQuestion | null): void;
-  /** Returns a mark: the holder's client has taken the deliveries before it. */
-  onMark(holder: number, mark: number): void;
+  /** Returns a checkpoint: the holder's client has taken the deliveries before it. */
+  onCheckpoint(holder: number, checkpoint: number): void;
   onGet(request: number, queueId: number, holder: number, isAutoAck: boolean): void;
   /**
    * Handles settles.
@@ -211,7 +211,7 @@ export interface QueueAnswerHandler {
   onFlow(queueId: number, isOpen: boolean): void;
   onCancelled(holder: number, reason: string): void;
   onCreditAnswer(holder: number, token: number, available: number): void;
-  onMark(holder: number, mark: number): void;
+  onCheckpoint(holder: number, checkpoint: number): void;
   onAckTimeout(holder: number, timeoutMs: number): void;
   /** Reports that all settles up to this number are safe. */
   onSettled(queueId: number, through: number): void;

@@ -19,7 +19,7 @@ import { Chain } from './chain.ts';
 import { LaneRead } from './lane-read.ts';
 import type { LogStore } from './log-store.ts';
 import type { LogBarrier, QueueLog, QueueLogListener, RecoveredQueue } from './message-store.ts';
-import { QueueLane } from './queue-lane.ts';
+import { QueuePath } from './queue-lane.ts';
 import type { PositionRange, QueueState } from './queue-record.ts';
 import { putQueueState } from './queue-state-writer.ts';
 import { settleRange } from './range-settler.ts';
@@ -50,7 +50,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   private readonly epoch: number;
   private readonly listener: QueueLogListener;
   /** By lane number; null if nothing was ever stored there. */
-  private readonly lanes: (QueueLane | null)[] = [];
+  private readonly lanes: (QueuePath | null)[] = [];
   private readonly sweeping = new LazySet<PositionRange>();
   /** Null if the queue has never had an idempotent publisher. */
   private sequences: StoredSequences | null;
@@ -100,7 +100,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.lastEpoch = state === null ? 0 : state.lastEpoch;
     this.returns = store.findReturns(queueId);
     this.isOnDisk = state !== null || this.returns !== null;
-    for (const lane of state?.lanes ?? []) this.setLane(new QueueLane(queueId, store.generation, lane));
+    for (const lane of state?.lanes ?? []) this.setLane(new QueuePath(queueId, store.generation, lane));
     this.dropReturns(0, POSITION_MAX);
     this.recovered = this.describe(handedOut);
     this.resumeSweeps();
@@ -126,16 +126,16 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     return lanes;
   }
 
-  private setLane(lane: QueueLane): void {
+  private setLane(lane: QueuePath): void {
     while (this.lanes.length <= lane.lane) this.lanes.push(null);
     this.lanes[lane.lane] = lane;
     lane.persistent.markPagesStored();
   }
 
-  private laneOf(lane: number): QueueLane {
+  private laneOf(lane: number): QueuePath {
     const known = lane < this.lanes.length ? this.lanes[lane] : null;
     if (known) return known;
-    const made = new QueueLane(this.queueId, this.store.generation, Chain.emptyState(lane));
+    const made = new QueuePath(this.queueId, this.store.generation, Chain.emptyState(lane));
     this.setLane(made);
     return made;
   }

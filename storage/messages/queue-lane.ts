@@ -17,7 +17,7 @@ import type { LaneState } from './queue-record.ts';
  */
 export const TRANSIENT_CHAINS_MAX = 16;
 
-export class QueueLane {
+export class QueuePath {
   readonly lane: number;
   readonly persistent: Chain;
   private readonly queueId: number;

@@ -26,7 +26,7 @@ import { type ChainEntry, chainEntry } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
-import type { MarkedLog, MarkWriter } from './mark-writer.ts';
+import type { LazyLog, LazyWriter } from './lazy-writer.ts';
 import { newChain, type ReplicaChain } from './replica-chain.ts';
 import { ReplicaReadQueue } from './replica-read-queue.ts';
 import { versionOf } from './replica-reads.ts';
@@ -46,11 +46,11 @@ import { ReplicaTables } from './replica-tables.ts';
 import { ReplicaUpkeep } from './replica-upkeep.ts';
 
 /** The number of watermarks and settles that may wait for the next commit. Exceeding it starts a commit. */
-const UNWRITTEN_MARKS_MAX = 1024;
+const UNWRITTEN_WATERMARKS_MAX = 1024;
 /** A log whose live messages on disk are larger than this has a backlog. */
 const BACKLOG_BYTES_MIN = 1024 * 1024;
 
-export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
+export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   readonly queueId: number;
   readonly recovered: RecoveredReplica;
   isCommitDirty = false;
@@ -69,12 +69,12 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   private readonly reads: ReplicaReadQueue;
   private isSyncDue = false;
   /** Number of changes that wait for the next commit without causing one. */
-  private unwrittenMarks = 0;
-  /** The value of `runningChanges` when the log was added to `marks`. -1: it is not there. */
-  private markedAt = -1;
+  private unwrittenWatermarks = 0;
+  /** The value of `runningChanges` when the log was added to `lazy`. -1: it is not there. */
+  private addedAt = -1;
   /** True during `onWriting`. Changes made meanwhile are part of the commit that is beginning. */
   private isBeginning = false;
-  private readonly marks: MarkWriter;
+  private readonly lazy: LazyWriter;
   private isStateChanged = false;
   private isRemoved = false;
   private isOnDisk: boolean;
@@ -97,8 +97,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
   private pendingBytes = 0;
   private runningBytes = 0;
 
-  constructor(store: LogStore, queueId: number, listener: ReplicaLogListener, start: ReplicaStart, marks: MarkWriter) {
-    this.marks = marks;
+  constructor(store: LogStore, queueId: number, listener: ReplicaLogListener, start: ReplicaStart, lazy: LazyWriter) {
+    this.lazy = lazy;
     const { recovered } = start;
     this.store = store;
     this.queueId = queueId;
@@ -152,27 +152,27 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
    */
   private changedByWatermark(isSyncDue: boolean): void {
     if (isSyncDue) this.isSyncDue = true;
-    if (++this.unwrittenMarks >= UNWRITTEN_MARKS_MAX) this.changed();
+    if (++this.unwrittenWatermarks >= UNWRITTEN_WATERMARKS_MAX) this.changed();
     this.writeLater();
   }
 
   private writeLater(): void {
-    if (this.markedAt >= 0) return;
-    this.markedAt = this.runningChanges;
-    this.marks.add(this);
+    if (this.addedAt >= 0) return;
+    this.addedAt = this.runningChanges;
+    this.lazy.add(this);
   }
 
-  checkMarks(): boolean {
-    const isIdle = this.markedAt === this.runningChanges;
-    this.markedAt = -1;
+  checkWatermarks(): boolean {
+    const isIdle = this.addedAt === this.runningChanges;
+    this.addedAt = -1;
     if (this.isRemoved) return false;
-    if (this.unwrittenMarks > 0 && !isIdle) this.writeLater();
+    if (this.unwrittenWatermarks > 0 && !isIdle) this.writeLater();
     this.tellWritten();
-    return this.unwrittenMarks > 0 && isIdle;
+    return this.unwrittenWatermarks > 0 && isIdle;
   }
 
-  writeMarks(): void {
-    if (this.unwrittenMarks > 0 && !this.isRemoved) this.changed();
+  writeWatermarks(): void {
+    if (this.unwrittenWatermarks > 0 && !this.isRemoved) this.changed();
   }
 
   private chainOf(lane: number, isPersistent: boolean): ReplicaChain {
@@ -232,7 +232,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
 
   /** Whether everything is on disk, and no records are being read for another commit. */
   get isWritten(): boolean {
-    const isWaiting = this.writtenChanges < this.changes || this.unwrittenMarks > 0;
+    const isWaiting = this.writtenChanges < this.changes || this.unwrittenWatermarks > 0;
     return !isWaiting && !this.isRunning && !this.upkeep.isReading;
   }
 
@@ -407,7 +407,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, MarkedLog {
     this.isBeginning = false;
     this.runningChanges = this.changes;
     this.takeBytes();
-    this.unwrittenMarks = 0;
+    this.unwrittenWatermarks = 0;
     const isCollected = this.chains.some((chain) => chain.isPersistent && chain.collecting !== null);
     const isSync = this.isSyncDue || isCollected;
     this.isSyncDue = false;

@@ -8,8 +8,8 @@ import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { KeyValueDatabase } from '../database/key-value.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
 import { Carried } from './carried.ts';
+import { type AfterDelay, LazyWriter } from './lazy-writer.ts';
 import { LevelReplicaLog } from './level-replica-log.ts';
-import { type AfterDelay, MarkWriter } from './mark-writer.ts';
 import { loadReplicas } from './replica-rows.ts';
 import { emptyStart, type ReplicaStart, startOf } from './replica-start.ts';
 import { restoredChain } from './replica-state.ts';
@@ -31,7 +31,7 @@ const afterDelay: AfterDelay = (delayMs, run) => {
 
 export class LevelReplicaStore implements ReplicaStore {
   private readonly store: LevelMessageStore;
-  private readonly marks: MarkWriter;
+  private readonly lazy: LazyWriter;
   /** The replicas that were on disk at the start and whose log is not open yet. */
   private readonly starts: Map<number, ReplicaStart>;
   private readonly carried = new Map<number, Carried>();
@@ -39,8 +39,8 @@ export class LevelReplicaStore implements ReplicaStore {
   private constructor(store: LevelMessageStore, starts: Map<number, ReplicaStart>, later: AfterDelay) {
     this.store = store;
     this.starts = starts;
-    this.marks = new MarkWriter(later);
-    store.database.onCommitStarts = () => this.marks.writeDue();
+    this.lazy = new LazyWriter(later);
+    store.database.onCommitStarts = () => this.lazy.writeDue();
   }
 
   /**
@@ -65,7 +65,7 @@ export class LevelReplicaStore implements ReplicaStore {
     this.starts.delete(queueId);
     this.carried.delete(queueId);
     this.store.openReplica(queueId);
-    return new LevelReplicaLog(this.store, queueId, listener, start, this.marks);
+    return new LevelReplicaLog(this.store, queueId, listener, start, this.lazy);
   }
 
   /** Returns the log of an ordinary queue as a replica, or an empty one. The data on disk is not changed. */

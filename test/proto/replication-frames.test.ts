@@ -47,7 +47,7 @@ function history(random: Random) {
 }
 
 function frameOf(random: Random): ReplicationFrame {
-  const head = { queueId: number(random), epoch: 10 + random.below(1e9), session: random.below(2 ** 32) };
+  const head = { queueId: number(random), epoch: 10 + random.below(1e9), feedId: random.below(2 ** 32) };
   const position = number(random) - 1;
   switch (random.pick(Object.values(ReplicationKind))) {
     case ReplicationKind.join: {
@@ -131,7 +131,7 @@ function refusesAtMost(frame: Buffer): void {
 }
 
 test('a replication frame with another version is refused, with its number', () => {
-  const frame = encodeFrame({ kind: ReplicationKind.cut, queueId: 1, epoch: 1, session: 1, cut: 4 });
+  const frame = encodeFrame({ kind: ReplicationKind.cut, queueId: 1, epoch: 1, feedId: 1, cut: 4 });
   frame[1] = REPLICATION_VERSION + 1;
   assert.throws(() => decodeFrame(frame), { name: 'RangeError', message: 'replication frame version 2' });
 });

@@ -62,7 +62,7 @@ function loseWrites(world: ReplicationWorld, nodes: readonly SimNode[]): void {
   if (replication === null || node.isPaused || !areComplete(world)) return;
   // A new cluster enables its features within half a second. Rules 41 and 42 do not apply before that.
   if (!hasFeature(world.partOf(node)!.member.metadata.view, 'compared_logs')) return;
-  const earlier = [...replication.store.copyDurable()].filter(([queueId]) => floorOf(world, queueId) > 1);
+  const earlier = [...replication.store.copyDurable()].filter(([queueId]) => minInSyncOf(world, queueId) > 1);
   world.events.after(20 + world.random.below(400), () => {
     if (!areComplete(world) || !nodes.every(({ isRunning }) => isRunning)) return;
     world.tally('disk that lost its last writes');
@@ -76,7 +76,7 @@ function areComplete(world: ReplicationWorld): boolean {
   return [...world.clients.keys()].every((name) => world.queueOf(name)?.replication?.marked.length === 0);
 }
 
-function floorOf(world: ReplicationWorld, queueId: number): number {
+function minInSyncOf(world: ReplicationWorld, queueId: number): number {
   const found = [...world.clients.keys()].map((name) => world.queueOf(name)).find((queue) => queue?.id === queueId);
   return found?.replication?.minInSync ?? 1;
 }

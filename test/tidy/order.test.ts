@@ -15,7 +15,18 @@ const ORDERS = {
   ],
   'node/broker/': [
     ...['broker.ts', 'stored/', 'sessions/', 'dead-letter/', 'publishing/', 'topology/', 'exchange/', 'peers/'],
-    ...['serving/', 'led/', 'proxy/', 'calls/', 'stream/', 'front-end/', 'alarms/', 'queue/', 'meters/', 'base/'],
+    ...[
+      'serving/',
+      'leadership/',
+      'proxy/',
+      'calls/',
+      'stream/',
+      'front-end/',
+      'alarms/',
+      'queue/',
+      'meters/',
+      'base/',
+    ],
   ],
   'node/admin/': [
     ...['service/', 'reach/', 'declared/', 'audit/', 'method-kinds.ts', 'operations.ts'],

@@ -18,7 +18,7 @@ export const WINDOW_BYTES = 4 * 1024 * 1024;
 
 export class Loader implements PublisherSink, PublishSink {
   /** Messages wait for a leader, because a later one must not be stored in place of a refused one. */
-  readonly isLink = true;
+  readonly isMover = true;
   readonly queue: Queue;
   private readonly leaders: Leaders;
   private readonly isCancelled: () => boolean;

@@ -16,6 +16,6 @@ export interface QueueRow {
   readonly nodeName: string;
   /** Computed when it is read. */
   readonly policies: EffectivePolicy;
-  /** Null if the queue has no record of replicas. */
+  /** Null if the queue has no roster. */
   readonly replicas: QueueReplicas | null;
 }

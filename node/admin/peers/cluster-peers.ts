@@ -31,7 +31,7 @@ export interface ClusterPeers {
 
 /** Implemented by `ReplicationDriver`. */
 export interface ReplicaStatusSource {
-  /** Null: the queue has no record of replicas. */
+  /** Null: the queue has no roster. */
   status(queue: QueueDefinition): ReplicasStatus | null;
 }
 

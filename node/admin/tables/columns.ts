@@ -108,7 +108,7 @@ const mirrorPids =
 const slavePids = mirrorPids(() => true);
 const synchronisedSlavePids = mirrorPids(({ isInSync }) => isInSync);
 
-/** Lists members of a quorum queue or stream. Without a record of replicas, the leader is the only member. */
+/** Lists members of a quorum queue or stream. Without a roster, the leader is the only member. */
 const members =
   (isMeant: (member: ReplicaRow) => boolean) =>
   ({ definition, replicas, nodeName, status }: QueueRow): Cell => {

@@ -35,7 +35,7 @@ export interface ChannelHost {
   readonly maxMessageBytes: number;
   readonly settings: Pick<
     FrontEndSettings,
-    'consumerTimeoutMs' | 'channelConsumersMax' | 'defaultPrefetch' | 'isForLinks'
+    'consumerTimeoutMs' | 'channelConsumersMax' | 'defaultPrefetch' | 'isForMovers'
   >;
   /** Whether memory is critically low. */
   readonly isMemoryCritical: boolean;

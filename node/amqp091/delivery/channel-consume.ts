@@ -428,7 +428,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   private releaseConsumer(consumer: Consumer, cause?: ReleaseCause): void {
     if (!consumer.isEnded) this.channel.leftQueues.add(consumer.queue);
     // The node's own shovels and federation links end when it stops them or hands them over.
-    consumer.release(this.channel.host.settings.isForLinks === true ? 'spared' : cause);
+    consumer.release(this.channel.host.settings.isForMovers === true ? 'spared' : cause);
   }
 
   private giveBackHeld(consumer: Consumer): void {

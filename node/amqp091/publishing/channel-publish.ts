@@ -40,7 +40,7 @@ const CONTENT_HEADER_BYTES = 12;
 export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedOwner {
   mode: 'plain' | 'confirm' | 'tx' = 'plain';
   isFlowOpen = true;
-  readonly isLink: boolean;
+  readonly isMover: boolean;
   /** Null before tx.select. */
   transaction: Transaction | null = null;
   /** Validates the properties, such as the user id, and rewrites reply_to. */
@@ -64,7 +64,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     const { session, routeBudget } = channel.host;
     this.channel = channel;
     this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
-    this.isLink = channel.host.settings.isForLinks === true;
+    this.isMover = channel.host.settings.isForMovers === true;
     this.publisher = session.createPublisher(this, channel.number);
     this.routes = new RouteCache(routeBudget);
   }

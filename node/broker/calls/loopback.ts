@@ -9,7 +9,7 @@ import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/t
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueAnswerHandler, QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { PublishOutcome } from '../queue/queue.ts';
-import type { OutcomeHandler, QueueLane, QueueSession } from './queue-session.ts';
+import type { Carrier, OutcomeHandler, QueuePath } from './carrier.ts';
 
 /** The pending answer to a run of consecutive publishes. */
 interface PublishedRun {
@@ -19,7 +19,7 @@ interface PublishedRun {
   count: number;
 }
 
-export class Loopback implements QueueSession, QueueLane, OutcomeHandler, Flushable {
+export class Loopback implements Carrier, QueuePath, OutcomeHandler, Flushable {
   readonly turnStage = TurnStage.stores; // the answers run before the confirms of the same turn
   isDirty = false;
   readonly requests: QueueRequestHandler;
@@ -39,7 +39,7 @@ export class Loopback implements QueueSession, QueueLane, OutcomeHandler, Flusha
     this.answers = clients;
   }
 
-  laneOf(): QueueLane {
+  pathOf(): QueuePath {
     return this;
   }
 

@@ -94,7 +94,7 @@ export interface PublisherSink {
    * True for a publisher that forwards the messages of another queue. All its messages wait for a queue without a leader, so
    * that they keep their order. If they go to several queues, they also wait for a full one: a retry would reach them all.
    */
-  readonly isLink?: boolean;
+  readonly isMover?: boolean;
   /** True while the client is not told the results of its publishes, and so repeats none after a close. */
   readonly ignoresResults?: boolean;
   /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */

@@ -14,10 +14,10 @@ import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { type QueueAnswerHandler, QueueQuestion, REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
+import { type Carrier, NO_QUEUE } from '../calls/carrier.ts';
+import { type CarrierFeatures, LinkCarrier } from '../calls/link-carrier.ts';
 import { Loopback } from '../calls/loopback.ts';
-import { PeerSession, type SessionFeatures } from '../calls/peer-session.ts';
 import { decodeReply } from '../calls/questions.ts';
-import { NO_QUEUE, type QueueSession } from '../calls/queue-session.ts';
 import type { DistantReplies } from '../front-end/reply-to.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
 import type { RemoteAsker, RemoteLeader } from '../proxy/remote-leader.ts';
@@ -45,7 +45,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId: string;
-  session: QueueSession | null = null;
+  carrier: Carrier | null = null;
   isServing = false;
   readonly replies = new RepliesOut(this, () => this.context()?.hasFeature('kept_deliveries') === true);
   private readonly context: () => RemotePeersContext | null;
@@ -66,41 +66,41 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   get isDown(): boolean {
-    return this.session === null && this.context()?.isDown(this.nodeId) === true;
+    return this.carrier === null && this.context()?.isDown(this.nodeId) === true;
   }
 
   get hasEnded(): boolean {
     return this.isDown && this.context()?.isOnlySilent(this.nodeId) === false;
   }
 
-  attach(session: QueueSession): void {
-    this.session = session;
-    this.replies.repeat(session);
+  attach(carrier: Carrier): void {
+    this.carrier = carrier;
+    this.replies.repeat(carrier);
     for (const queue of this.queues.values()) queue.onLink();
-    this.askWhetherItServes(session);
+    this.askWhetherItServes(carrier);
   }
 
   /**
    * Asks whether the node accepts requests yet. No publish is sent before it does, because a starting node would answer
    * `moved`, and the publishes could lose their order.
    */
-  private askWhetherItServes(session: QueueSession): void {
+  private askWhetherItServes(carrier: Carrier): void {
     const onAnswer = ({ type }: QueueReply): void => {
-      if (this.session !== session || this.isServing) return;
-      if (type === 'leading') this.onServing(session);
+      if (this.carrier !== carrier || this.isServing) return;
+      if (type === 'leading') this.onServing(carrier);
       else this.askAgain(null);
     };
-    session.laneOf(NO_QUEUE).requests.onLead(this.ask(null, { onAnswer }), 0, 0);
+    carrier.pathOf(NO_QUEUE).requests.onLead(this.ask(null, { onAnswer }), 0, 0);
   }
 
-  private onServing(session: QueueSession): void {
+  private onServing(carrier: Carrier): void {
     this.isServing = true;
     for (const queue of this.queues.values()) queue.onLink();
-    session.laneOf(NO_QUEUE).requests.onQuestion(0, 0, QueueQuestion.resumed, 0);
+    carrier.pathOf(NO_QUEUE).requests.onQuestion(0, 0, QueueQuestion.resumed, 0);
   }
 
   detach(): void {
-    this.session = null;
+    this.carrier = null;
     this.isServing = false;
     const askers = [...this.askers.values()];
     this.askers.clear();
@@ -142,7 +142,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.again.clear();
     for (const queue of queues) {
       if (queue === null) {
-        if (this.session !== null && !this.isServing) this.askWhetherItServes(this.session);
+        if (this.carrier !== null && !this.isServing) this.askWhetherItServes(this.carrier);
       } else if (this.queues.get(queue.id) === queue) queue.onLink();
     }
   }
@@ -193,8 +193,8 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.holders.get(holder)?.holders.get(holder)?.sink?.onCreditAnswer?.(holder, token, available);
   }
 
-  onMark(holder: HolderId, mark: number): void {
-    this.holders.get(holder)?.holders.onMark(holder, mark);
+  onCheckpoint(holder: HolderId, checkpoint: number): void {
+    this.holders.get(holder)?.holders.onCheckpoint(holder, checkpoint);
   }
 
   onAckTimeout(holder: HolderId, timeoutMs: number): void {
@@ -214,7 +214,7 @@ const KINDS = [
 ] as const;
 
 interface Link {
-  readonly session: PeerSession;
+  readonly carrier: LinkCarrier;
   readonly readers: Readonly<Record<(typeof KINDS)[number], QueueRequestReader | QueueAnswerReader>>;
 }
 
@@ -250,9 +250,9 @@ export class RemotePeers implements PeerListener {
     const leader = this.peer(nodeId);
     const served = new ServedPeer(this.boundContext, nodeId, incarnation);
     this.served.set(nodeId, served);
-    const session = new Loopback(this.turn, served, leader);
-    served.attach(session);
-    leader.attach(session);
+    const carrier = new Loopback(this.turn, served, leader);
+    served.attach(carrier);
+    leader.attach(carrier);
   }
 
   /**
@@ -273,23 +273,23 @@ export class RemotePeers implements PeerListener {
       leader.onOpen();
       served.updateFlow();
     };
-    const session = new PeerSession(network, turn, peer.nodeId, number, onOpen, this.features);
+    const carrier = new LinkCarrier(network, turn, peer.nodeId, number, onOpen, this.features);
     const readers = {
       [FrameKind.queueRequest]: new QueueRequestReader(served),
       [FrameKind.queueAnswer]: new QueueAnswerReader(leader),
       [FrameKind.largeQueueRequest]: new QueueRequestReader(served),
       [FrameKind.largeQueueAnswer]: new QueueAnswerReader(leader),
     };
-    this.links.set(number, { session, readers });
-    served.attach(session);
-    leader.attach(session);
+    this.links.set(number, { carrier, readers });
+    served.attach(carrier);
+    leader.attach(carrier);
   }
 
   onLinkDown(nodeId: string, number: number): void {
     const link = this.links.get(number);
     if (link === undefined) return;
     this.links.delete(number);
-    link.session.end();
+    link.carrier.end();
     this.leaders.get(nodeId)?.detach();
     this.served.get(nodeId)?.detach();
     const isRemoved = this.removed.delete(nodeId);
@@ -302,12 +302,12 @@ export class RemotePeers implements PeerListener {
    */
   onNodeDown(nodeId: string, isRemoved: boolean): void {
     const served = this.served.get(nodeId);
-    if (served !== undefined && served.session !== null) {
+    if (served !== undefined && served.carrier !== null) {
       if (isRemoved) this.removed.add(nodeId);
-      return; // this node always has a session with itself
+      return; // this node always has a carrier with itself
     }
     const isOnlySilent = this.context?.isOnlySilent(nodeId) === true;
-    this.context?.led.onNodeDown(nodeId, isOnlySilent);
+    this.context?.leaderships.onNodeDown(nodeId, isOnlySilent);
     if (isOnlySilent) {
       served?.onSilent();
       return;
@@ -329,13 +329,13 @@ export class RemotePeers implements PeerListener {
     return [...this.served.values()].flatMap((served) => served.forgetHolders(queueId));
   }
 
-  private readonly features: SessionFeatures = {
+  private readonly features: CarrierFeatures = {
     // Hot path. The answer is cached, because a feature stays enabled.
     mayShare: () => {
       this.isSharing ||= this.context?.hasFeature('shared_publishes') === true;
       return this.isSharing;
     },
-    hasLargeLane: () => this.context?.hasFeature('large_message_lane') === true,
+    hasLargePath: () => this.context?.hasFeature('large_message_lane') === true,
   };
 
   private peer(nodeId: string): RemotePeer {

@@ -5,12 +5,12 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
-import type { QueueSession } from '../calls/queue-session.ts';
+import type { Carrier } from '../calls/carrier.ts';
 import { HELD_REPLY_BYTES_MAX } from '../front-end/reply-to.ts';
 import type { RemoteLeader } from '../proxy/remote-leader.ts';
 
 export class RepliesOut {
-  private readonly node: Pick<RemoteLeader, 'session' | 'hasEnded'>;
+  private readonly node: Pick<RemoteLeader, 'carrier' | 'hasEnded'>;
   private readonly isKeeping: () => boolean;
   /** The replies that the node has not answered. The last one has the number `sequence`. */
   private readonly kept = new RingQueue<Message>();
@@ -26,18 +26,18 @@ export class RepliesOut {
 
   /** The function that sends a reply, or null if no reply can reach the node. */
   get sender(): ((message: Message) => void) | null {
-    return this.node.session !== null || (this.isKeeping() && !this.node.hasEnded) ? this.send : null;
+    return this.node.carrier !== null || (this.isKeeping() && !this.node.hasEnded) ? this.send : null;
   }
 
   private readonly send = (message: Message): void => {
-    const { session } = this.node;
-    if (session?.laneOf(REPLY_QUEUE_ID).isOpen === true) this.excessBytes = 0;
+    const { carrier } = this.node;
+    if (carrier?.pathOf(REPLY_QUEUE_ID).isOpen === true) this.excessBytes = 0;
     else if (this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX) return;
     else this.excessBytes += message.memoryBytes;
     this.sequence++;
     if (this.isKeeping()) this.kept.push(message);
-    if (session === null) message.own();
-    else write(session, this.sequence, message);
+    if (carrier === null) message.own();
+    else write(carrier, this.sequence, message);
   };
 
   /** Forgets the replies up to this number. */
@@ -45,9 +45,9 @@ export class RepliesOut {
     while (this.kept.length > this.sequence - through) this.kept.shift();
   }
 
-  repeat(session: QueueSession): void {
+  repeat(carrier: Carrier): void {
     const { kept } = this;
-    for (let i = 0; i < kept.length; i++) write(session, this.sequence - kept.length + 1 + i, kept.at(i));
+    for (let i = 0; i < kept.length; i++) write(carrier, this.sequence - kept.length + 1 + i, kept.at(i));
   }
 
   /** Called when the node has ended. */
@@ -57,6 +57,6 @@ export class RepliesOut {
   }
 }
 
-function write(session: QueueSession, sequence: number, message: Message): void {
-  session.laneOf(REPLY_QUEUE_ID, message.bodyBytes).requests.onPublish(REPLY_QUEUE_ID, sequence, false, message, false);
+function write(carrier: Carrier, sequence: number, message: Message): void {
+  carrier.pathOf(REPLY_QUEUE_ID, message.bodyBytes).requests.onPublish(REPLY_QUEUE_ID, sequence, false, message, false);
 }

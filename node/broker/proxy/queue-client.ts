@@ -18,8 +18,8 @@ import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
-import type { QueueLane, QueueSession } from '../calls/queue-session.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
@@ -120,17 +120,17 @@ export class QueueClient implements LiveQueue {
     return this.led?.consumerCount ?? 0;
   }
 
-  /** This queue's lane of the connection to the leader. Null while it can't be used. */
-  get session(): QueueLane | null {
-    return this.laneFor(0);
+  /** This queue's path of the connection to the leader. Null while it can't be used. */
+  get path(): QueuePath | null {
+    return this.pathFor(0);
   }
 
-  private laneFor(bodyBytes: number): QueueLane | null {
-    return this.isLeading ? (this.leader.session?.laneOf(this.id, bodyBytes) ?? null) : null;
+  private pathFor(bodyBytes: number): QueuePath | null {
+    return this.isLeading ? (this.leader.carrier?.pathOf(this.id, bodyBytes) ?? null) : null;
   }
 
   get isUnreachable(): boolean {
-    return this.leader.session === null && this.definition.leader !== NO_LEADER && this.hasFeature('silent_nodes');
+    return this.leader.carrier === null && this.definition.leader !== NO_LEADER && this.hasFeature('silent_nodes');
   }
 
   private get isAway(): boolean {
@@ -179,12 +179,12 @@ export class QueueClient implements LiveQueue {
     this.leader.addQueue(this);
     former.endAsks(this);
     this.holders.cancelOnFailover();
-    if (this.leader.session !== null) this.onLink();
+    if (this.leader.carrier !== null) this.onLink();
     else this.onLeaderDown();
   }
 
   touch(isDeclared = false): void {
-    this.session?.requests.onQuestion(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
+    this.path?.requests.onQuestion(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
   }
 
   onDeleted(): void {
@@ -204,10 +204,10 @@ export class QueueClient implements LiveQueue {
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isDeleted) return PublishOutcome.gone;
     if (this.isUnavailable) return PublishOutcome.unavailable;
-    const session = this.laneFor(message.bodyBytes);
-    if (session !== null && !this.isProbing) this.probeIfUnsure();
-    const isAccepted = this.publishes.add(message, sink, token, this.isProbing ? null : session);
-    if (this.isFull(session)) this.pausePublisher(sink);
+    const path = this.pathFor(message.bodyBytes);
+    if (path !== null && !this.isProbing) this.probeIfUnsure();
+    const isAccepted = this.publishes.add(message, sink, token, this.isProbing ? null : path);
+    if (this.isFull(path)) this.pausePublisher(sink);
     return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
   }
 
@@ -224,9 +224,9 @@ export class QueueClient implements LiveQueue {
   }
 
   private endProbing(): void {
-    const { session } = this;
-    if (!this.isProbing || session === null) return;
-    this.publishes.sendUnsent(session.requests);
+    const { path } = this;
+    if (!this.isProbing || path === null) return;
+    this.publishes.sendUnsent(path.requests);
     this.isProbing = false;
   }
 
@@ -240,13 +240,13 @@ export class QueueClient implements LiveQueue {
   }
 
   hurry(): void {
-    if (this.definition.replication !== null) this.session?.requests.onQuestion(0, this.id, QueueQuestion.hurry, 0);
+    if (this.definition.replication !== null) this.path?.requests.onQuestion(0, this.id, QueueQuestion.hurry, 0);
   }
 
-  private isFull(session: QueueLane | null): boolean {
+  private isFull(path: QueuePath | null): boolean {
     // The limit of `publishes` protects a link. A stream has a higher one, which lets its commits overlap (appender.ts).
     const isOverLimit = this.publishes.isFull && !(this.isLed && this.definition.type === 'stream');
-    return this.isLeaderFull || isOverLimit || session?.isOpen === false;
+    return this.isLeaderFull || isOverLimit || path?.isOpen === false;
   }
 
   private pausePublisher(sink: PublishSink): void {
@@ -257,7 +257,7 @@ export class QueueClient implements LiveQueue {
 
   /** Resumes the paused publishers if there is room. */
   letGo(): void {
-    if (this.heldSinks.size === 0 || (!this.isDeleted && this.isFull(this.session))) return;
+    if (this.heldSinks.size === 0 || (!this.isDeleted && this.isFull(this.path))) return;
     const sinks = [...this.heldSinks];
     this.heldSinks.clear();
     for (const sink of sinks) sink.onFlow(this, true);
@@ -302,9 +302,9 @@ export class QueueClient implements LiveQueue {
   }
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
-    const { session } = this;
+    const { path } = this;
     const known = this.holders.get(holder);
-    if (this.isDeleted || session === null) {
+    if (this.isDeleted || path === null) {
       // No leader has to be asked: nothing is delivered without a link, and an ended subscription is not repeated.
       known?.endSubscription();
       sink.onQueueReply(this, token, { type: 'cancelled' });
@@ -312,7 +312,7 @@ export class QueueClient implements LiveQueue {
     }
     // Until the leader answers, the client still gets the deliveries that preceded the cancel.
     const asker = this.asker(sink, token, () => known?.endSubscription(), { type: 'cancelled' });
-    session.requests.onCancel(this.leader.ask(this, asker), this.id, holder);
+    path.requests.onCancel(this.leader.ask(this, asker), this.id, holder);
   }
 
   setFlow(holder: HolderId, isOpen: boolean): void {
@@ -320,16 +320,16 @@ export class QueueClient implements LiveQueue {
   }
 
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
-    this.session?.requests.onCredit(holder, limit, question);
+    this.path?.requests.onCredit(holder, limit, question);
   }
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    const { session } = this;
-    if (!this.canAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token)) || session === null) return;
+    const { path } = this;
+    if (!this.canAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token)) || path === null) return;
     this.holders.open(holder);
     const asker = this.asker(sink, token, (reply) => this.holders.onGetAnswer(holder, isAutoAck, reply));
-    session.requests.onGet(this.leader.ask(this, asker), this.id, holder, isAutoAck);
+    path.requests.onGet(this.leader.ask(this, asker), this.id, holder, isAutoAck);
   }
 
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
@@ -364,17 +364,17 @@ export class QueueClient implements LiveQueue {
 
   ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    const { session } = this;
-    if (!this.canAsk(sink, token, null, () => this.ask(holder, question, sink, token)) || session === null) return;
+    const { path } = this;
+    if (!this.canAsk(sink, token, null, () => this.ask(holder, question, sink, token)) || path === null) return;
     const request = this.leader.ask(this, this.asker(sink, token, null));
-    session.requests.onAsk(request, this.id, holder, JSON.stringify(question));
+    path.requests.onAsk(request, this.id, holder, JSON.stringify(question));
   }
 
   private question(question: QueueQuestion, flags: number, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    const { session } = this;
-    if (!this.canAsk(sink, token, null, () => this.question(question, flags, sink, token)) || session === null) return;
-    session.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
+    const { path } = this;
+    if (!this.canAsk(sink, token, null, () => this.question(question, flags, sink, token)) || path === null) return;
+    path.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
   }
 
   /**
@@ -383,8 +383,8 @@ export class QueueClient implements LiveQueue {
    */
   private canAsk(sink: QueueReplySink, token: number, holder: HolderId | null, again: () => void): boolean {
     this.endProbing(); // the answer must include earlier publishes
-    if (this.session !== null) return true;
-    if (this.leader.session !== null) this.parked.add(holder, again);
+    if (this.path !== null) return true;
+    if (this.leader.carrier !== null) this.parked.add(holder, again);
     else sink.onQueueReply(this, token, { type: 'moved' });
     return false;
   }
@@ -429,22 +429,22 @@ export class QueueClient implements LiveQueue {
 
   /** Called when a link to the leader is up, and when that node begins to serve. */
   onLink(): void {
-    const { session } = this.leader;
+    const { carrier } = this.leader;
     // Resume only once per link. A second resume would make the leader requeue the deliveries that are in flight.
-    if (session === null || this.isDeleted || this.isLeading) return;
+    if (carrier === null || this.isDeleted || this.isLeading) return;
     if (this.definition.replication === null) {
-      if (this.leader.isServing) this.begin(session);
+      if (this.leader.isServing) this.begin(carrier);
       return;
     }
     const number = ++this.leadQuestions;
     const asker = {
       onAnswer: (reply: QueueReply): void => {
         if (this.isDeleted || number !== this.leadQuestions) return;
-        if (reply.type === 'leading') this.begin(session);
+        if (reply.type === 'leading') this.begin(carrier);
         else this.leader.askAgain(this);
       },
     };
-    session.laneOf(this.id).requests.onLead(this.leader.ask(this, asker), this.id, this.definition.epoch);
+    carrier.pathOf(this.id).requests.onLead(this.leader.ask(this, asker), this.id, this.definition.epoch);
   }
 
   onLinkDown(): void {
@@ -453,21 +453,21 @@ export class QueueClient implements LiveQueue {
     this.parked.runAll();
   }
 
-  private begin(session: QueueSession): void {
+  private begin(carrier: Carrier): void {
     this.isLeading = true;
-    this.resume(session.laneOf(this.id));
+    this.resume(carrier.pathOf(this.id));
     // For queues without replicas, RemotePeer sends one `resumed` for all.
     if (this.definition.replication !== null) {
-      session.laneOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
+      carrier.pathOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
     }
     this.parked.runAll();
   }
 
   /**
    * Repeats what the leader may not know: first publishes, then holders, then settles. Even large messages stay in the
-   * current lane, so that the `resumed` of RemotePeer cannot overtake the holders.
+   * current path, so that the `resumed` of RemotePeer cannot overtake the holders.
    */
-  private resume({ requests }: QueueLane): void {
+  private resume({ requests }: QueuePath): void {
     this.isLeaderFull = false; // a full leader reports that again
     this.publishes.repeat(requests);
     this.holders.repeat(requests);

@@ -14,8 +14,8 @@ export class RemoteHolder {
   mayHaveRequeued = false;
   /** Whether a delivery has arrived since a leader last accepted the subscription. */
   wasActive = false;
-  /** The mark to return when the flow opens, or 0. See `DeliveryWindow`. */
-  mark = 0;
+  /** The checkpoint to return when the flow opens, or 0. See `DeliveryWindow`. */
+  checkpoint = 0;
   /** The epoch of each unsettled delivery, by position. */
   readonly held = new RunMap();
   /** Their delivery counts, except those that are 0. */

@@ -65,19 +65,19 @@ export class RemoteHolders {
   }
 
   private sendFlow(id: HolderId, isOpen: boolean): void {
-    this.queue.session?.requests.onFlow(this.queue.id, id, isOpen && !this.isPaused);
+    this.queue.path?.requests.onFlow(this.queue.id, id, isOpen && !this.isPaused);
   }
 
   sendSubscribe(id: HolderId, holder: RemoteHolder, asker: RemoteAsker): void {
-    const { session } = this.queue;
+    const { path } = this.queue;
     const { request } = holder;
-    if (session === null || request === null) {
+    if (path === null || request === null) {
       asker.onAnswer({ type: 'moved' });
       return;
     }
-    holder.mark = 0; // the leader begins a new window
-    holder.settlesOnArrival = request.isAutoAck && session.publishHere === undefined;
-    session.requests.onSubscribe({
+    holder.checkpoint = 0; // the leader begins a new window
+    holder.settlesOnArrival = request.isAutoAck && path.publishHere === undefined;
+    path.requests.onSubscribe({
       request: this.queue.leader.ask(this.queue, asker),
       queueId: this.queue.id,
       holder: id,
@@ -105,16 +105,16 @@ export class RemoteHolders {
     if (known === undefined || known.isFlowOpen === isOpen) return;
     known.isFlowOpen = isOpen;
     this.sendFlow(holder, isOpen);
-    if (known.mark !== 0) this.onMark(holder, known.mark);
+    if (known.checkpoint !== 0) this.onCheckpoint(holder, known.checkpoint);
   }
 
-  /** Returns a mark to the leader, as soon as the consumer can take more. */
-  onMark(id: HolderId, mark: number): void {
+  /** Returns a checkpoint to the leader, as soon as the consumer can take more. */
+  onCheckpoint(id: HolderId, checkpoint: number): void {
     const holder = this.holders.get(id);
     if (holder === undefined) return;
     const isOpen = holder.isFlowOpen && !(holder.settlesOnArrival && this.settles.count > UNANSWERED_SETTLES_MAX);
-    holder.mark = isOpen ? 0 : mark;
-    if (isOpen) this.queue.session?.requests.onMark(id, mark);
+    holder.checkpoint = isOpen ? 0 : checkpoint;
+    if (isOpen) this.queue.path?.requests.onCheckpoint(id, checkpoint);
   }
 
   /** Handles a delivery from the leader. */
@@ -157,7 +157,7 @@ export class RemoteHolders {
     if (holder === undefined || reply.type === 'moved') return;
     if (reply.type === 'got') {
       if (!isAutoAck) holder.hold(reply.epoch, reply.position, reply.deliveryCount);
-      else if (this.queue.session?.publishHere === undefined) {
+      else if (this.queue.path?.publishHere === undefined) {
         this.send(id, reply.epoch, reply.position, SettleOutcome.accept);
       }
     }
@@ -165,7 +165,7 @@ export class RemoteHolders {
   }
 
   private send(id: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
-    this.settles.add(id, epoch, position, outcome, this.queue.session?.requests ?? null);
+    this.settles.add(id, epoch, position, outcome, this.queue.path?.requests ?? null);
   }
 
   onConsumerCancelled(id: HolderId, reason: CancelReason): void {
@@ -191,7 +191,7 @@ export class RemoteHolders {
     const known = this.holders.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
     const deliveryCount = known.take(position);
-    const requests = this.queue.session?.requests ?? null;
+    const requests = this.queue.path?.requests ?? null;
     const isUnknown = outcome === SettleOutcome.unsent && !this.queue.hasFeature('amqp_1_0');
     const sent = isUnknown ? SettleOutcome.requeue : outcome;
     this.settles.add(holder, epoch, position, sent, requests, change && this.readable(change), deliveryCount);
@@ -208,7 +208,8 @@ export class RemoteHolders {
   onSettled(through: number): void {
     const wasFull = this.settles.count > UNANSWERED_SETTLES_MAX;
     this.settles.answer(through);
-    if (wasFull) for (const [id, { mark }] of this.holders) if (mark !== 0) this.onMark(id, mark);
+    if (wasFull)
+      for (const [id, { checkpoint }] of this.holders) if (checkpoint !== 0) this.onCheckpoint(id, checkpoint);
   }
 
   open(id: HolderId): RemoteHolder {
@@ -227,9 +228,9 @@ export class RemoteHolders {
   }
 
   release(id: HolderId, cause?: ReleaseCause): void {
-    const { session } = this.queue;
-    const isReadable = session?.publishHere !== undefined || this.queue.hasFeature('held_messages');
-    if (this.drop(id)) session?.requests.onRelease(this.queue.id, id, isReadable ? cause : undefined);
+    const { path } = this.queue;
+    const isReadable = path?.publishHere !== undefined || this.queue.hasFeature('held_messages');
+    if (this.drop(id)) path?.requests.onRelease(this.queue.id, id, isReadable ? cause : undefined);
   }
 
   endAll(reason: CancelReason): void {
@@ -283,7 +284,7 @@ export class RemoteHolders {
           this.holders.get(id)?.sink?.onResubscribed?.(id);
           return;
         }
-        const isLinked = this.queue.leader.session !== null;
+        const isLinked = this.queue.leader.carrier !== null;
         // Without a link, or for a replicated queue, the subscription is repeated on the next link or to the next
         // leader. Otherwise the leader is not ready yet: the consumer is cancelled, and its channel subscribes again.
         if (reply.type === 'moved') {

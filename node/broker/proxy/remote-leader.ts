@@ -1,6 +1,6 @@
 /** The interface through which a QueueClient reaches the node of its leader. */
 
-import type { QueueSession } from '../calls/queue-session.ts';
+import type { Carrier } from '../calls/carrier.ts';
 import type { HolderId, QueueReply } from '../queue/queue.ts';
 import type { QueueClient } from './queue-client.ts';
 
@@ -8,7 +8,7 @@ export interface RemoteLeader {
   /** The node's name, for error texts. */
   readonly name: string;
   /** Null while there is no link. */
-  readonly session: QueueSession | null;
+  readonly carrier: Carrier | null;
   /** Whether the node has confirmed on this link that it accepts requests for queues without replicas. */
   readonly isServing: boolean;
   /** The node has no link and is considered dead, but may only be silent. */

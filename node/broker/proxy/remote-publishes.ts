@@ -7,7 +7,7 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
-import type { QueueLane } from '../calls/queue-session.ts';
+import type { QueuePath } from '../calls/carrier.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 
@@ -80,23 +80,23 @@ export class RemotePublishes {
 
   /**
    * Keeps and sends a publish.
-   * @param lane null while the publish has to wait
+   * @param path null while the publish has to wait
    * @returns true if a queue of this node has accepted the message at once. The sink is not called then
    */
-  add(message: Message, sink: PublishSink, token: number, lane: QueueLane | null): boolean {
+  add(message: Message, sink: PublishSink, token: number, path: QueuePath | null): boolean {
     if (this.span > this.slots.mask) this.grow();
     const sequence = this.nextSequence++;
     message.retain(); // it may be sent again after its delivery
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     const { id } = this.queue;
-    if (lane === null) {
+    if (path === null) {
       message.own();
       return false;
     }
     this.unsentSequence = this.nextSequence;
-    if (lane.publishHere === undefined) lane.requests.onPublish(id, sequence, false, message, message.isRepeated);
-    else if (lane.publishHere(id, sequence, message)) return this.forget(sequence);
+    if (path.publishHere === undefined) path.requests.onPublish(id, sequence, false, message, message.isRepeated);
+    else if (path.publishHere(id, sequence, message)) return this.forget(sequence);
     return false;
   }
 

@@ -166,7 +166,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       // The failed leader may have accepted the message.
       if (outcome === PublishOutcome.unavailable) message.isRepeated = true;
       target.buffer(token, message);
-      this.markMoved(target);
+      this.setMoved(target);
     } else {
       target.attempts = 0;
       this.answered(token, told === PublishOutcome.rejected);
@@ -211,7 +211,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     const outcome = isRefusal(told) ? this.afterRefusal(target, told, message) : told;
     if (outcome !== PublishOutcome.moved) return outcome;
     target.buffer(token, message);
-    this.markMoved(target);
+    this.setMoved(target);
     if (target.outstanding === 0) this.retryLater(target);
     return PublishOutcome.pending;
   }
@@ -241,7 +241,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
 
   // Cold: the leader of a queue has moved.
 
-  private markMoved(target: PublishTarget): void {
+  private setMoved(target: PublishTarget): void {
     if (target.isMoved) return;
     target.isMoved = true;
     target.attempts++;
@@ -288,18 +288,18 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   }
 
   private mayWait(message: Message): boolean {
-    return this.sink.isLink === true || (this.sink.waitsForLeaders === true && message.isPersistent);
+    return this.sink.isMover === true || (this.sink.waitsForLeaders === true && message.isPersistent);
   }
 
   /** Returns `moved` to retry a publish that a queue has not taken, or its final outcome. */
   private afterRefusal(target: PublishTarget, outcome: PublishOutcome, message: Message): PublishOutcome {
     if (outcome === PublishOutcome.unavailable) return this.whileAway(target, message);
     const { sink } = this;
-    const willRetry = sink.isLink === true || sink.willRetry?.(message) === true;
+    const willRetry = sink.isMover === true || sink.willRetry?.(message) === true;
     const { queue } = target.destination;
     if (willRetry && deadLettersRefused(queue.settings) && !(queue instanceof UnusableQueue))
       return PublishOutcome.accepted;
-    return sink.isLink === true && this.hasFanOut && !this.isClosed ? PublishOutcome.moved : outcome;
+    return sink.isMover === true && this.hasFanOut && !this.isClosed ? PublishOutcome.moved : outcome;
   }
 
   /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */

@@ -8,7 +8,7 @@
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents } from './contents.ts';
-import { Link, PositionList } from './position-list.ts';
+import { Cell, PositionList } from './position-list.ts';
 import type { ReadyLane } from './ready-lane.ts';
 
 /** A group reads ahead within this many positions, because one read returns about that many messages. */
@@ -51,10 +51,10 @@ export class Line extends PositionList {
 }
 
 /** A message in the list of its lane. */
-class Waiting extends Link {
+class Waiting extends Cell {
   readonly line: Line;
   /** Null while the message is offered. */
-  inLine: Link | null = null;
+  inLine: Cell | null = null;
 
   constructor(item: QueuedMessage, line: Line) {
     super(item);
@@ -88,7 +88,7 @@ export class Blocked {
   add(item: QueuedMessage, group: Group): void {
     const waiting = this.byPosition.get(item.position) ?? this.enter(item, group);
     this.tally(waiting, -1);
-    waiting.inLine = waiting.line.insert(new Link(item));
+    waiting.inLine = waiting.line.insert(new Cell(item));
     this.tally(waiting, 1);
     item.dueAtMs = 0;
     this.contents.setAside.add(item);
@@ -156,8 +156,8 @@ export class Blocked {
   readAhead({ first }: Line): void {
     if (first === null || first.item.message !== null) return;
     const until = first.item.position + AHEAD_POSITIONS_MAX;
-    for (let link: Link | null = first; link !== null && link.item.position < until; link = link.next) {
-      if (link.item.message === null) this.contents.setAside.fetch(link.item);
+    for (let cell: Cell | null = first; cell !== null && cell.item.position < until; cell = cell.next) {
+      if (cell.item.message === null) this.contents.setAside.fetch(cell.item);
     }
   }
 

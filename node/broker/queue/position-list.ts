@@ -5,10 +5,10 @@
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-export class Link {
+export class Cell {
   readonly item: QueuedMessage;
-  previous: Link | null = null;
-  next: Link | null = null;
+  previous: Cell | null = null;
+  next: Cell | null = null;
 
   constructor(item: QueuedMessage) {
     this.item = item;
@@ -16,18 +16,18 @@ export class Link {
 }
 
 export class PositionList {
-  first: Link | null = null;
-  private last: Link | null = null;
+  first: Cell | null = null;
+  private last: Cell | null = null;
 
-  insert<Inserted extends Link>(link: Inserted): Inserted {
-    const next = this.after(link.item.position);
-    this.join(next === null ? this.last : next.previous, link);
-    this.join(link, next);
-    return link;
+  insert<Inserted extends Cell>(cell: Inserted): Inserted {
+    const next = this.after(cell.item.position);
+    this.join(next === null ? this.last : next.previous, cell);
+    this.join(cell, next);
+    return cell;
   }
 
-  /** Returns the first link after a position. The search begins at the nearer end. */
-  private after(position: number): Link | null {
+  /** Returns the first cell after a position. The search begins at the nearer end. */
+  private after(position: number): Cell | null {
     const { first, last } = this;
     if (last === null || last.item.position < position) return null;
     let next = 2 * position < first!.item.position + last.item.position ? first! : last;
@@ -36,11 +36,11 @@ export class PositionList {
     return next;
   }
 
-  remove(link: Link): void {
-    this.join(link.previous, link.next);
+  remove(cell: Cell): void {
+    this.join(cell.previous, cell.next);
   }
 
-  private join(previous: Link | null, next: Link | null): void {
+  private join(previous: Cell | null, next: Cell | null): void {
     if (previous === null) this.first = next;
     else previous.next = next;
     if (next === null) this.last = previous;

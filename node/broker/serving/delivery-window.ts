@@ -2,8 +2,8 @@
  * Bounds the deliveries of one consumer that are on the link or wait for its socket on the other node. A pause alone
  * cannot do that, because the leader keeps sending until the pause has arrived.
  *
- *   leader            deliveries, mark(bytes so far), deliveries, mark ...
- *   consumer's node   returns the last mark as soon as the consumer can take more
+ *   leader            deliveries, checkpoint(bytes so far), deliveries, checkpoint ...
+ *   consumer's node   returns the last checkpoint as soon as the consumer can take more
  *
  * Every consumer may have a small window. Beyond that, it may take as much of its node's limit as remains free, so a
  * fast consumer is not slowed by round trips, and stalled ones leave room for the others.
@@ -11,9 +11,9 @@
  * Source: Choudhury and Hahne, dynamic queue length thresholds.
  */
 
-/** Bytes of deliveries between two marks. */
-const MARK_BYTES = 256 * 1024;
-export const WINDOW_BYTES_MIN = 2 * MARK_BYTES;
+/** Bytes of deliveries between two checkpoints. */
+const CHECKPOINT_BYTES = 256 * 1024;
+export const WINDOW_BYTES_MIN = 2 * CHECKPOINT_BYTES;
 /** Limit of the larger windows of one node's consumers. One consumer can use half of it. */
 export const SHARED_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -25,7 +25,7 @@ export interface SharedWindow {
 export class DeliveryWindow {
   private readonly shared: SharedWindow;
   private unmarkedBytes = 0;
-  /** The last mark that was sent, and the last one that was returned. */
+  /** The last checkpoint that was sent, and the last one that was returned. */
   private sent = 0;
   private returned = 0;
 
@@ -38,14 +38,14 @@ export class DeliveryWindow {
     return bytes < WINDOW_BYTES_MIN || bytes < SHARED_BYTES_MAX - this.shared.unreadBytes;
   }
 
-  /** Counts a delivery. Returns true if a mark is due. Hot path. */
+  /** Counts a delivery. Returns true if a checkpoint is due. Hot path. */
   add(bytes: number): boolean {
     this.unmarkedBytes += bytes;
-    return this.unmarkedBytes >= MARK_BYTES;
+    return this.unmarkedBytes >= CHECKPOINT_BYTES;
   }
 
-  /** Returns the next mark. @param isSent false if the other node cannot read marks; the window then stays open */
-  mark(isSent: boolean): number {
+  /** Returns the next checkpoint. @param isSent false if the other node cannot read it; the window then stays open */
+  checkpoint(isSent: boolean): number {
     const bytes = isSent ? this.unmarkedBytes : 0;
     this.unmarkedBytes = 0;
     this.shared.unreadBytes += bytes;
@@ -53,9 +53,9 @@ export class DeliveryWindow {
     return this.sent;
   }
 
-  /** Frees the bytes up to a mark; without an argument, all of them. */
-  release(mark = this.sent): void {
-    const bytes = Math.max(0, Math.min(mark, this.sent) - this.returned);
+  /** Frees the bytes up to a checkpoint; without an argument, all of them. */
+  release(checkpoint = this.sent): void {
+    const bytes = Math.max(0, Math.min(checkpoint, this.sent) - this.returned);
     this.returned += bytes;
     this.shared.unreadBytes -= bytes;
   }

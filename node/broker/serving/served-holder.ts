@@ -3,7 +3,7 @@ import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
-import type { QueueLane, QueueSession } from '../calls/queue-session.ts';
+import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type CancelReason,
@@ -21,12 +21,12 @@ import { DeliveryWindow, type SharedWindow } from './delivery-window.ts';
 
 /** The client's node. */
 export interface ServedClients extends SharedWindow {
-  readonly session: QueueSession | null;
-  readonly readsMarks: boolean;
+  readonly carrier: Carrier | null;
+  readonly readsCheckpoints: boolean;
   /** Whether deliveries without acknowledgement are kept until the node settles them (rule 58). */
   readonly settlesOnArrival: boolean;
   reply(queueId: number, request: number, reply: QueueReply): void;
-  /** Pauses all consumers of the node whose lane is full. */
+  /** Pauses all consumers of the node whose path is full. */
   updateFlow(): void;
 }
 
@@ -73,9 +73,9 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   }
 
   updateFlow(): void {
-    const { session } = this.clients;
+    const { carrier } = this.clients;
     const isWanted = this.isAttached && this.isFlowOpen && this.window.isOpen;
-    const isOpen = isWanted && session?.laneOf(this.queue.id).isOpen === true;
+    const isOpen = isWanted && carrier?.pathOf(this.queue.id).isOpen === true;
     if (isOpen === this.isQueueOpen) return;
     this.isQueueOpen = isOpen;
     if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
@@ -108,7 +108,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   onCreditAnswer(_holder: HolderId, token: number, available: number): void {
     // Before the subscription is repeated, deliveries that preceded this answer may be missing.
     if (this.isAttached)
-      this.clients.session?.laneOf(this.queue.id).answers.onCreditAnswer(this.remoteId, token, available);
+      this.clients.carrier?.pathOf(this.queue.id).answers.onCreditAnswer(this.remoteId, token, available);
   }
 
   /** Cancels a subscription that the client ended while there was no link. The holder keeps its messages. */
@@ -129,35 +129,35 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   ): void {
     this.deliveredCount++;
     if (this.holdsDeliveries) this.held.set(position, epoch);
-    const { session } = this.clients;
-    if (session === null) return; // the message is requeued when the next link reports that the client lacks it
-    const lane = session.laneOf(this.queue.id, message.bodyBytes);
+    const { carrier } = this.clients;
+    if (carrier === null) return; // the message is requeued when the next link reports that the client lacks it
+    const path = carrier.pathOf(this.queue.id, message.bodyBytes);
     const item = placed(epoch, position, message, isRedelivered, deliveryCount, failedCount);
-    lane.answers.onDelivery(this.remoteId, item, message);
-    if (this.window.add(message.memoryBytes)) this.sendMark(lane);
-    if (!lane.isOpen) this.clients.updateFlow();
+    path.answers.onDelivery(this.remoteId, item, message);
+    if (this.window.add(message.memoryBytes)) this.sendCheckpoint(path);
+    if (!path.isOpen) this.clients.updateFlow();
   }
 
-  private sendMark(lane: QueueLane): void {
-    const { readsMarks } = this.clients;
-    const mark = this.window.mark(readsMarks);
-    if (readsMarks) lane.answers.onMark(this.remoteId, mark);
+  private sendCheckpoint(path: QueuePath): void {
+    const { readsCheckpoints } = this.clients;
+    const checkpoint = this.window.checkpoint(readsCheckpoints);
+    if (readsCheckpoints) path.answers.onCheckpoint(this.remoteId, checkpoint);
     this.updateFlow();
   }
 
-  onMark(mark: number): void {
-    this.window.release(mark);
+  onCheckpoint(checkpoint: number): void {
+    this.window.release(checkpoint);
     this.updateFlow();
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {
     this.isSubscribed = false;
-    this.clients.session?.laneOf(this.queue.id).answers.onCancelled(this.remoteId, reason);
+    this.clients.carrier?.pathOf(this.queue.id).answers.onCancelled(this.remoteId, reason);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
     this.held.clear();
-    this.clients.session?.laneOf(this.queue.id).answers.onAckTimeout(this.remoteId, timeoutMs);
+    this.clients.carrier?.pathOf(this.queue.id).answers.onAckTimeout(this.remoteId, timeoutMs);
   }
 
   /** Forwards a reply of the queue. The token is the number of the other node's request. */

@@ -5,7 +5,7 @@
  * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
  * their messages for a grace period. On the next link, the node reports which messages its clients have, and the other
  * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
- * opening (LedQueue), all requests except publishes and subscriptions wait.
+ * opening (Leadership), all requests except publishes and subscriptions wait.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
  */
@@ -23,12 +23,12 @@ import {
   type SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
+import type { Carrier } from '../calls/carrier.ts';
 import { Loopback } from '../calls/loopback.ts';
 import { encodeReply, TOUCH_DECLARED } from '../calls/questions.ts';
-import type { QueueSession } from '../calls/queue-session.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
-import type { LedQueue } from '../led/led-queue.ts';
-import type { LedQueues } from '../led/led-queues.ts';
+import type { Leadership } from '../leadership/leadership.ts';
+import type { Leaderships } from '../leadership/leaderships.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type HolderId,
@@ -51,7 +51,7 @@ export interface ServedPeerContext {
   /** Returns the queue with this id as this node's own clients use it, or null if there is none. */
   findQueue(queueId: number): LiveQueue | null;
   /** The replicated queues that this node leads. */
-  readonly led: LedQueues;
+  readonly leaderships: Leaderships;
   /** Returns the publisher id that all clients of one node process share in replicated logs (rule 21). */
   publisherIdOf(nodeId: string, incarnation: number): number;
   nextHolderId(): HolderId;
@@ -67,7 +67,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId: string;
   readonly incarnation: number;
-  session: QueueSession | null = null;
+  carrier: Carrier | null = null;
   unreadBytes = 0;
   /** Null until the broker serves. */
   private readonly context: () => ServedPeerContext | null;
@@ -77,7 +77,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   private isKeeping: boolean;
   private lastReply = 0;
   private asker = new LinkAsker(this);
-  private readonly currentSession = (): QueueSession | null => this.session;
+  private readonly currentCarrier = (): Carrier | null => this.carrier;
 
   /** @param isKeeping the node's release settles deliveries on arrival, even before the feature is enabled */
   constructor(context: () => ServedPeerContext | null, nodeId: string, incarnation: number, isKeeping = false) {
@@ -91,30 +91,30 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return this.holders.size;
   }
 
-  get readsMarks(): boolean {
+  get readsCheckpoints(): boolean {
     return this.context()?.hasFeature('delivery_windows') === true;
   }
 
   /** Hot path. Calls within this node cannot be lost, and a feature stays enabled. */
   get settlesOnArrival(): boolean {
-    if (this.session instanceof Loopback) return false;
+    if (this.carrier instanceof Loopback) return false;
     this.isKeeping ||= this.context()?.hasFeature('kept_deliveries') === true;
     return this.isKeeping;
   }
 
   /** Starts to use a new link. The node then reports its holders again, see `QueueQuestion.resumed`. */
-  attach(session: QueueSession): void {
+  attach(carrier: Carrier): void {
     this.endAsker();
-    this.session = session;
+    this.carrier = carrier;
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
     for (const holder of this.holders.all()) holder.isAttached = false;
   }
 
   detach(): void {
     this.endAsker();
-    this.session = null;
+    this.carrier = null;
     this.settles.clear(); // the node resends its settles with the same numbers
-    this.context()?.led.forgetAsker(this);
+    this.context()?.leaderships.forgetAsker(this);
     for (const holder of this.holders.all()) {
       holder.isAttached = false;
       holder.updateFlow();
@@ -126,9 +126,9 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   /** Requeues all messages of the node's clients, because the node has died or restarted. */
   end(): void {
     this.endAsker();
-    this.session = null;
+    this.carrier = null;
     this.settles.clear();
-    this.context()?.led.forgetAsker(this);
+    this.context()?.leaderships.forgetAsker(this);
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
     for (const holder of [...this.holders.all()]) this.drop(holder);
     this.publishers.clear();
@@ -174,14 +174,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   reply(queueId: number, request: number, reply: QueueReply): void {
     const message = 'message' in reply ? reply.message : null;
     if (message === null) {
-      this.session?.laneOf(queueId).answers.onReply(request, encodeReply(reply), null);
+      this.carrier?.pathOf(queueId).answers.onReply(request, encodeReply(reply), null);
       return;
     }
     const item =
       reply.type === 'got'
         ? placed(reply.epoch, reply.position, message, reply.isRedelivered, reply.deliveryCount, reply.failedCount)
         : placed(0, 0, message, false, 0);
-    this.session?.laneOf(queueId, message.bodyBytes).answers.onReply(request, encodeReply(reply), item);
+    this.carrier?.pathOf(queueId, message.bodyBytes).answers.onReply(request, encodeReply(reply), item);
   }
 
   // Requests
@@ -191,21 +191,21 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (queueId === REPLY_QUEUE_ID) {
       if (sequence > this.lastReply) this.context()?.onReply(message);
       this.lastReply = Math.max(this.lastReply, sequence);
-      this.session?.laneOf(queueId).outcomes.onPublished(queueId, PublishOutcome.accepted, sequence, 1);
+      this.carrier?.pathOf(queueId).outcomes.onPublished(queueId, PublishOutcome.accepted, sequence, 1);
       return;
     }
     const queue = this.find(queueId);
     if (typeof queue === 'string') {
       const outcome = queue === 'gone' ? PublishOutcome.gone : PublishOutcome.moved;
-      this.session?.laneOf(queueId).outcomes.onPublished(queueId, outcome, sequence, 1);
+      this.carrier?.pathOf(queueId).outcomes.onPublished(queueId, outcome, sequence, 1);
       return;
     }
     let publisher = this.publishers.get(queueId);
     if (publisher === undefined) {
-      publisher = new ServedPublisher(this.currentSession, queue, sequence - 1, !isRepeated);
+      publisher = new ServedPublisher(this.currentCarrier, queue, sequence - 1, !isRepeated);
       this.publishers.set(queueId, publisher);
       if (isRepeated)
-        this.ledOf(queueId)?.onRepeating(this.nodeId, this.context()!.publisherIdOf(this.nodeId, this.incarnation));
+        this.leading(queueId)?.onRepeating(this.nodeId, this.context()!.publisherIdOf(this.nodeId, this.incarnation));
     } else if (sequence <= publisher.lastSequence) {
       if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
       return;
@@ -216,7 +216,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
-    if (isRepeated && !publisher.isKnownWhole && this.ledOf(queueId)?.mayBeSecond(this.nodeId, message) !== false)
+    if (isRepeated && !publisher.isKnownWhole && this.leading(queueId)?.mayBeSecond(this.nodeId, message) !== false)
       message.isRepeated = true;
     publisher.publish(queue, message, sequence);
   }
@@ -228,10 +228,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
     if (message.isIdempotent) return false; // the queue detects repetitions by the message's own publisher id
     const context = this.context();
-    const led = context?.led.find(queueId) ?? null;
-    if (context === null || led === null) return false;
+    const leadership = context?.leaderships.find(queueId) ?? null;
+    if (context === null || leadership === null) return false;
     const publisherId = context.publisherIdOf(this.nodeId, this.incarnation);
-    if (isRepeated && led.hasTaken(publisherId, sequence)) return true;
+    if (isRepeated && leadership.hasTaken(publisherId, sequence)) return true;
     message.publisherId = publisherId;
     message.sequence = sequence;
     return false;
@@ -247,7 +247,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     holder.isAttached = true;
     holder.isFlowOpen = fields.isFlowOpen;
     holder.isAutoAck = fields.isAutoAck;
-    holder.window.release(); // marks may have been lost with a link
+    holder.window.release(); // checkpoints may have been lost with a link
     this.compareHeld(holder, fields.held, fields.isComplete);
     if (holder.isSubscribed) {
       if (fields.hasCredit) holder.resetCredit();
@@ -261,7 +261,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   onAttach(queueId: number, holderId: number, held: readonly HeldMessage[], isComplete = false): void {
     const queue = this.find(queueId);
     let holder = this.holders.get(holderId);
-    if (holder === undefined && typeof queue !== 'string' && this.ledOf(queueId)?.isOpen === false) {
+    if (holder === undefined && typeof queue !== 'string' && this.leading(queueId)?.isOpen === false) {
       holder = this.holderFor(holderId, queue);
     }
     if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
@@ -272,29 +272,29 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   /** Makes the holder's messages in the queue match those that its client has. */
   private compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
-    const led = this.ledOf(holder.queue.id);
-    const held = led?.withoutLost(named) ?? named;
-    if (led === null || led.isOpen) holder.keepOnly(held, isComplete);
-    else if (led.claim(holder.localId, held)) holder.claimed(held);
+    const leadership = this.leading(holder.queue.id);
+    const held = leadership?.withoutLost(named) ?? named;
+    if (leadership === null || leadership.isOpen) holder.keepOnly(held, isComplete);
+    else if (leadership.claim(holder.localId, held)) holder.claimed(held);
     else {
       // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
       // requeued only after that.
       const others = holder.forgetOthers(held);
-      led.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
+      leadership.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
     }
   }
 
   /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
-  private ledOf(queueId: number): LedQueue | null {
-    const led = this.context()?.led.find(queueId);
-    return led?.clientNodes.has(this) === true ? led : null;
+  private leading(queueId: number): Leadership | null {
+    const leadership = this.context()?.leaderships.find(queueId);
+    return leadership?.clientNodes.has(this) === true ? leadership : null;
   }
 
   /** Returns true if the queue is still opening. `again` is then called later. */
   private mustWait(queueId: number, again: () => void): boolean {
-    const led = this.ledOf(queueId);
-    if (led === null || led.isOpen) return false;
-    this.whenOpen(led, again);
+    const leadership = this.leading(queueId);
+    if (leadership === null || leadership.isOpen) return false;
+    this.whenOpen(leadership, again);
     return true;
   }
 
@@ -302,10 +302,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
    * Runs `run` when the queue is open. Does nothing if the link has changed by then, because the other node repeats the
    * request.
    */
-  private whenOpen(led: LedQueue, run: () => void): void {
-    const { session } = this;
-    led.whenOpen(() => {
-      if (this.session === session) run();
+  private whenOpen(leadership: Leadership, run: () => void): void {
+    const { carrier } = this;
+    leadership.whenOpen(() => {
+      if (this.carrier === carrier) run();
     });
   }
 
@@ -328,8 +328,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     this.holders.get(holderId)?.setCredit(limit, question);
   }
 
-  onMark(holderId: number, mark: number): void {
-    this.holders.get(holderId)?.onMark(mark);
+  onCheckpoint(holderId: number, checkpoint: number): void {
+    this.holders.get(holderId)?.onCheckpoint(checkpoint);
   }
 
   onGet(request: number, queueId: number, holderId: number, isAutoAck: boolean): void {
@@ -354,24 +354,28 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     count: number,
     change?: Modification,
   ): void {
-    const led = this.ledOf(queueId);
-    if (led !== null && !led.isOpen) {
+    const leadership = this.leading(queueId);
+    if (leadership !== null && !leadership.isOpen) {
       const holder = this.holders.get(holderId);
-      if (holder !== undefined && outcome === SettleOutcome.requeue) led.onReturned(holder.localId, position, count);
-      this.whenOpen(led, () => this.onSettle(queueId, number, holderId, epoch, position, outcome, count, change));
+      if (holder !== undefined && outcome === SettleOutcome.requeue)
+        leadership.onReturned(holder.localId, position, count);
+      this.whenOpen(leadership, () =>
+        this.onSettle(queueId, number, holderId, epoch, position, outcome, count, change),
+      );
       return;
     }
     this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count, change);
     // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
-    if (led === null && this.find(queueId) !== 'moved')
-      this.session?.laneOf(queueId).answers.onSettled(queueId, number + count - 1);
-    else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1, Boolean(change?.annotations));
+    if (leadership === null && this.find(queueId) !== 'moved')
+      this.carrier?.pathOf(queueId).answers.onSettled(queueId, number + count - 1);
+    else if (leadership !== null)
+      this.settleAnswers(leadership.queue).add(number + count - 1, Boolean(change?.annotations));
   }
 
   private settleAnswers(queue: Queue): SettleAnswers {
     let answers = this.settles.get(queue.id);
     if (answers === undefined) {
-      answers = new SettleAnswers(queue, this.currentSession, this.context()!);
+      answers = new SettleAnswers(queue, this.currentCarrier, this.context()!);
       this.settles.set(queue.id, answers);
     }
     return answers;
@@ -387,7 +391,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (this.mustWait(queueId, again)) return;
     holder?.returnKept();
     if (holder !== undefined) this.drop(holder, cause);
-    this.ledOf(queueId)?.output.hurry(); // a client that has closed its channel expects its acks to be safe
+    this.leading(queueId)?.output.hurry(); // a client that has closed its channel expects its acks to be safe
   }
 
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {
@@ -396,7 +400,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     if (question === QueueQuestion.hurry) {
-      this.ledOf(queueId)?.output.hurry();
+      this.leading(queueId)?.output.hurry();
       return;
     }
     if (this.mustWait(queueId, () => this.onQuestion(request, queueId, question, flags))) return;
@@ -427,10 +431,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (queueId !== 0) {
       this.resume(this.holders.ofQueue(queueId));
       this.publishers.get(queueId)?.onResumed();
-      this.ledOf(queueId)?.onResumed(this.nodeId);
+      this.leading(queueId)?.onResumed(this.nodeId);
       return;
     }
-    const isAlone = (id: number): boolean => this.ledOf(id) === null;
+    const isAlone = (id: number): boolean => this.leading(id) === null;
     this.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
     for (const [id, publisher] of this.publishers) if (isAlone(id)) publisher.onResumed();
   }
@@ -450,14 +454,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const context = this.context();
     if (context === null) this.reply(queueId, request, { type: 'moved' });
     else if (queueId === 0) this.reply(queueId, request, { type: 'leading' });
-    else context.led.ask(this, request, queueId, epoch);
+    else context.leaderships.ask(this, request, queueId, epoch);
   }
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {
     const context = this.context();
     if (context === null) return 'moved'; // this node is still starting; the other node asks again
-    const led = context.led.find(queueId);
-    if (led !== null) return led.clientNodes.has(this) ? led.queue : 'moved';
+    const leadership = context.leaderships.find(queueId);
+    if (leadership !== null) return leadership.clientNodes.has(this) ? leadership.queue : 'moved';
     const queue = context.findQueue(queueId);
     if (queue === null) return 'gone';
     return queue.isLed ? queue : 'moved';
@@ -482,8 +486,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const { queue, localId } = holder;
     this.holders.remove(holder);
     queue.release(localId, cause);
-    const led = this.ledOf(queue.id);
-    if (led === null || led.isOpen || led.claim(localId, [])) return;
-    led.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
+    const leadership = this.leading(queue.id);
+    if (leadership === null || leadership.isOpen || leadership.claim(localId, [])) return;
+    leadership.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
   }
 }

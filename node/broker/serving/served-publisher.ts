@@ -5,7 +5,7 @@
  */
 import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { QueueSession } from '../calls/queue-session.ts';
+import type { Carrier } from '../calls/carrier.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 
 /**
@@ -26,13 +26,13 @@ export class ServedPublisher implements PublishSink {
   readonly isKnownWhole: boolean;
   /** The outcomes of refused publishes, by sequence. If an answer is lost, the repeated publish must be refused too. */
   private readonly refused = new Map<number, PublishOutcome>();
-  private readonly session: () => QueueSession | null;
+  private readonly carrier: () => Carrier | null;
   private isFlowOpen = true;
   /** The sequence of the running `publish` call until it is answered; otherwise 0. */
   private current = 0;
 
-  constructor(session: () => QueueSession | null, queue: Queue, lastSequence: number, isKnownWhole: boolean) {
-    this.session = session;
+  constructor(carrier: () => Carrier | null, queue: Queue, lastSequence: number, isKnownWhole: boolean) {
+    this.carrier = carrier;
     this.queue = queue;
     this.lastSequence = lastSequence;
     this.isKnownWhole = isKnownWhole;
@@ -73,16 +73,16 @@ export class ServedPublisher implements PublishSink {
 
   /** Sends an answer. Without a link it is dropped, and the other node repeats the publish. */
   answer(sequence: number, outcome: PublishOutcome): void {
-    this.session()?.laneOf(this.queue.id).outcomes.onPublished(this.queue.id, outcome, sequence, 1);
+    this.carrier()?.pathOf(this.queue.id).outcomes.onPublished(this.queue.id, outcome, sequence, 1);
   }
 
   onFlow(queue: Queue, isOpen: boolean): void {
     this.isFlowOpen = isOpen;
-    this.session()?.laneOf(this.queue.id).answers.onFlow(queue.id, isOpen);
+    this.carrier()?.pathOf(this.queue.id).answers.onFlow(queue.id, isOpen);
   }
 
   /** Tells the other node again, on a new link, that its publishers must pause. */
   onResumed(): void {
-    if (!this.isFlowOpen) this.session()?.laneOf(this.queue.id).answers.onFlow(this.queue.id, false);
+    if (!this.isFlowOpen) this.carrier()?.pathOf(this.queue.id).answers.onFlow(this.queue.id, false);
   }
 }

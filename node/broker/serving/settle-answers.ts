@@ -7,7 +7,7 @@
  */
 
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
-import type { QueueSession } from '../calls/queue-session.ts';
+import type { Carrier } from '../calls/carrier.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 
 export const ANSWER_EVERY_MS = 200;
@@ -24,7 +24,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   private readonly queue: Queue;
-  private readonly session: () => QueueSession | null;
+  private readonly carrier: () => Carrier | null;
   private readonly times: AnswerTimes;
   /** The number of the last settle. */
   private through = 0;
@@ -34,9 +34,9 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   /** The settles up to this number are answered without a delay. */
   private urgent = 0;
 
-  constructor(queue: Queue, session: () => QueueSession | null, times: AnswerTimes) {
+  constructor(queue: Queue, carrier: () => Carrier | null, times: AnswerTimes) {
     this.queue = queue;
-    this.session = session;
+    this.carrier = carrier;
     this.times = times;
   }
 
@@ -69,7 +69,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   onQueueReply(_queue: Queue, through: number, reply: QueueReply): void {
     this.isAsking = false;
     if (reply.type !== 'stored') return; // the queue is deleted
-    this.session()?.laneOf(this.queue.id).answers.onSettled(this.queue.id, through);
+    this.carrier()?.pathOf(this.queue.id).answers.onSettled(this.queue.id, through);
     this.plan();
   }
 }

@@ -3,7 +3,7 @@
  * id, so it never deletes a newer queue with the same name.
  *
  * A leader that was paused or isolated may find its queue unused while its successor has consumers and messages. A
- * deletion with a condition therefore also names the version of the queue's record (replication rule 46).
+ * deletion with a condition therefore also names the version of the queue's roster (replication rule 46).
  */
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
@@ -65,7 +65,7 @@ export class MetadataQueueOwner implements QueueOwner {
 }
 
 /**
- * Returns a command that keeps the replicas as they are, and is refused if the record has another version. Null if no
+ * Returns a command that keeps the replicas as they are, and is refused if the roster has another version. Null if no
  * other node can lead the queue.
  */
 function versionCheck({ vhost, name, id, replication }: QueueDefinition): Command | null {

@@ -26,7 +26,7 @@ const QUEUES_PER_EXCHANGE_MAX = 64;
 const RANKS = 25;
 
 const ARGUMENTS: FieldTable = [
-  // Tells a new leader that its predecessor may have rejected a publish (`LedQueue.hasTaken`).
+  // Tells a new leader that its predecessor may have rejected a publish (`Leadership.hasTaken`).
   ['x-overflow', { t: 'S', v: 'reject-publish' }],
   // A new run of the task gets nothing until the messages of the former one are back in their places.
   ['x-single-active-consumer', { t: 't', v: true }],

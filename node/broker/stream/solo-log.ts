@@ -1,5 +1,5 @@
 /**
- * The log of a stream without a record of replicas, as on a single node. Everything on its disk is committed. The files
+ * The log of a stream without a roster of replicas, as on a single node. Everything on its disk is committed. The files
  * are those of a replica, so nothing is converted when the stream gets followers.
  */
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';

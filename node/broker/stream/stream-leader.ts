@@ -117,7 +117,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
 
   start(): void {
     const nowMs = this.context.clock.monotonicMs();
-    // In a cluster, a stream without a record is older than this process.
+    // In a cluster, a stream without a roster is older than this process.
     const { replication, epoch } = this.definition;
     if (replication === null ? leaseMsOf(this.context.cluster) < Infinity : epoch > 1)
       this.readers.groups.gather(nowMs);

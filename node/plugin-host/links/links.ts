@@ -42,7 +42,7 @@ export class Links {
     const { context } = node.frontEnds;
     const authenticateProven = async () => NO_LOGIN;
     const authenticate = async (_user: string, number: string) => this.logins.get(number) ?? NO_LOGIN;
-    const settings = { ...context.settings, mechanisms: ['PLAIN'], isForLinks: true };
+    const settings = { ...context.settings, mechanisms: ['PLAIN'], isForMovers: true };
     this.localProtocol = amqp091({
       ...context,
       relay: { current: null },

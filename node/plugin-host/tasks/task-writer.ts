@@ -15,7 +15,7 @@ const CALL_BYTES_MAX = 256 * 1024 * 1024;
 export class TaskWriter implements PublisherSink {
   /** True while a message waits because of the alarm of another node. */
   isBlocked = false;
-  readonly isLink: boolean;
+  readonly isMover: boolean;
   private readonly forget: () => void;
   private hasRoom = true;
   private readonly run: TaskRun;
@@ -26,8 +26,8 @@ export class TaskWriter implements PublisherSink {
   private callCount = 0;
   private callBytes = 0;
 
-  constructor(run: TaskRun, isLink = false) {
-    this.isLink = isLink;
+  constructor(run: TaskRun, isMover = false) {
+    this.isMover = isMover;
     this.run = run;
     this.line = new Line(run);
     this.writer = new QueueWriter(run.context.broker.exchangeQueues.context, this);

@@ -72,7 +72,7 @@ export class QueueRow implements Row {
     return ageMs === null ? null : ageMs / 1000;
   }
 
-  /** Null if the queue has no record of replicas. */
+  /** Null if the queue has no roster. */
   get replicas(): ReplicasStatus | null {
     this.knownReplicas ??= this.sources.peers?.replicas.status(this.queue.definition) ?? null;
     return this.knownReplicas;

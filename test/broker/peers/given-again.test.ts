@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import type { Deadlines } from '../../../node/broker/base/deadlines.ts';
-import { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
@@ -26,7 +26,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
     recovered: { lanes: [{}] },
     claim: (_positions: unknown, done: (items: readonly QueuedMessage[]) => void) => done(found),
   };
-  const led = new LedQueue(
+  const led = new Leadership(
     queue as unknown as LocalQueue,
     { epoch: 3 } as LeaderLog,
     log as unknown as ReplicatedQueueLog,
@@ -45,7 +45,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
 test('F2: an ack of the lost message settles nothing', () => {
   const settled: unknown[] = [];
   const queue = { settle: (...what: unknown[]) => settled.push(what) } as unknown as LiveQueue;
-  const holder = new ServedHolder({ session: null } as unknown as ServedClients, 1, 9, queue);
+  const holder = new ServedHolder({ carrier: null } as unknown as ServedClients, 1, 9, queue);
   holder.held.set(0, 2);
   holder.settle(1, 0, SettleOutcome.accept, 1);
   assert.deepEqual(settled, []);

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueueSession } from '../../../node/broker/calls/queue-session.ts';
+import type { Carrier } from '../../../node/broker/calls/carrier.ts';
 import { QueueClient } from '../../../node/broker/proxy/queue-client.ts';
 import type { RemoteAsker, RemoteLeader } from '../../../node/broker/proxy/remote-leader.ts';
 import { type HolderId, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
@@ -11,7 +11,7 @@ import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeConsumer, FakeOwner, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { message as messageTo } from '../support/messages.ts';
-import { oneLane } from '../support/one-lane.ts';
+import { onePath } from '../support/one-path.ts';
 
 /** A fake leader that records the names of the requests. */
 class Leader implements RemoteLeader {
@@ -23,11 +23,11 @@ class Leader implements RemoteLeader {
   private readonly holders = new Map<HolderId, QueueClient>();
   readonly said: string[] = [];
   readonly askers: RemoteAsker[] = [];
-  readonly session: QueueSession;
+  readonly carrier: Carrier;
 
   constructor() {
     const requests = new Proxy({}, { get: (_target, name) => () => this.said.push(String(name)) });
-    this.session = oneLane({ requests, answers: requests });
+    this.carrier = onePath({ requests, answers: requests });
   }
 
   ask(_queue: QueueClient, asker: RemoteAsker): number {

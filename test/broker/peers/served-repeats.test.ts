@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DeadlineHeap } from '../../../node/broker/base/deadlines.ts';
-import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import type { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
   PublishOutcome,
@@ -13,7 +13,7 @@ import {
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
 import { ANSWER_EVERY_MS, UNANSWERED_MAX } from '../../../node/broker/serving/settle-answers.ts';
 import { message } from '../support/messages.ts';
-import { oneLane } from '../support/one-lane.ts';
+import { onePath } from '../support/one-path.ts';
 
 /** Returns node b as a publisher to a queue whose former leader accepted the sequences up to `takenUntil`. */
 function setUp(takenUntil: number) {
@@ -40,7 +40,7 @@ function setUp(takenUntil: number) {
   };
   const deadlines = new DeadlineHeap(() => {});
   const context = {
-    led: { find: () => led as unknown as LedQueue },
+    leaderships: { find: () => led as unknown as Leadership },
     publisherIdOf: () => 5,
     deadlines,
     monotonicMs: () => 0,
@@ -52,7 +52,7 @@ function setUp(takenUntil: number) {
   };
   const settles: number[] = [];
   const onSettled = (_queueId: number, through: number): void => void settles.push(through);
-  peer.attach(oneLane({ answers: { onSettled }, outcomes: { onPublished } }));
+  peer.attach(onePath({ answers: { onSettled }, outcomes: { onPublished } }));
   const commit = (sequence: number): void => sink!.onPublished(queue, sequence, PublishOutcome.accepted);
   return { peer, taken, answers, settles, commit, clientNodes, deadlines };
 }

@@ -1,11 +1,11 @@
 /** After a reconnect, the leader releases the holders that a node does not report again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import type { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
-import { oneLane } from '../support/one-lane.ts';
+import { onePath } from '../support/one-path.ts';
 
 /** Gives node b one holder for each queue. Queues with ids above 10 have no replicas. */
 function setUp(queueIds: readonly number[]) {
@@ -17,20 +17,20 @@ function setUp(queueIds: readonly number[]) {
     ]),
   );
   const clientNodes = { has: () => true };
-  const ledOf = (id: number) =>
-    ({ queue: queues.get(id), isOpen: true, clientNodes, onResumed: () => {} }) as never as LedQueue;
+  const leading = (id: number) =>
+    ({ queue: queues.get(id), isOpen: true, clientNodes, onResumed: () => {} }) as never as Leadership;
   let holder = 0;
   const context = {
-    led: { find: (id: number) => (id > 10 ? null : ledOf(id)) },
+    leaderships: { find: (id: number) => (id > 10 ? null : leading(id)) },
     findQueue: (id: number) => queues.get(id) ?? null,
     nextHolderId: () => ++holder,
     deadlines: { set: () => {} },
   } as unknown as ServedPeerContext;
   const peer = new ServedPeer(() => context, 'b', 1);
-  const session = oneLane({});
-  peer.attach(session);
+  const carrier = onePath({});
+  peer.attach(carrier);
   for (const id of queueIds) peer.onGet(0, id, 100 + id, false);
-  peer.attach(session);
+  peer.attach(carrier);
   return { peer, released };
 }
 

@@ -14,7 +14,7 @@ import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeOwner } from '../../support/queues/test-bench.ts';
 import { message } from '../support/messages.ts';
-import { oneLane } from '../support/one-lane.ts';
+import { onePath } from '../support/one-path.ts';
 
 const nothing = (): void => {};
 
@@ -29,7 +29,7 @@ function setUp(isReplicated = true) {
     },
   };
   const leader = {
-    session: oneLane({ requests }),
+    carrier: onePath({ requests }),
     ...{ isServing: true, isDown: false, addQueue: nothing },
     ask: (_queue: QueueClient, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
   };

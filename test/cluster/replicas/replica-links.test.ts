@@ -17,7 +17,7 @@ function setUp() {
   /** The session of a frame is its number. */
   const send = (queueId: number, bytes: Buffer, count = 1): void => {
     for (let i = 0; i < count; i++) {
-      links.send('b', encodeBatch({ queueId, epoch: 1, session: ++number }, 0, 1, 1, 1, bytes));
+      links.send('b', encodeBatch({ queueId, epoch: 1, feedId: ++number }, 0, 1, 1, 1, bytes));
     }
   };
   const take = () => {
@@ -44,7 +44,7 @@ for (const [what, bytes] of [
     const frames = takeAll();
     assert.ok(frames.findIndex(({ queueId }) => queueId === 1) < MIB / LARGE.length);
     assert.deepEqual(
-      frames.filter(({ queueId }) => queueId !== 1).map(({ session }) => session),
+      frames.filter(({ queueId }) => queueId !== 1).map(({ feedId }) => feedId),
       Array.from({ length: 17 }, (_, i) => i + 1),
     );
     assert.equal(frames.length, 18);
@@ -84,7 +84,7 @@ test('rule 22: frames that waited for a link are not sent on the next one', () =
   links.onLinkUp('b');
   send(1, LARGE);
   assert.deepEqual(
-    takeAll().map(({ session }) => session),
+    takeAll().map(({ feedId }) => feedId),
     [17],
   );
 });

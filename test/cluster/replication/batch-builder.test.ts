@@ -21,7 +21,7 @@ test('a full part is encoded in a batch of its own, which fits into one message 
   assert.equal(batch.bytes.buffer, part.buffer);
   assert.equal(batch.bytes.buffer.byteLength, batch.bytes.length);
   assert.equal(partBody(batch.operations()[0]!.entry).toString('latin1', 0, 8), 'bodybody');
-  const frame = encodeBatch({ queueId: 1, epoch: 1, session: 1 }, 0, 1, 1, 1, batch.bytes);
+  const frame = encodeBatch({ queueId: 1, epoch: 1, feedId: 1 }, 0, 1, 1, 1, batch.bytes);
   assert.ok(frame.length <= WHOLE_BYTES_MAX);
   assert.ok(frame instanceof SplitFrame && frame.rest === batch.bytes, 'the frame of a follower is not a copy');
 });

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BodySender } from '../../../cluster/replication/body-sender.ts';
 import { fetchRanges } from '../../../cluster/replication/fetch-ranges.ts';
+import { FollowerFeed } from '../../../cluster/replication/follower-feed.ts';
 import { FollowerLog } from '../../../cluster/replication/follower-log.ts';
-import { FollowerSession } from '../../../cluster/replication/follower-session.ts';
 import type { LogReader } from '../../../cluster/replication/log-reads.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
 import type { QueueRole } from '../../../cluster/replication/role.ts';
@@ -31,7 +31,7 @@ const ENTRIES = Array.from({ length: COUNT }, (_, position) => {
 class SyncingQueue {
   sentBytes = 0;
   linkBytesMax = Infinity;
-  session: FollowerSession | undefined;
+  feed: FollowerFeed | undefined;
   readonly sender: BodySender;
   private readonly follower: FollowerLog;
   private readonly events: (() => void)[] = [];
@@ -39,7 +39,7 @@ class SyncingQueue {
 
   constructor(pace: SyncPace, { nodeId = 'b', positionsMax = 4096, hasReceipts = true } = {}) {
     this.hasReceipts = hasReceipts;
-    this.session = new FollowerSession(nodeId, 1, 1, 1, 1, 1, COUNT);
+    this.feed = new FollowerFeed(nodeId, 1, 1, 1, 1, 1, COUNT);
     const add = (reader: LogReader, first: number, wanted: number, bytesMax: number): void => {
       const last = Math.min(wanted, first + bytesMax / BODY_BYTES - 1);
       this.events.push(() => reader.onRead(first, last, ENTRIES.slice(first, last + 1)));
@@ -50,7 +50,7 @@ class SyncingQueue {
       canSend: () => this.sentBytes < this.linkBytesMax,
     };
     const sender = { replica: { queueId: 1 }, wake() {} };
-    this.sender = new BodySender({ reads: { add }, followers: { get: () => this.session }, links, sender }, pace);
+    this.sender = new BodySender({ reads: { add }, followers: { get: () => this.feed }, links, sender }, pace);
     this.follower = new FollowerLog(
       new Replica(1, { open: (_, listener) => new SimReplicaLog(listener, new SimReplicaState()) }, 0),
       { epoch: 1, metadataIndex: 1 } as QueueRole,
@@ -59,7 +59,7 @@ class SyncingQueue {
       { send, onRefused() {}, onLoss() {}, onDispute() {} },
     );
     this.follower.join(1);
-    const head = { queueId: 1, epoch: 1, session: 1, isLast: true, cut: -1, position: COUNT - 1 };
+    const head = { queueId: 1, epoch: 1, feedId: 1, isLast: true, cut: -1, position: COUNT - 1 };
     const lists = { history: [{ epoch: 1, first: 0 }], live: [0, COUNT - 1], publishers: [], counts: [] };
     this.follower.onSync({ kind: ReplicationKind.sync, ...head, ...lists });
   }
@@ -71,7 +71,7 @@ class SyncingQueue {
       this.sentBytes += frame.entries.length * BODY_BYTES;
       this.follower.onBodies(frame);
     } else if (frame.kind === ReplicationKind.fetch && (this.hasReceipts || frame.ranges.length > 0)) {
-      assert.ok(this.sender.fetch(this.session!, frame.ranges));
+      assert.ok(this.sender.fetch(this.feed!, frame.ranges));
     }
   }
 
@@ -117,14 +117,14 @@ test('one replica that cannot write does not stop the others on its node', () =>
   new SyncingQueue(pace).finish();
 });
 
-test('the end of a session or of a leadership frees its part of the window', () => {
+test('the end of a feed or of a leadership frees its part of the window', () => {
   for (const isDeposed of [false, true]) {
     const pace = new SyncPace();
     const stalled = [new SyncingQueue(pace).run(), new SyncingQueue(pace).run()];
     const waiting = new SyncingQueue(pace).run();
     assert.equal(waiting.sentBytes, 0);
     for (const queue of stalled) {
-      queue.session = undefined;
+      queue.feed = undefined;
       if (isDeposed) queue.sender.stop();
       else queue.sender.advance(0, 0);
     }

@@ -56,7 +56,7 @@ test('a diff sync transfers a full table, although it does not fit into one fram
     return { publisherId, sequence, position };
   });
   replica.publishers.replace(rows);
-  const head = { kind: ReplicationKind.join, queueId: 1, epoch: 1, session: 1, incarnation: 1, assignment: 1 };
+  const head = { kind: ReplicationKind.join, queueId: 1, epoch: 1, feedId: 1, incarnation: 1, assignment: 1 };
   const join = { ...head, metadataIndex: 1, last: -1, watermark: -1, hasHoles: false, isSyncOpen: true, history: [] };
   const frames = answerJoin(replica, join, false).frames.map(decodeFrame);
   assert.deepEqual(

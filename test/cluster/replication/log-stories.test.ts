@@ -284,18 +284,18 @@ story('F12b: late deliveries from a former leader reach no client', 'dlvEpoch', 
   world.end();
 });
 
-test('rule 32: answers of a replica in a former session do not count', () => {
+test('rule 32: answers of a replica in a former feed do not count', () => {
   const world = new ScriptedWorld(null);
   const { leader } = world.node('a');
   world.client.publish(true);
   world.arrive('x', 'a');
   world.store('a');
   const answer = { kind: ReplicationKind.stored, queueId: 1, epoch: 1, position: 0 } as const;
-  for (const [session, watermark] of [
+  for (const [feedId, watermark] of [
     [0, -1],
     [1, 0],
   ] as const) {
-    for (const nodeId of ['b', 'c']) leader!.onStoredAnswer(nodeId, { ...answer, session });
+    for (const nodeId of ['b', 'c']) leader!.onStoredAnswer(nodeId, { ...answer, feedId });
     assert.equal(leader!.watermark, watermark);
   }
 });

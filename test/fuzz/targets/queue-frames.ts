@@ -45,7 +45,7 @@ function check(input: Buffer): number {
     onCancel: onRequest,
     onFlow: onRequest,
     onCredit: onRequest,
-    onMark: onRequest,
+    onCheckpoint: onRequest,
     onGet: onRequest,
     onSettle: onRequest,
     onRelease: onRequest,

@@ -14,7 +14,7 @@ import {
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 
 const isRefusal = (error: unknown): boolean => error instanceof RangeError;
-const head = { queueId: 7, epoch: 5, session: 3 };
+const head = { queueId: 7, epoch: 5, feedId: 3 };
 const history = [
   { epoch: 2, first: 0 },
   { epoch: 5, first: 40 },

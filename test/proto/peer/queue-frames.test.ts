@@ -163,8 +163,8 @@ test('every request is read as it was written, with consecutive publishes to one
             expected.push(['onRelease', r[1], r[2]]);
             break;
           case 'mark':
-            writer.onMark(r[1], r[2]);
-            expected.push(['onMark', r[1], r[2]]);
+            writer.onCheckpoint(r[1], r[2]);
+            expected.push(['onCheckpoint', r[1], r[2]]);
             break;
           case 'flow':
             writer.onFlow(r[1], r[2], r[3]);

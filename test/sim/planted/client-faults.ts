@@ -39,7 +39,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     name: 'a leader is asked once whether it leads',
     file: QUEUE,
     from: 'number !== this.leadQuestions',
-    to: 'this.leader.session !== session',
+    to: 'this.leader.carrier !== carrier',
     by: { test: 'broker/peers/next-leader.test.js' },
   },
   {
@@ -51,7 +51,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'clients claim their deliveries before the rest is ready (rule 36)',
-    file: 'node/broker/led/led-queue.js',
+    file: 'node/broker/leadership/leadership.js',
     from: 'this.queue.claim?.(claim.holder, item);',
     to: ';',
     by: { lives: 'brokers' },
@@ -59,7 +59,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a publish that is in the log is not appended again (rule 20)',
     file: SERVED,
-    from: 'if (isRepeated && led.hasTaken(publisherId, sequence))',
+    from: 'if (isRepeated && leadership.hasTaken(publisherId, sequence))',
     to: 'if (false)',
     by: { test: 'broker/peers/served-repeats.test.js' },
   },
@@ -80,7 +80,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the clients of a restarted node are served',
     file: 'node/broker/peers/remote-peers.js',
-    from: 'if (served !== undefined && served.session !== null)',
+    from: 'if (served !== undefined && served.carrier !== null)',
     to: 'if (false)',
     by: { test: 'broker/peers/queue-client.test.js' },
   },
@@ -100,7 +100,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a request for a message names its epoch (rule 3)',
-    file: 'node/broker/led/led-queue.js',
+    file: 'node/broker/leadership/leadership.js',
     from: 'claim !== undefined && claim.epoch === item.epoch',
     to: 'claim !== undefined',
     by: { test: 'broker/peers/given-again.test.js' },
@@ -129,8 +129,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a settle is answered when it is committed (rule 33)',
     file: SERVED,
-    from: 'this.settleAnswers(led.queue).add(number + count - 1, Boolean(change?.annotations));',
-    to: 'this.session?.answers.onSettled(queueId, number + count - 1);',
+    from: 'this.settleAnswers(leadership.queue).add(number + count - 1, Boolean(change?.annotations));',
+    to: 'this.carrier?.answers.onSettled(queueId, number + count - 1);',
     by: { lives: 'brokers' },
   },
   {
@@ -143,15 +143,15 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'publishes for a former epoch of the same leader are refused (rule 34)',
     file: SERVED,
-    from: "led.clientNodes.has(this) ? led.queue : 'moved'",
-    to: 'led.queue',
+    from: "leadership.clientNodes.has(this) ? leadership.queue : 'moved'",
+    to: 'leadership.queue',
     by: { lives: 'moves' },
   },
   {
     name: 'settles for a former epoch of the same leader get no answer (rule 34)',
     file: SERVED,
-    from: 'led?.clientNodes.has(this) === true ? led : null',
-    to: 'led ?? null',
+    from: 'leadership?.clientNodes.has(this) === true ? leadership : null',
+    to: 'leadership ?? null',
     by: { test: 'broker/peers/served-repeats.test.js' },
   },
   {
@@ -261,7 +261,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a claimed message takes the slot of its group (rule 52)',
-    file: 'node/broker/led/led-queue.js',
+    file: 'node/broker/leadership/leadership.js',
     from: 'this.queue.contents?.groups?.occupy(item);',
     to: ';',
     by: { lives: 'jobs' },
@@ -276,7 +276,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'direct replies are sent again on the next link (rule 58)',
     file: 'node/broker/peers/remote-peers.js',
-    from: 'this.replies.repeat(session);',
+    from: 'this.replies.repeat(carrier);',
     to: '',
     by: { test: 'broker/peers/silent-nodes.test.js' },
   },
@@ -296,7 +296,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a new leader deletes no queue as unused while a node is silent (rule 59)',
-    file: 'node/broker/led/led-queues.js',
+    file: 'node/broker/leadership/leaderships.js',
     from: 'local?.lifetime.keepUntil(nowMs + UNREACHABLE_MS_MAX);',
     to: '',
     by: { test: 'sim/silences.test.js' },
@@ -311,8 +311,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader without witnesses gets no publishes of its own node (rule 22)',
     file: QUEUE,
-    from: 'this.isProbing ? null : session',
-    to: 'session',
+    from: 'this.isProbing ? null : path',
+    to: 'path',
     by: { test: 'sim/waiting-publishes.test.js' },
   },
   {

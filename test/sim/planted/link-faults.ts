@@ -24,8 +24,8 @@ export const LINK_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/failover.test.js' },
   },
   {
-    name: 'a queue leaves the large lane only after its records (decision 0038)',
-    file: 'node/broker/calls/peer-session.js',
+    name: 'a queue leaves the large path only after its calls (decision 0038)',
+    file: 'node/broker/calls/link-carrier.js',
     from: 'leavesAt <= large.takenCount',
     to: 'true',
     by: { lives: 'brokers' },

@@ -35,8 +35,8 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a follower acknowledges what is on its disk (rule 5)',
     file: FOLLOWER,
-    from: 'this.session }, replica.stored)',
-    to: 'this.session }, replica.last)',
+    from: 'this.feedId }, replica.stored)',
+    to: 'this.feedId }, replica.last)',
     by: { walks: 'crash' },
   },
   {
@@ -61,15 +61,15 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
     by: { walks: 'sync-one' },
   },
   {
-    name: 'answers of a former session do not count (rules 7 and 32)',
+    name: 'answers of a former feed do not count (rules 7 and 32)',
     file: LEADER,
-    from: 'return session.epoch === head.epoch && session.session === head.session ? session : null;',
-    to: 'return session;',
+    from: 'return feed.epoch === head.epoch && feed.feedId === head.feedId ? feed : null;',
+    to: 'return feed;',
     by: { test: 'cluster/replication/log-stories.test.js' },
   },
   {
     name: 'an idle leader sends its last watermark (rule 9)',
-    file: 'cluster/replication/follower-session.js',
+    file: 'cluster/replication/follower-feed.js',
     from: 'encodeBatch(this, watermark, this.epoch, this.next, 0, NO_BYTES)',
     to: 'encodeBatch(this, -1, this.epoch, this.next, 0, NO_BYTES)',
     by: { walks: 'quiet' },

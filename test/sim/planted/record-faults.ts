@@ -24,14 +24,14 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'storage/replicas/replica-restart.test.js' },
   },
   {
-    name: 'a change of a record names the version on which it was decided (rule 10)',
+    name: 'a change of a roster names the version on which it was decided (rule 10)',
     file: RECORD,
     from: 'queue.epoch === epoch && queue.replication.version === version',
     to: 'queue.epoch === epoch',
     by: { test: 'cluster/metadata/replication.test.js' },
   },
   {
-    name: 'a set does not shrink below its floor (rule 11)',
+    name: 'a set does not shrink below its minimum (rule 11)',
     file: RECORD,
     from: 'if (discs >= wanted || discs === discsBefore)',
     to: 'if (true)',
@@ -66,7 +66,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'cluster/metadata/missing-copies.test.js' },
   },
   {
-    name: 'a promotion that may lose messages is noted in the record (rule 37)',
+    name: 'a promotion that may lose messages is noted in the roster (rule 37)',
     file: RECORD,
     from: 'const mayLose = !isMember || ',
     to: 'const mayLose = ',
@@ -271,7 +271,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a replica that was not compared is not removed (rule 43)',
     file: 'cluster/metadata/placement.js',
-    from: 'record.uncompared ?? []',
+    from: 'roster.uncompared ?? []',
     to: '[]',
     by: { test: 'cluster/metadata/placement.test.js' },
   },

@@ -2,7 +2,7 @@
  * Explains what the loss of one zone would stop, and which replicas are moving. Both follow from the metadata. The rules
  * are in `cluster/metadata/zones.ts`. Pure.
  */
-import { singleReplicaRecord } from '../../../../cluster/metadata/apply-replication.ts';
+import { singleReplicaRoster } from '../../../../cluster/metadata/apply-replication.ts';
 import type {
   NodeDefinition,
   QueueDefinition,
@@ -34,7 +34,7 @@ export function explainZones(
   policyOf: () => Readonly<Record<string, unknown>>,
   nodes: Nodes,
 ): Finding | null {
-  const record = queue.replication ?? singleReplicaRecord(queue.leader);
+  const record = queue.replication ?? singleReplicaRoster(queue.leader);
   if (record.move !== undefined) {
     const text = `The replica on ${nodeNameOf(nodes, record.move.from)} moves to ${nodeNameOf(nodes, record.move.to)}.`;
     return note('replica-moving', text, [], 'warrenctl list_replica_moves shows all moves.');

@@ -95,7 +95,7 @@ export class RecordWriter implements PublisherSink {
     this.writer = 'opening';
     let writer: InternalWriter | null = null;
     try {
-      // The argument tells a new leader that its predecessor may have rejected a publish (`LedQueue.hasTaken`).
+      // The argument tells a new leader that its predecessor may have rejected a publish (`Leadership.hasTaken`).
       const queue = await this.queues.declare(this.vhost, RETAINED_QUEUE, [
         ['x-overflow', { t: 'S', v: 'reject-publish' }],
       ]);

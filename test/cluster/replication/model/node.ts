@@ -45,7 +45,7 @@ export class ModelNode {
   /** The incarnation in which the disk last lost writes, or -1 if it never has. */
   liedIn = -1;
   private diskApplied = 0;
-  private session = 0;
+  private feedId = 0;
   private waiting = new WaitingJoins();
 
   constructor(world: World, id: string, incarnation: number) {
@@ -66,7 +66,7 @@ export class ModelNode {
   start(applied: number): void {
     this.isAlive = true;
     this.checked.messages = -1;
-    this.session = 0;
+    this.feedId = 0;
     this.waiting = new WaitingJoins();
     this.applied = applied;
     this.diskApplied = applied;
@@ -138,7 +138,7 @@ export class ModelNode {
     this.queue = null;
   }
 
-  /** Rule 15: ends all sessions, then deletes the data. */
+  /** Rule 15: ends all feeds, then deletes the data. */
   private removeReplica(): void {
     this.endRoles();
     this.log?.remove();
@@ -251,7 +251,7 @@ export class ModelNode {
     if (this.follower === null || !this.follower.isIdle) return false;
     const { leader } = this.world.register.states[this.applied]!;
     if (leader === '' || !this.world.isLinked(this.id, leader)) return false;
-    this.follower.join(++this.session);
+    this.follower.join(++this.feedId);
     return true;
   }
 
@@ -296,9 +296,9 @@ export class ModelNode {
       this.leader.onJoin(from, join);
       return;
     }
-    const { queueId, epoch, session } = join;
+    const { queueId, epoch, feedId } = join;
     const kind = ReplicationKind.refused;
-    this.world.send(this.id, from, encodeFrame({ kind, queueId, epoch, session, reason: 'not the leader' }));
+    this.world.send(this.id, from, encodeFrame({ kind, queueId, epoch, feedId, reason: 'not the leader' }));
   }
 
   onClient(message: FromClient): void {

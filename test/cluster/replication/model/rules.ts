@@ -236,12 +236,12 @@ export class Rules {
     if (this.broken === 'uncompared')
       Object.defineProperty(follower, 'isUncompared', { get: () => false, set: () => {} });
     if (this.broken !== 'diffAck') return;
-    const inside = follower as unknown as { fetchMore(): void; session: number; output: { send(frame: Buffer): void } };
+    const inside = follower as unknown as { fetchMore(): void; feedId: number; output: { send(frame: Buffer): void } };
     const fetchMore = inside.fetchMore.bind(follower);
     replace(follower, 'fetchMore', () => {
       fetchMore();
       const { replica, epoch } = follower;
-      inside.output.send(encodeStored({ queueId: replica.queueId, epoch, session: inside.session }, replica.last));
+      inside.output.send(encodeStored({ queueId: replica.queueId, epoch, feedId: inside.feedId }, replica.last));
     });
   }
 }

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
-import { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 /** Returns a leader whose log has a message of epoch 2 at position 5. */
-function led(claimed: string[]): LedQueue {
+function led(claimed: string[]): Leadership {
   const queue = {
     settings: {},
     claim: (holder: number, { epoch, position }: QueuedMessage) => claimed.push(`${holder}: ${epoch}/${position}`),
@@ -18,7 +18,7 @@ function led(claimed: string[]): LedQueue {
   const log = {
     claim: (_positions: unknown, done: (items: unknown[]) => void) => done([{ epoch: 2, position: 5 }]),
   } as unknown as ReplicatedQueueLog;
-  return new LedQueue(queue, leader, log, { set: () => {} }, [['a', 'up']]);
+  return new Leadership(queue, leader, log, { set: () => {} }, [['a', 'up']]);
 }
 
 test('of several claims for one position, the one that matches the log wins, in any order', () => {

@@ -1,6 +1,6 @@
 /**
  * The leader's view of one follower since its last join: what the leader has sent, and what the follower has answered
- * and requested. All of this ends with the session (rules 7 and 32).
+ * and requested. All of this ends with the feed (rules 7 and 32).
  */
 import { encodeBatch, type FrameHead } from '../../proto/peer/replication-frames.ts';
 import type { SendingLog } from './leader-output.ts';
@@ -9,11 +9,11 @@ import { GATHERED_MAX } from './when-to-send.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 
-export class FollowerSession implements FrameHead {
+export class FollowerFeed implements FrameHead {
   readonly nodeId: string;
   readonly queueId: number;
   readonly epoch: number;
-  readonly session: number;
+  readonly feedId: number;
   readonly incarnation: number;
   readonly assignment: number;
   /** Next position to send. */
@@ -44,7 +44,7 @@ export class FollowerSession implements FrameHead {
     nodeId: string,
     queueId: number,
     epoch: number,
-    session: number,
+    feedId: number,
     incarnation: number,
     assignment: number,
     next: number,
@@ -52,7 +52,7 @@ export class FollowerSession implements FrameHead {
     this.nodeId = nodeId;
     this.queueId = queueId;
     this.epoch = epoch;
-    this.session = session;
+    this.feedId = feedId;
     this.incarnation = incarnation;
     this.assignment = assignment;
     this.next = next;
@@ -78,7 +78,7 @@ export class FollowerSession implements FrameHead {
    * @param isWatermarkDue if true, does not wait for the answer to the previous batch, and sends a new watermark even
    *   without operations
    */
-  feed(log: SendingLog, nowMs: number, isWatermarkDue: boolean): void {
+  sendBatches(log: SendingLog, nowMs: number, isWatermarkDue: boolean): void {
     const { tail, watermark, last } = log.replica;
     const { links } = log.node;
     if (!isWatermarkDue && this.isStoring(last)) return;

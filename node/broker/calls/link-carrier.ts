@@ -1,14 +1,14 @@
 /**
- * Writes the queue requests and answers for one link, and sends them at the end of the turn. There are two lanes:
+ * Writes the queue requests and answers for one link, and sends them at the end of the turn. There are two paths:
  *
- *   main lane  ---------------------------+--> network
- *   large lane --> in rounds (LinkPace) --/
+ *   main path  ---------------------------+--> network
+ *   large path --> in rounds (LinkPace) --/
  *
- * A large message moves its queue to the large lane, until all records of that queue have left the lane. The main lane
- * overtakes the large lane, but never the reverse. So the records of one queue stay in order.
+ * A large message moves its queue to the large path, until all calls of that queue have left the path. The main path
+ * overtakes the large path, but never the reverse. So the calls of one queue stay in order.
  *
  * Above the network's high-water mark, frames wait here and `isOpen` is false. Publishers and consumers are then paused,
- * which bounds the backlog. A full large lane pauses only its own queues.
+ * which bounds the backlog. A full large path pauses only its own queues.
  *
  * Source: docs/internals/cluster-links.md, "Sharing a link".
  */
@@ -22,24 +22,24 @@ import {
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import type { QueueAnswerHandler, QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
-import { LaneBacklog } from './lane-backlog.ts';
-import type { OutcomeHandler, QueueLane, QueueSession } from './queue-session.ts';
+import type { Carrier, OutcomeHandler, QueuePath } from './carrier.ts';
+import { PathBacklog } from './path-backlog.ts';
 
-export interface SessionFeatures {
+export interface CarrierFeatures {
   /** Returns whether a message for several queues may be sent once. */
   readonly mayShare: () => boolean;
-  /** Returns whether the other node reads the frames of the large lane. */
-  readonly hasLargeLane: () => boolean;
+  /** Returns whether the other node reads the frames of the large path. */
+  readonly hasLargePath: () => boolean;
 }
 
-/** A queue in the large lane. */
-class LargeQueue implements QueueLane {
-  /** The `takenCount` of the lane at which the queue's records have left it. Infinite until they are flushed. */
+/** A queue in the large path. */
+class LargeQueue implements QueuePath {
+  /** The `takenCount` of the path at which the queue's calls have left it. Infinite until they are flushed. */
   leavesAt = 0;
-  private readonly session: PeerSession;
+  private readonly carrier: LinkCarrier;
 
-  constructor(session: PeerSession) {
-    this.session = session;
+  constructor(carrier: LinkCarrier) {
+    this.carrier = carrier;
   }
 
   get requests(): QueueRequestHandler {
@@ -55,17 +55,17 @@ class LargeQueue implements QueueLane {
   }
 
   get isOpen(): boolean {
-    return this.session.isLargeLaneOpen;
+    return this.carrier.isLargePathOpen;
   }
 
-  private write(): LaneBacklog {
+  private write(): PathBacklog {
     this.leavesAt = Number.POSITIVE_INFINITY;
-    return this.session.writeLarge();
+    return this.carrier.writeLarge();
   }
 }
 
-/** As a `QueueLane`, the session is its main lane. */
-export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flushable {
+/** As a `QueuePath`, the carrier is its main path. */
+export class LinkCarrier implements Carrier, QueuePath, PacedFrames, Flushable {
   readonly turnStage = TurnStage.confirms;
   isDirty = false;
   readonly nodeId: string;
@@ -73,25 +73,25 @@ export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flusha
   private readonly network: PeerNetwork;
   private readonly turn: TurnQueue;
   private readonly onOpen: () => void;
-  private readonly features: SessionFeatures;
-  private readonly main: LaneBacklog;
-  private readonly large: LaneBacklog;
+  private readonly features: CarrierFeatures;
+  private readonly main: PathBacklog;
+  private readonly large: PathBacklog;
   private readonly largeQueues = new Map<number, LargeQueue>();
   private readonly pace: LinkPace;
   private isAwaitingDrain = false;
-  /** Whether a sender was refused because of the network, or because of the large lane. */
+  /** Whether a sender was refused because of the network, or because of the large path. */
   private wasFull = false;
   private wasLargeFull = false;
   private isEnded = false;
 
-  /** @param onOpen called when there may be room again, if a caller has seen `isOpen` of a lane false */
+  /** @param onOpen called when there may be room again, if a caller has seen `isOpen` of a path false */
   constructor(
     network: PeerNetwork,
     turn: TurnQueue,
     nodeId: string,
     link: number,
     onOpen: () => void,
-    features: SessionFeatures,
+    features: CarrierFeatures,
   ) {
     this.network = network;
     this.turn = turn;
@@ -99,15 +99,15 @@ export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flusha
     this.link = link;
     this.onOpen = onOpen;
     this.features = features;
-    this.main = new LaneBacklog(FrameKind.queueRequest, FrameKind.queueAnswer, features.mayShare);
-    this.large = new LaneBacklog(FrameKind.largeQueueRequest, FrameKind.largeQueueAnswer, features.mayShare);
+    this.main = new PathBacklog(FrameKind.queueRequest, FrameKind.queueAnswer, features.mayShare);
+    this.large = new PathBacklog(FrameKind.largeQueueRequest, FrameKind.largeQueueAnswer, features.mayShare);
     this.pace = new LinkPace(network, nodeId, this);
   }
 
-  laneOf(queueId: number, bodyBytes = 0): QueueLane {
+  pathOf(queueId: number, bodyBytes = 0): QueuePath {
     const known = this.largeQueues.size === 0 ? undefined : this.largeQueues.get(queueId);
     if (known !== undefined) return known;
-    if (bodyBytes < LARGE_BYTES || !this.features.hasLargeLane()) return this;
+    if (bodyBytes < LARGE_BYTES || !this.features.hasLargePath()) return this;
     const queue = new LargeQueue(this);
     this.largeQueues.set(queueId, queue);
     return queue;
@@ -132,12 +132,12 @@ export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flusha
     return this.hasRoom(PACED_BYTES_MAX);
   }
 
-  get isLargeLaneOpen(): boolean {
+  get isLargePathOpen(): boolean {
     return this.hasRoom(PEER_QUEUE_HIGH_BYTES);
   }
 
-  /** Returns the large lane, which is flushed at the end of this turn. */
-  writeLarge(): LaneBacklog {
+  /** Returns the large path, which is flushed at the end of this turn. */
+  writeLarge(): PathBacklog {
     this.turn.markDirty(this);
     return this.large;
   }
@@ -164,13 +164,13 @@ export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flusha
   sendNext(): number {
     const frame = this.isEnded ? null : this.large.take();
     if (frame === null) return 0;
-    this.main.flush(); // the queue may have earlier records there
+    this.main.flush(); // the queue may have earlier calls there
     this.main.onFrame(frame);
     this.pump();
     return frame.length;
   }
 
-  /** Returns queues to the main lane, and resumes the senders that the large lane has paused. */
+  /** Returns queues to the main path, and resumes the senders that the large path has paused. */
   onRound(): void {
     const { large, largeQueues } = this;
     const countBefore = largeQueues.size;

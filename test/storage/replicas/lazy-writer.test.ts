@@ -11,7 +11,7 @@ import { DATABASE_OPTIONS, Events, Space, turnQueue, until } from '../support.ts
 import { publish, ReplicaListener, turns } from './replica-support.ts';
 
 /** Opens two logs. The first has a stored message, whose watermark and settle are not written. */
-async function withMarks() {
+async function withWriter() {
   const kv = new SimDatabase((run) => void setImmediate(run));
   const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), DATABASE_OPTIONS);
   const timers: (() => void)[] = [];
@@ -33,7 +33,7 @@ async function withMarks() {
 }
 
 test('the marks of a busy queue cause no commit', async () => {
-  const { log, append, endTimers, commits } = await withMarks();
+  const { log, append, endTimers, commits } = await withWriter();
   for (let position = 1; position <= 5; position++) {
     await append(log, position);
     log.commit(position, []);
@@ -44,7 +44,7 @@ test('the marks of a busy queue cause no commit', async () => {
 });
 
 test('the marks of an idle queue join the next commit of another queue', async () => {
-  const { log, other, append, endTimers, commits } = await withMarks();
+  const { log, other, append, endTimers, commits } = await withWriter();
   await endTimers();
   await append(other, 0);
   assert.equal(log.isWritten, true);
@@ -53,7 +53,7 @@ test('the marks of an idle queue join the next commit of another queue', async (
 });
 
 test('marks get a commit of their own if no other one follows, and then no timer is left', async () => {
-  const { log, endTimers, timers, commits } = await withMarks();
+  const { log, endTimers, timers, commits } = await withWriter();
   await endTimers();
   assert.equal(commits(), 0);
   await endTimers();

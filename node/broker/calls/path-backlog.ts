@@ -1,12 +1,12 @@
 /**
- * The writers of one lane of a `PeerSession`, and their frames until they are sent. Large bodies are cut into frames only
+ * The writers of one path of a `LinkCarrier`, and their frames until they are sent. Large bodies become frames only
  * then.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
 import type { BodyFrames, FrameSink } from '../../../proto/peer/queue-frames.ts';
 
-export class LaneBacklog implements FrameSink {
+export class PathBacklog implements FrameSink {
   readonly requests: QueueRequestWriter;
   readonly answers: QueueAnswerWriter;
   /** Number of frames and bodies that were ever added. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PACED_BYTES_MAX } from '../../../cluster/link-pace.ts';
 import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES } from '../../../cluster/peer-network.ts';
-import { PeerSession } from '../../../node/broker/calls/peer-session.ts';
+import { LinkCarrier } from '../../../node/broker/calls/link-carrier.ts';
 import { placed } from '../../../node/broker/serving/served-holder.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { HeldFrames } from '../../support/held-frames.ts';
@@ -16,9 +16,9 @@ function setUp() {
   const ends: (() => void)[] = [];
   const opened: boolean[] = [];
   const turn = new TurnQueue((run) => ends.push(run));
-  const features = { mayShare: () => true, hasLargeLane: () => true };
-  const onOpen = (): void => void opened.push(session.laneOf(1).isOpen);
-  const session: PeerSession = new PeerSession(line, turn, 'a', 1, onOpen, features);
+  const features = { mayShare: () => true, hasLargePath: () => true };
+  const onOpen = (): void => void opened.push(carrier.pathOf(1).isOpen);
+  const carrier: LinkCarrier = new LinkCarrier(line, turn, 'a', 1, onOpen, features);
   const endTurns = (): void => {
     for (let end = ends.shift(); end !== undefined; end = ends.shift()) end();
   };
@@ -26,33 +26,33 @@ function setUp() {
   const write = (bytes: number, bodyBytes = SMALL_BYTES): void => {
     const m = message('', 'q', { body: 'x'.repeat(bodyBytes) });
     for (let i = 0; i < bytes / bodyBytes; i++)
-      session.laneOf(1, bodyBytes).answers.onDelivery(1, placed(0, 0, m, false, 0), m);
+      carrier.pathOf(1, bodyBytes).answers.onDelivery(1, placed(0, 0, m, false, 0), m);
   };
-  return { line, session, opened, endTurns, write };
+  return { line, carrier, opened, endTurns, write };
 }
 
 for (const [what, bodyBytes] of [
   ['small', SMALL_BYTES],
   ['large', 1024 * 1024],
 ] as const) {
-  test(`a sender of ${what} messages is notified once when its full lane has room again`, () => {
-    const { line, session, opened, endTurns, write } = setUp();
+  test(`a sender of ${what} messages is notified once when its full path has room again`, () => {
+    const { line, carrier, opened, endTurns, write } = setUp();
     write(PEER_QUEUE_HIGH_BYTES, bodyBytes);
-    assert.equal(session.laneOf(1).isOpen, false);
-    assert.equal(session.laneOf(2).isOpen, what === 'large');
+    assert.equal(carrier.pathOf(1).isOpen, false);
+    assert.equal(carrier.pathOf(2).isOpen, what === 'large');
     endTurns();
     assert.deepEqual(opened, []);
     while (line.take() !== null) endTurns();
     assert.deepEqual(opened, [true]);
-    assert.equal(session.laneOf(1), session.laneOf(2));
+    assert.equal(carrier.pathOf(1), carrier.pathOf(2));
   });
 }
 
 test('a backlog larger than the link is sent in parts before the sender is notified', () => {
-  const { line, session, opened, endTurns, write } = setUp();
+  const { line, carrier, opened, endTurns, write } = setUp();
   write(3 * PEER_QUEUE_HIGH_BYTES);
   endTurns();
-  assert.equal(session.isOpen, false);
+  assert.equal(carrier.isOpen, false);
   while (opened.length === 0 && line.take() !== null) {
     assert.ok(line.queuedBytes() <= PEER_QUEUE_HIGH_BYTES + PEER_QUEUE_LOW_BYTES);
     endTurns();
@@ -61,20 +61,20 @@ test('a backlog larger than the link is sent in parts before the sender is notif
   assert.ok(line.takenBytes > 2 * PEER_QUEUE_HIGH_BYTES);
 });
 
-test('all queues pause while the large lane is at its limit', () => {
-  const { session, write } = setUp();
+test('all queues pause while the large path is at its limit', () => {
+  const { carrier, write } = setUp();
   write(PACED_BYTES_MAX - 2 * 1024 * 1024, 1024 * 1024);
-  assert.equal(session.laneOf(2).isOpen, true);
+  assert.equal(carrier.pathOf(2).isOpen, true);
   write(2 * 1024 * 1024, 1024 * 1024);
-  assert.equal(session.laneOf(2).isOpen, false);
+  assert.equal(carrier.pathOf(2).isOpen, false);
 });
 
-test('the large lane sends nothing after the end of the link', () => {
-  const { line, session, endTurns, write } = setUp();
+test('the large path sends nothing after the end of the link', () => {
+  const { line, carrier, endTurns, write } = setUp();
   write(PEER_QUEUE_HIGH_BYTES, 1024 * 1024);
   endTurns();
   const bytes = line.queuedBytes();
-  session.end();
+  carrier.end();
   while (line.take() !== null) endTurns();
   assert.equal(line.takenBytes, bytes);
 });

@@ -15,9 +15,9 @@ import { LocalQueue } from '../queue/local-queue.ts';
 import { type EffectivePolicy, type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
-import { LedQueue, type NodeState } from './led-queue.ts';
+import { Leadership, type NodeState } from './leadership.ts';
 
-export interface LedQueuesContext {
+export interface LeadershipsContext {
   readonly nodeId: string;
   /** The context of queues without replicas. Replicated queues replace `store` and `positions`. */
   readonly queues: QueueContext;
@@ -48,9 +48,9 @@ interface Ask {
 /** The listener for a queue that is already deleted. */
 const NOBODY: CommitListener = { onCommitted: () => {} };
 
-export class LedQueues implements LeadershipListener {
-  private readonly context: LedQueuesContext;
-  private readonly queues = new Map<number, LedQueue>();
+export class Leaderships implements LeadershipListener {
+  private readonly context: LeadershipsContext;
+  private readonly queues = new Map<number, Leadership>();
   /** Queues that are being converted to replicated queues. */
   private readonly retiring = new Map<number, LocalQueue | StreamLeader>();
   /** What a converted queue had handed out, by lane. Its first leader logs this (rule 36). */
@@ -62,11 +62,11 @@ export class LedQueues implements LeadershipListener {
   private readonly asks = new Map<number, Ask[]>();
   private readonly addresses = new AddressCache();
 
-  constructor(context: LedQueuesContext) {
+  constructor(context: LeadershipsContext) {
     this.context = context;
   }
 
-  find(queueId: number): LedQueue | null {
+  find(queueId: number): Leadership | null {
     return this.queues.get(queueId) ?? null;
   }
 
@@ -96,7 +96,7 @@ export class LedQueues implements LeadershipListener {
     const policy = context.policyOf(definition);
     if (definition.type === 'stream') {
       const stream = new StreamLeader(definition, policy, queues, leader);
-      this.begin(client, new LedQueue(stream, leader, null, queues.deadlines, []), null);
+      this.begin(client, new Leadership(stream, leader, null, queues.deadlines, []), null);
       return stream;
     }
     const first = this.firstBounds.get(client);
@@ -117,31 +117,31 @@ export class LedQueues implements LeadershipListener {
     const members = new Map<string, NodeState>(queues.cluster.nodeIds().map((id) => [id, 'ended']));
     for (const id of context.silentNodes()) members.set(id, 'silent');
     for (const id of context.liveNodes()) members.set(id, 'up');
-    this.begin(client, new LedQueue(queue, leader, log, queues.deadlines, members), queue);
+    this.begin(client, new Leadership(queue, leader, log, queues.deadlines, members), queue);
     return log;
   }
 
   /** @param local null for a stream */
-  private begin(client: QueueClient, led: LedQueue, local: LocalQueue | null): void {
-    this.queues.set(client.id, led);
-    led.queue.start();
-    client.led = led.queue;
+  private begin(client: QueueClient, leadership: Leadership, local: LocalQueue | null): void {
+    this.queues.set(client.id, leadership);
+    leadership.queue.start();
+    client.led = leadership.queue;
     if (local !== null) this.context.onLeading(local);
     const nowMs = this.context.queues.clock.monotonicMs();
-    if (led.epoch > 1 && (client.definition.isAutoDelete || led.queue.settings.expiresMs !== null)) {
+    if (leadership.epoch > 1 && (client.definition.isAutoDelete || leadership.queue.settings.expiresMs !== null)) {
       local?.lifetime.keepUntil(nowMs + UNREACHABLE_MS_MAX); // or until all nodes have reported or ended (rule 59)
     }
-    led.begin(nowMs);
+    leadership.begin(nowMs);
     this.answer(client.id);
   }
 
   onDeposed(queueId: number): void {
-    const led = this.queues.get(queueId);
-    if (led === undefined) return;
+    const leadership = this.queues.get(queueId);
+    if (leadership === undefined) return;
     this.queues.delete(queueId);
     const client = this.context.find(queueId);
-    if (client?.led === led.queue) client.led = null;
-    led.end();
+    if (client?.led === leadership.queue) client.led = null;
+    leadership.end();
     this.context.forgetClients(queueId);
     this.answer(queueId);
   }
@@ -174,9 +174,9 @@ export class LedQueues implements LeadershipListener {
 
   /** Answers a request. Returns false if it cannot be decided yet, for example because this node's metadata lags. */
   private tell(queueId: number, { asker, request, epoch }: Ask): boolean {
-    const led = this.queues.get(queueId);
-    if (led?.epoch === epoch) {
-      led.clientNodes.add(asker);
+    const leadership = this.queues.get(queueId);
+    if (leadership?.epoch === epoch) {
+      leadership.clientNodes.add(asker);
       asker.reply(queueId, request, { type: 'leading' });
       return true;
     }
@@ -197,6 +197,6 @@ export class LedQueues implements LeadershipListener {
   }
 
   onNodeDown(nodeId: string, isOnlySilent: boolean): void {
-    for (const led of this.queues.values()) led.onNodeDown(nodeId, isOnlySilent ? 'silent' : 'ended');
+    for (const leadership of this.queues.values()) leadership.onNodeDown(nodeId, isOnlySilent ? 'silent' : 'ended');
   }
 }

@@ -41,7 +41,7 @@ interface Claim {
   readonly holder: HolderId;
 }
 
-export class LedQueue implements DeadlineItem {
+export class Leadership implements DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly queue: OpeningQueue;
@@ -90,7 +90,7 @@ export class LedQueue implements DeadlineItem {
     this.unheard = new Map(members);
   }
 
-  /** Starts the opening. Call it after the queue was registered in LedQueues. */
+  /** Starts the opening. Call it after the queue was registered in Leaderships. */
   begin(nowMs: number): void {
     // The consumers of an empty queue hold nothing, but one of them may be the single active consumer.
     const hasActive = this.epoch > 1 && this.queue.settings.isSingleActive;

@@ -1,32 +1,32 @@
-/** The connection between a node with clients and a node that leads queues: a PeerSession or a Loopback. */
+/** The connection between a node with clients and a node that leads queues: a LinkCarrier or a Loopback. */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueAnswerHandler, QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 
 export type OutcomeHandler = Pick<QueueAnswerHandler, 'onPublished'>;
 
-/** The records of one queue arrive in order. Those of different queues may overtake each other. */
-export interface QueueLane {
+/** The calls of one queue arrive in order. Those of different queues may overtake each other. */
+export interface QueuePath {
   /** Use a handler immediately and do not keep it. On a link, its calls are sent at the end of this turn. */
   readonly requests: QueueRequestHandler;
   readonly answers: Omit<QueueAnswerHandler, 'onPublished'>;
   /** Takes the answers to publishes. They are the only calls that a Loopback delays. */
   readonly outcomes: OutcomeHandler;
-  /** False while the lane is full. Send no more messages until the session reports room. */
+  /** False while the path is full. Send no more messages until the carrier reports room. */
   readonly isOpen: boolean;
   /**
-   * Like `requests.onPublish`, on the lane to this node itself.
+   * Like `requests.onPublish`, on the path to this node itself.
    * @returns true if the queue has accepted the message inside the call. No answer follows then
    */
   publishHere?(queueId: number, sequence: number, message: Message): boolean;
 }
 
-/** Used instead of a queue id for records about the whole node. */
+/** Used instead of a queue id for calls about the whole node. */
 export const NO_QUEUE = -1;
 
-export interface QueueSession {
+export interface Carrier {
   /**
-   * Returns the lane for the next records about a queue. Use it immediately and do not keep it.
-   * @param bodyBytes the size of the message in the next record, if it has one
+   * Returns the path for the next calls about a queue. Use it immediately and do not keep it.
+   * @param bodyBytes the size of the message in the next call, if it has one
    */
-  laneOf(queueId: number, bodyBytes?: number): QueueLane;
+  pathOf(queueId: number, bodyBytes?: number): QueuePath;
 }

@@ -7,8 +7,8 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import type { DeadlineItem } from '../../../node/broker/base/deadlines.ts';
-import type { QueueSession } from '../../../node/broker/calls/queue-session.ts';
-import { LedQueue } from '../../../node/broker/led/led-queue.ts';
+import type { Carrier } from '../../../node/broker/calls/carrier.ts';
+import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { NO_WORK_SETTINGS } from '../../../node/broker/queue/work-settings.ts';
 import type { ServedHolder } from '../../../node/broker/serving/served-holder.ts';
@@ -16,15 +16,15 @@ import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving
 import type { PositionSet } from '../../../proto/base/position-set.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { type HeldMessage, QueueQuestion } from '../../../proto/peer/queue-frames.ts';
-import { oneLane } from '../support/one-lane.ts';
+import { onePath } from '../support/one-path.ts';
 
 const held = (...positions: number[]): HeldMessage[] => positions.map((position) => ({ epoch: 1, position }));
-const session = (): QueueSession => oneLane({ answers: { onReply: () => {} } });
+const carrier = (): Carrier => onePath({ answers: { onReply: () => {} } });
 
 /** Queue 1, led here since epoch 2; node b has clients. */
 class Opening {
   readonly calls: string[] = [];
-  readonly led: LedQueue;
+  readonly led: Leadership;
   readonly peer: ServedPeer;
   onOpen: () => void = () => {};
   /** The pending lookup in the log. */
@@ -50,27 +50,27 @@ class Opening {
       release: note('release'),
     } as unknown as LocalQueue;
     const log = {
-      recovered: { lanes: [{}] },
+      recovered: { paths: [{}] },
       hurry: note('hurry'),
       claim: (positions: PositionSet, done: (items: readonly QueuedMessage[]) => void) => {
         this.lookUp = { positions, done };
       },
     } as unknown as ReplicatedQueueLog;
     const deadlines = { set: (item: DeadlineItem, atMs: number) => (item.deadlineAtMs = atMs) };
-    this.led = new LedQueue(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, [
+    this.led = new Leadership(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, [
       ['b', 'up'],
       ['c', 'up'],
     ]);
     this.led.begin(0);
     let holders = 0;
     const context = {
-      led: { find: () => this.led, forgetAsker: () => {} },
+      leaderships: { find: () => this.led, forgetAsker: () => {} },
       nextHolderId: () => ++holders,
       monotonicMs: () => 0,
       deadlines,
     } as unknown as ServedPeerContext;
     this.peer = new ServedPeer(() => context, 'b', 1);
-    this.peer.attach(session());
+    this.peer.attach(carrier());
     this.led.clientNodes.add(this.peer);
   }
 
@@ -121,7 +121,7 @@ test('the latest claim of a client replaces its earlier one', () => {
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5, 8));
   opening.peer.detach();
-  opening.peer.attach(session());
+  opening.peer.attach(carrier());
   opening.peer.onAttach(1, 70, held(8)); // message 5 was requeued meanwhile
   opening.gathered();
   opening.found();
@@ -133,7 +133,7 @@ test('a claim withdrawn during the lookup is requeued, and a new delivery stays 
   opening.peer.onAttach(1, 70, held(5, 8));
   opening.gathered();
   opening.peer.detach();
-  opening.peer.attach(session());
+  opening.peer.attach(carrier());
   opening.peer.onAttach(1, 70, held(8));
   opening.onOpen = () => opening.deliver(9);
   opening.found();
@@ -144,7 +144,7 @@ test('a get that waits for the queue to open is dropped when its link ends', () 
   const opening = new Opening();
   opening.peer.onGet(1, 1, 70, false);
   opening.peer.detach();
-  opening.peer.attach(session());
+  opening.peer.attach(carrier());
   opening.peer.onGet(2, 1, 71, false);
   opening.gathered();
   assert.deepEqual(opening.calls, ['open', 'get 1 2']);
