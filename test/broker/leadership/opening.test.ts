@@ -50,7 +50,7 @@ class Opening {
       release: note('release'),
     } as unknown as LocalQueue;
     const log = {
-      recovered: { paths: [{}] },
+      recovered: { lanes: [{}] },
       hurry: note('hurry'),
       claim: (positions: PositionSet, done: (items: readonly QueuedMessage[]) => void) => {
         this.lookUp = { positions, done };
