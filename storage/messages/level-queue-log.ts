@@ -290,7 +290,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     const index = chain.sweeps.indexOf(range);
     if (index < 0) return;
     chain.sweeps.splice(index, 1);
-    chain.dead.deletedParts(range.first, range.last);
+    chain.dead.swept(range.first, range.last, chain.sweeps.length === 0);
     this.store.reclaimer.addSpan(chain.dead);
     if (chain.isPersistent && !this.isRemoved) {
       this.isRecordChanged = true; // no commit is needed for this: after a crash, sweeping again does no harm

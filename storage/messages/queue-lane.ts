@@ -90,7 +90,8 @@ export class QueuePath {
 
   storedBytes(): number {
     let bytes = 0;
-    for (const chain of [this.persistent, ...this.transient]) bytes += chain.bodyBytes + chain.dead.bytes;
+    for (const chain of [this.persistent, ...this.transient])
+      bytes += chain.bodyBytes + chain.dead.bytes + chain.dead.unsweptBytes;
     return bytes;
   }
 

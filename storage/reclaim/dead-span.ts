@@ -9,6 +9,8 @@ import type { KeySpace } from '../database/message-keys.ts';
 
 /** Estimated size of an entry without its body. */
 const ENTRY_BYTES = 48;
+/** Stands for the size of a sweep that an earlier process has begun. The reclaimer limits it to what it measures. */
+const UNKNOWN_BYTES = 2 ** 40;
 
 /**
  * Keys from `first` to `last`, of which about `bytes` were deleted. Infinity means that all keys were deleted and their
@@ -30,6 +32,8 @@ export class DeadSpan {
   private first = Infinity;
   private last = -1;
   private hasParts = false;
+  /** Bytes that the sweeper has yet to delete. Counting them earlier would spend them on a rewrite of other keys. */
+  unsweptBytes = 0;
 
   constructor(records: KeySpace, parts: KeySpace, live: { readonly bodyBytes: number }) {
     this.live = live;
@@ -46,8 +50,17 @@ export class DeadSpan {
     this.bytes += bodyBytes + ENTRY_BYTES;
   }
 
+  /** Notes messages that are left to the sweeper. */
   settledMany(count: number, bodyBytes: number): void {
-    this.bytes += bodyBytes + count * ENTRY_BYTES;
+    this.unsweptBytes += bodyBytes + count * ENTRY_BYTES;
+  }
+
+  /** @param isLast whether the sweeper has no other range of this chain */
+  swept(first: number, last: number, isLast: boolean): void {
+    this.deletedParts(first, last);
+    if (!isLast) return;
+    this.bytes += this.unsweptBytes > 0 ? this.unsweptBytes : UNKNOWN_BYTES;
+    this.unsweptBytes = 0;
   }
 
   /** Notes that records beginning in this range are deleted with the current commit. */

@@ -469,7 +469,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
 
   private storedBytes(): number {
     let bytes = 0;
-    for (const chain of this.chains) bytes += chain.bodyBytes + chain.dead.bytes;
+    for (const chain of this.chains) bytes += chain.bodyBytes + chain.dead.bytes + chain.dead.unsweptBytes;
     return bytes;
   }
 

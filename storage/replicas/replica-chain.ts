@@ -142,7 +142,7 @@ export class ReplicaChain {
 
   endSweep(range: PositionRange): void {
     this.sweeps.splice(this.sweeps.indexOf(range), 1);
-    this.dead.deletedParts(range.first, range.last);
+    this.dead.swept(range.first, range.last, this.sweeps.length === 0);
     this.isChanged = true;
   }
 

@@ -14,7 +14,9 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
+import { LevelReplicaStore } from '../../../storage/replicas/level-replica-store.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { publish as publishOperation, ReplicaListener } from '../replicas/replica-support.ts';
 import {
   DATABASE_OPTIONS,
   Events,
@@ -63,6 +65,10 @@ class Bench {
     this.kv = await LevelDatabase.open(this.path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: true });
     this.kv.enableCompression();
     this.opened = await LevelMessageStore.open(this.kv, turnQueue(), this.events, new Space(), options);
+  }
+
+  openReplicas(): Promise<LevelReplicaStore> {
+    return LevelReplicaStore.open(this.kv!, this.store, (_ms, run) => void setImmediate(run));
   }
 
   /** Leaves the database like a killed process. */
@@ -194,6 +200,46 @@ test('a purge and a deleted queue release their space', async () => {
   assert.ok(bytes < WRITE_BUFFER_BYTES, `${bytes} bytes are left`);
   await bench.end();
 });
+
+for (const isRestarted of [false, true]) {
+  test(`a replica's purge releases its space after ${isRestarted ? 'a restart and a check' : 'a check'} during its deletions`, async (t) => {
+    const bench = await Bench.make();
+    let log = (await bench.openReplicas()).open(1, new ReplicaListener());
+    const restart = async (): Promise<void> => {
+      await bench.crash();
+      await bench.open();
+      log = (await bench.openReplicas()).open(1, new ReplicaListener());
+    };
+    /** Returns when the log has a range for the sweeper. The result passes it on. */
+    const holdSweep = async (): Promise<() => void> => {
+      const { sweeper } = bench.store;
+      const { mock } = t.mock.method(sweeper, 'addSettled', () => {});
+      await until(() => mock.callCount() === 1, 'a sweep');
+      mock.restore();
+      return () => sweeper.addSettled(...mock.calls[0]!.arguments);
+    };
+    const written = (): Promise<void> => until(() => log.isWritten);
+    for (let position = 0; position < MESSAGES; position++) {
+      log.append(publishOperation(position, true, 1, 0, noise(position)));
+      if (position % PER_COMMIT === 0) await written();
+    }
+    log.commit(MESSAGES - 1, []);
+    await written();
+    await restart(); // the log knows none of its records afterwards, so it leaves a long range to the sweeper
+    log.settle(0, MESSAGES / 10);
+    await written();
+    log.settle(0, MESSAGES - 1);
+    let sweep = await holdSweep();
+    if (isRestarted) sweep = await restart().then(holdSweep);
+    await bench.looks();
+    sweep();
+    await until(() => bench.store.sweeper.isIdle && log.isWritten, 'swept');
+    await bench.looks();
+    const bytes = await bench.diskBytes();
+    assert.ok(bytes < WRITE_BUFFER_BYTES, `${bytes} bytes are left`);
+    await bench.end();
+  });
+}
 
 test('space of messages that were consumed before a crash is released after it', async () => {
   const bench = await Bench.make();

@@ -21,8 +21,11 @@ import { DATABASE_OPTIONS, Events, Listener, queued, Space, turnQueue, until } f
 
 export const QUEUE = 7;
 
-export function entryOf(position: number, isPersistent = true, epoch = 1, lane = 0, bodyBytes = 10): Buffer {
-  const body = Buffer.alloc(bodyBytes, `${epoch}.${position} `);
+/** A body, or its size. */
+type Content = Buffer | number;
+
+export function entryOf(position: number, isPersistent = true, epoch = 1, lane = 0, content: Content = 10): Buffer {
+  const body = typeof content === 'number' ? Buffer.alloc(content, `${epoch}.${position} `) : content;
   const item = queued(position, { isPersistent, epoch, lane, body });
   item.message!.publisherId = 5;
   item.message!.sequence = position + 1;
@@ -31,8 +34,8 @@ export function entryOf(position: number, isPersistent = true, epoch = 1, lane =
   return bytes;
 }
 
-export function publish(position: number, isPersistent = true, epoch = 1, lane = 0, bodyBytes = 10): Operation {
-  const entry = entryOf(position, isPersistent, epoch, lane, bodyBytes);
+export function publish(position: number, isPersistent = true, epoch = 1, lane = 0, content: Content = 10): Operation {
+  const entry = entryOf(position, isPersistent, epoch, lane, content);
   return Operation.publish(epoch, position, isPersistent, 5, position + 1, entry);
 }
 
