@@ -5,6 +5,8 @@
  * The native memory of classic-level is freed only when V8 collects its objects. That happens late, because V8 does not
  * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
  */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClassicLevel } from 'classic-level';
 import { Level } from 'level';
@@ -44,7 +46,9 @@ const OPEN_FILES_SMALL = 74;
 
 /** LevelDB compacts level 0 from 4 tables on, slows down writes from 8, and stops them at 12. */
 const CONGESTED_TABLES = 7;
-const STOPPING_TABLES = 12;
+const STOPPING_TABLES = 11;
+/** Compactions count as advancing for this long after they have synced a table. */
+const ADVANCING_MS = 2000;
 /** The tables are counted this often per write buffer, and at this interval while there are too many. */
 const COUNTS_PER_BUFFER = 4;
 const COUNT_EVERY_MS = 10;
@@ -68,6 +72,7 @@ export class LevelDatabase implements KeyValueDatabase {
   /** The tables of level 0 at the last count, and the bytes that were written since. */
   private youngTables = 0;
   private uncountedBytes = 0;
+  private isAdvancing = false;
   private readonly sizes = new TableSizes(() => this.tables());
 
   private constructor(path: string, options: LevelDatabaseOptions, level: Bytes) {
@@ -99,7 +104,7 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   get isStopping(): boolean {
-    return this.youngTables >= STOPPING_TABLES;
+    return this.youngTables >= STOPPING_TABLES && this.isAdvancing;
   }
 
   /**
@@ -109,9 +114,13 @@ export class LevelDatabase implements KeyValueDatabase {
   private async watchCongestion(): Promise<void> {
     const { level } = this;
     this.uncountedBytes = 0;
-    for (;;) {
+    for (let logBytes = 0, advancedAtMs = 0; ; ) {
       this.youngTables = level.status === 'open' ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0;
       if (!this.isCongested) return;
+      // LevelDB adds a line to this file for each table that it has synced.
+      const { size } = await stat(join(this.path, 'LOG')).catch(() => ({ size: logBytes }));
+      if (size !== logBytes) [logBytes, advancedAtMs] = [size, performance.now()];
+      this.isAdvancing = performance.now() - advancedAtMs < ADVANCING_MS;
       await sleep(COUNT_EVERY_MS);
       await level.approximateSize(ANY_KEY, ANY_KEY).catch(() => {}); // expected: it was closed meanwhile
     }

@@ -1,6 +1,6 @@
 /**
- * Measures how long writes wait for the disk: because the device is slow or hangs, or the database must
- * compact first. A full disk fails writes instead of delaying them, so it is not detected here.
+ * Measures how long writes wait for the disk, because the device is slow or hangs. A full disk fails writes instead of
+ * delaying them, so it is not detected here.
  *
  * The time between two checks counts only up to a limit, because a pause of this process says nothing about
  * the disk.

@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BRAKE_MS_MAX } from '../../../storage/database/backlog-brake.ts';
 import { WriteBatch } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { writeNow } from '../../../storage/database/write-now.ts';
@@ -18,8 +17,7 @@ const BACKLOG_COUNT = 20;
 
 /** Returns a database that is about to stop. One queue has a backlog, and its next message is held back. */
 async function braking() {
-  const time = { nowMs: 0 };
-  const patience = { pause: (run: () => void) => void setImmediate(run).unref(), nowMs: () => time.nowMs };
+  const patience = { pause: (run: () => void) => void setImmediate(run).unref(), nowMs: () => 0 };
   const kv = Object.assign(new SimDatabase((run) => void setImmediate(run)), { isStopping: false });
   const backlog = await LevelReplicaDisk.open(kv, QUEUE, { ...DATABASE_OPTIONS, patience });
   for (let position = 0; position < BACKLOG_COUNT; position++)
@@ -38,7 +36,7 @@ async function braking() {
   };
   backlog.log.append(publish(BACKLOG_COUNT));
   assert.equal(await isStoredWithNeighbour(), false);
-  return { time, kv, backlog, isStoredWithNeighbour };
+  return { kv, backlog, isStoredWithNeighbour };
 }
 
 test('a growing backlog waits for the compactions, while another queue commits and the disk counts as idle', async () => {
@@ -50,29 +48,28 @@ test('a growing backlog waits for the compactions, while another queue commits a
   assert.equal((await backlog.crash(true)).log.recovered.last, BACKLOG_COUNT);
 });
 
-test('a backlog is written once a second even if the compactions never catch up, and not to the journal', async (t) => {
-  const { time, kv, backlog, isStoredWithNeighbour } = await braking();
-  time.nowMs += BRAKE_MS_MAX - 1;
-  assert.equal(await isStoredWithNeighbour(), false);
-  const skips: boolean[] = [];
-  const write = kv.write.bind(kv);
-  t.mock.method(kv, 'write', (...call: Parameters<typeof write>) => {
-    skips.push(call[0].skipsJournal);
-    write(...call);
-  });
-  time.nowMs += 1;
-  await backlog.written();
-  assert.deepEqual(skips, [true]);
-});
-
 test('a backlog that only shrinks does not wait', async () => {
-  const { time, backlog } = await braking();
-  time.nowMs += BRAKE_MS_MAX;
+  const { kv, backlog } = await braking();
+  kv.isStopping = false;
   await backlog.written();
+  kv.isStopping = true;
   backlog.log.commit(BACKLOG_COUNT, []);
   backlog.log.settle(0, 0);
   await backlog.written();
   assert.equal((await backlog.crash(true)).log.isLive(0), false);
+});
+
+test('a commit that waits for advancing compactions does not count as waiting for the disk', async (t) => {
+  const { kv, backlog } = await braking();
+  const { database } = backlog.store;
+  const write = t.mock.method(kv, 'write', () => {});
+  kv.isStopping = false;
+  await until(() => write.mock.callCount() === 1);
+  assert.equal(database.isWriting, true);
+  kv.isStopping = true;
+  assert.equal(database.isWriting, false);
+  Object.assign(kv, { isLastWriteJournaled: true });
+  assert.equal(database.isWriting, true);
 });
 
 test('a stop writes the backlog', async () => {
