@@ -213,7 +213,7 @@ for (const isRestarted of [false, true]) {
     /** Returns when the log has a range for the sweeper. The result passes it on. */
     const holdSweep = async (): Promise<() => void> => {
       const { sweeper } = bench.store;
-      const { mock } = t.mock.method(sweeper, 'addSettled', () => {});
+      const { mock } = t.mock.method(sweeper, 'addSettled', (..._call: Parameters<typeof sweeper.addSettled>) => {});
       await until(() => mock.callCount() === 1, 'a sweep');
       mock.restore();
       return () => sweeper.addSettled(...mock.calls[0]!.arguments);
