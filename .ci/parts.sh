@@ -5,7 +5,7 @@
 
 # run_job [NAME...]: runs these parts, or all. Prints their times, and the totals in the last line. Fails if a part has.
 run_job() {
-  chosen=("$@") known=() expected=() is_listing=true
+  chosen=("$@") known=() checks=() expected=() is_listing=true
   job
   local name
   for name in "$@"; do
@@ -22,31 +22,42 @@ run_job() {
   sum_up
 }
 
-# part NAME SECONDS COMMAND...: runs the command with a time limit, and records its time and its last
-# "N passed, N failed". With `needed_by='NAME...'` in front, it also runs if one of those parts is chosen.
+# Prints the names of the parts as a JSON array, without those that only prepare other parts.
+list_job() {
+  chosen=() known=() checks=() expected=() is_listing=true
+  job
+  local names
+  printf -v names '"%s",' "${checks[@]}"
+  echo "[${names%,}]"
+}
+
+# part NAME SECONDS COMMAND...: runs the command with a time limit, and records its time, and its last "N skipped"
+# and "N passed, N failed". With `needed_by='NAME...'` in front, it also runs if one of those parts is chosen.
 part() {
   local name=$1 seconds=$2
   shift 2
   if $is_listing; then
     known+=("$name")
+    if [ "$name" != setup ] && [ -z "${needed_by:-}" ]; then checks+=("$name"); fi
     if is_chosen "$name" ${needed_by:-}; then expected+=("$name"); fi
     return
   fi
   is_among "$name" "${expected[@]}" || return 0
 
   echo "== $name"
-  local file=$scratch/$name TIMEFORMAT='%0R %0U %0S' status elapsed user system passed=0 failed=0 sum
+  local file=$scratch/$name TIMEFORMAT='%0R %0U %0S' status elapsed user system passed=0 failed=0 skipped sum
   { time timeout --kill-after=20 "$seconds" "$@" 2>&1; } 2>"$file.time" | tee "$file.output"
   status=${PIPESTATUS[0]}
   read -r elapsed user system < <(tail -n 1 "$file.time")
   sum=$(grep -Eo '^[0-9]+ passed, [0-9]+ failed' "$file.output" | tail -n 1)
   if [ -n "$sum" ]; then read -r passed _ failed _ <<<"$sum"; fi
+  read -r skipped _ < <(grep -Eo '^[0-9]+ skipped' "$file.output" | tail -n 1)
   if [ "$status" -ne 0 ] && [ "$failed" -eq 0 ]; then
     failed=1
     if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then echo "$name did not end within $seconds s"; fi
   fi
   echo "== $name: $elapsed s"
-  echo "$elapsed $((user + system)) $passed $failed" >"$file.result"
+  echo "$elapsed $((user + system)) $passed $failed ${skipped:-0}" >"$file.result"
 }
 
 # side_by_side FUNCTION...: runs the functions, which consist of parts, at the same time. Each line of output begins with
@@ -78,15 +89,17 @@ is_among() {
 }
 
 sum_up() {
-  local row='%-22s %8s %10s %7s %7s\n' name elapsed processor passed failed all_passed=0 all_failed=0
-  printf "\n$row" part seconds processor passed failed
+  local row='%-22s %8s %10s %7s %7s %7s\n' name elapsed processor passed failed skipped
+  local all_passed=0 all_failed=0 all_skipped=0
+  printf "\n$row" part seconds processor passed failed skipped
   for name in "${expected[@]}"; do
     # A part without a result was interrupted.
-    read -r elapsed processor passed failed < <(cat "$scratch/$name.result" 2>/dev/null || echo '- - 0 1')
-    printf "$row" "$name" "$elapsed" "$processor" "$passed" "$failed"
-    all_passed=$((all_passed + passed)) all_failed=$((all_failed + failed))
+    read -r elapsed processor passed failed skipped < <(cat "$scratch/$name.result" 2>/dev/null || echo '- - 0 1 0')
+    printf "$row" "$name" "$elapsed" "$processor" "$passed" "$failed" "$skipped"
+    all_passed=$((all_passed + passed)) all_failed=$((all_failed + failed)) all_skipped=$((all_skipped + skipped))
   done
   echo "$((SECONDS / 60)) min $((SECONDS % 60)) s in all"
+  echo "$all_skipped skipped"
   echo "$all_passed passed, $all_failed failed"
   [ "$all_failed" -eq 0 ]
 }

@@ -11,8 +11,8 @@
 //
 // The short files of a folder run one after the other in one process. See `groupOf`.
 //
-// Prints one line for each file, the output of failed files, the slowest files, and the totals in the last line. A
-// file that crashes, does not end or contains no test is a failure.
+// Prints one line for each file, the output of failed files, the slowest files, the number of skipped tests, and the
+// totals in the last line. A file that crashes, does not end or contains no test is a failure.
 import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
@@ -207,7 +207,7 @@ function report() {
   for (const { name, seconds } of slow) console.log(`  ${seconds.toFixed(1).padStart(6)} s  ${name}`);
   const bad = results.filter(({ failed }) => failed > 0);
   if (bad.length > 0) console.log(`failed: ${bad.map(({ name }) => name).join(', ')}`);
-  if (total('skipped') > 0) console.log(`${total('skipped')} skipped`);
+  console.log(`${total('skipped')} skipped`);
   console.log(`${total('passed')} passed, ${total('failed')} failed`);
   process.exitCode = bad.length === 0 ? 0 : 1;
 }

@@ -7,7 +7,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
-import { isLongRun } from '../support/case-count.ts';
+import { longTest } from '../support/case-count.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { Program, PYTHON } from './program.ts';
@@ -77,21 +77,22 @@ const manifest = (password: string): string => `
   rabbitmq_parameter { 'limits@shop': component_name => 'vhost-limits', value => { 'max-queues' => '10' } }
 `;
 
-test("Puppet's module changes nothing in its second run, and then only a password that differs", {
-  skip: !isLongRun && 'the sample has only Ansible',
-}, async (context) => {
-  const { folder, run } = await start(context);
-  // With stored facts, Puppet does not examine the machine or ask the metadata services of clouds.
-  mkdirSync(join(folder, 'facts'));
-  writeFileSync(join(folder, 'facts/test.json'), JSON.stringify({ name: 'test', values: {} }));
-  const facts = ['--facts_terminus=json', '--certname=test', '--client_datadir', folder];
-  const apply = async (password: string): Promise<string[]> => {
-    const options = [...facts, '--color=false', '--vardir', folder, '--modulepath', '/usr/share/puppet/modules'];
-    const output = await run('sh', '-c', 'puppet apply "$@" 2>&1 | cat', 'sh', ...options, '-e', manifest(password));
-    assert.doesNotMatch(output, /^Error/m);
-    return [...output.matchAll(/^Notice: \/Stage\[main\]\/Main\/(\S+):/gm)].map(([, changed]) => changed!);
-  };
-  assert.equal((await apply('winter')).length, 8);
-  assert.deepEqual(await apply('winter'), []);
-  assert.deepEqual(await apply('summer'), ['Rabbitmq_user[ana]/password']);
-});
+longTest(
+  "Puppet's module changes nothing in its second run, and then only a password that differs",
+  async (context) => {
+    const { folder, run } = await start(context);
+    // With stored facts, Puppet does not examine the machine or ask the metadata services of clouds.
+    mkdirSync(join(folder, 'facts'));
+    writeFileSync(join(folder, 'facts/test.json'), JSON.stringify({ name: 'test', values: {} }));
+    const facts = ['--facts_terminus=json', '--certname=test', '--client_datadir', folder];
+    const apply = async (password: string): Promise<string[]> => {
+      const options = [...facts, '--color=false', '--vardir', folder, '--modulepath', '/usr/share/puppet/modules'];
+      const output = await run('sh', '-c', 'puppet apply "$@" 2>&1 | cat', 'sh', ...options, '-e', manifest(password));
+      assert.doesNotMatch(output, /^Error/m);
+      return [...output.matchAll(/^Notice: \/Stage\[main\]\/Main\/(\S+):/gm)].map(([, changed]) => changed!);
+    };
+    assert.equal((await apply('winter')).length, 8);
+    assert.deepEqual(await apply('winter'), []);
+    assert.deepEqual(await apply('summer'), ['Rabbitmq_user[ana]/password']);
+  },
+);

@@ -95,6 +95,11 @@ test('the files of a folder share a process, and the hooks of one file have run 
   assert.deepEqual([stdout.split('\n').at(-2), status], ['3 passed, 0 failed', 0], stdout);
 });
 
+test('the line before the totals counts the skipped tests of all files', () => {
+  const { stdout, status } = runCopy(["test('a', () => {}); test.skip('b');", "test('c', (t) => t.skip('why'));"]);
+  assert.deepEqual([stdout.split('\n').slice(-3), status], [['2 skipped', '1 passed, 0 failed', ''], 0], stdout);
+});
+
 test('each kind of failure is reported for its file, and the following files still run', () => {
   const files = [
     ["test('a', () => {}); test.skip('b');", 'ok 1 passed, 0 failed, 1 skipped'],

@@ -17,6 +17,7 @@ interface Page {
 const pages: readonly Page[] = [
   'README.md',
   'CHANGELOG.md',
+  'RELEASING.md',
   'bench/README.md',
   'test/conformance/behaviours.md',
   ...readdirSync(join(repositoryRoot, 'docs'), { recursive: true })

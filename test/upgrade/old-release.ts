@@ -5,41 +5,26 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
+import { RELEASES } from '../support/releases.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
-const RELEASES = {
-  /** The first release. Every later one must be compatible with its data and its clusters. */
-  first: { commit: '7f12e0a78e', variable: 'WARREN_UPGRADE_FROM' },
-  /** The last one with feature level 2, which has no MQTT. */
-  level2: { commit: '404f7f36f5', variable: 'WARREN_UPGRADE_FROM_LEVEL_2' },
-  /** A release with feature level 3, which has no plugins of third parties. */
-  level3: { commit: '110df8bdad', variable: 'WARREN_UPGRADE_FROM_LEVEL_3' },
-  /** The last one with feature level 4, which has no tasks. */
-  level4: { commit: 'b0ab9bc52f', variable: 'WARREN_UPGRADE_FROM_LEVEL_4' },
-  /** The last one with feature level 5, which has no AMQP 1.0. */
-  level5: { commit: '3db8cfb156', variable: 'WARREN_UPGRADE_FROM_LEVEL_5' },
-  /** The last one with feature level 6, which has no journal. */
-  level6: { commit: '06d9fb851e', variable: 'WARREN_UPGRADE_FROM_LEVEL_6' },
-  /** The last one with feature level 7, which imports shovels and federation without effect. */
-  level7: { commit: '3c36393c59', variable: 'WARREN_UPGRADE_FROM_LEVEL_7' },
-  /** The last one with feature level 8, in which a slow or full node stays in the in-sync sets. */
-  level8: { commit: '91def86759', variable: 'WARREN_UPGRADE_FROM_LEVEL_8' },
-  /** 0.12.0, which does not mirror queues that are not durable. */
-  level12: { commit: '0b181709cc', variable: 'WARREN_UPGRADE_FROM_LEVEL_12' },
-};
+/** The last release with a feature level. A level has the number of its data format. */
+export type Release = `level${number}`;
 
-export type Release = keyof typeof RELEASES;
-
-export const PREVIOUS_RELEASE: Release = 'level12';
+/** The last release that lacks features of this checkout. */
+export const PREVIOUS_RELEASE: Release = `level${RELEASES.findLast(({ format }) => format < FEATURE_LEVEL)!.format}`;
 
 /** The programs that were built. */
 const programs = new Map<string, string>();
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */
 export function oldRelease(name: Release): string {
-  const { commit, variable } = RELEASES[name];
-  const given = process.env[variable] ?? '';
+  const release = RELEASES.findLast(({ format }) => name === `level${format}`);
+  if (release === undefined) throw new Error(`deploy/releases.json has no release for ${name}`);
+  const { commit, format } = release;
+  const given = process.env[`WARREN_UPGRADE_FROM_LEVEL_${format}`] ?? '';
   if (given !== '') return join(given, 'bin/warren');
   const built = programs.get(name);
   if (built !== undefined) return built;

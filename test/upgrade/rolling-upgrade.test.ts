@@ -13,7 +13,7 @@ import { faultTimesIn } from '../chaos/unplanned-faults.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
-import { isLongRun, sampleOf } from '../support/case-count.ts';
+import { longTest, sampleOf } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
 import { declareBacklogs, expectBacklogs, mirrorsOfBacklogs, withUnacknowledged } from './fragile-queues.ts';
 import { featuresDisabled, formatOf, HOLD, startOldCluster, type UpgradedNode } from './node.ts';
@@ -71,10 +71,8 @@ async function upgradeTwice(context: TestContext, release: Release): Promise<voi
   await finish();
 }
 
-test('a cluster is upgraded from the first release: every queue serves, and nothing is lost', {
-  skip: !isLongRun && 'the sample does not build the first release',
-}, async (context) => {
-  const { nodes, restart, finish } = await underLoad(context, 'first');
+longTest('a cluster is upgraded from the first release: every queue serves, and nothing is lost', async (context) => {
+  const { nodes, restart, finish } = await underLoad(context, 'level1');
   for (const node of nodes) await restart(node, () => node.start(null));
   await finish();
 });
@@ -96,47 +94,48 @@ test('a leader of the previous release is listed and read, and a retry of its me
   assert.match(json.reason, /another node leads needs the feature flag retry_delayed: upgrade all nodes/);
 });
 
-test('objects on a member of the first release are listed without rates, and the member is named', {
-  skip: !isLongRun && 'the sample does not build the first release',
-}, async (context) => {
-  const [old, upgraded] = await startOldCluster(context, 2, oldRelease('first'));
-  assert.ok(old !== undefined && upgraded !== undefined);
-  await upgraded.stop();
-  await upgraded.start(null);
-  const api = new ApiClient(upgraded.ready.ports.management);
-  const node = old.place.name;
-  await amqpClient(old.place.amqp, '/');
-  const { channel } = await amqpClient(old.place.amqp, '/');
-  await channel.assertQueue('q');
-  await publish(channel, 'q', ['1', '2']);
-  await channel.consume('q', () => {});
+longTest(
+  'objects on a member of the first release are listed without rates, and the member is named',
+  async (context) => {
+    const [old, upgraded] = await startOldCluster(context, 2, oldRelease('level1'));
+    assert.ok(old !== undefined && upgraded !== undefined);
+    await upgraded.stop();
+    await upgraded.start(null);
+    const api = new ApiClient(upgraded.ready.ports.management);
+    const node = old.place.name;
+    await amqpClient(old.place.amqp, '/');
+    const { channel } = await amqpClient(old.place.amqp, '/');
+    await channel.assertQueue('q');
+    await publish(channel, 'q', ['1', '2']);
+    await channel.consume('q', () => {});
 
-  const path = '/api/queues/%2F/q?columns=state,messages,message_stats,consumer_details.channel_details.node';
-  await eventually(
-    {
-      state: 'running',
-      messages: 2,
-      consumer_details: [{ channel_details: { node } }],
-      silent_nodes: [node],
-    },
-    async () => (await api.request('GET', path)).json,
-  );
-  assert.deepEqual((await api.ok('GET', '/api/overview')).silent_nodes, [node]);
-  assert.equal((await api.ok('GET', `/api/nodes/${node}`)).running, true);
-  const [consumer] = await api.ok('GET', '/api/consumers');
-  assert.equal(consumer.channel_details.user_provided_name, 'client of guest');
-  const connection = `/api/connections/${encodeURIComponent(consumer.channel_details.connection_name)}`;
-  assert.deepEqual(await api.ok('GET', `${connection}/channels?columns=consumer_count`), [{ consumer_count: 1 }]);
-  const { status, json } = await api.request('DELETE', connection);
-  assert.deepEqual([status, json.reason.includes(node)], [503, true]);
-});
+    const path = '/api/queues/%2F/q?columns=state,messages,message_stats,consumer_details.channel_details.node';
+    await eventually(
+      {
+        state: 'running',
+        messages: 2,
+        consumer_details: [{ channel_details: { node } }],
+        silent_nodes: [node],
+      },
+      async () => (await api.request('GET', path)).json,
+    );
+    assert.deepEqual((await api.ok('GET', '/api/overview')).silent_nodes, [node]);
+    assert.equal((await api.ok('GET', `/api/nodes/${node}`)).running, true);
+    const [consumer] = await api.ok('GET', '/api/consumers');
+    assert.equal(consumer.channel_details.user_provided_name, 'client of guest');
+    const connection = `/api/connections/${encodeURIComponent(consumer.channel_details.connection_name)}`;
+    assert.deepEqual(await api.ok('GET', `${connection}/channels?columns=consumer_count`), [{ consumer_count: 1 }]);
+    const { status, json } = await api.request('DELETE', connection);
+    assert.deepEqual([status, json.reason.includes(node)], [503, true]);
+  },
+);
 
 async function underLoad(context: TestContext, release: Release) {
   const nodes = await startOldCluster(context, 3, oldRelease(release));
   for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
-  const hasStream = release !== 'first';
+  const hasStream = release !== 'level1';
   // The upgrade from the first release is not held, so its queues get mirrors at any time.
-  const hasBacklogs = release !== 'first';
+  const hasBacklogs = release !== 'level1';
   if (hasStream) for (const node of nodes) await eventually('', () => featuresDisabled(node));
   const load = new Load({ urls: nodes.map(({ url }) => url), perSecond: PER_SECOND, consumesLast: false, hasStream });
   load.book.unplannedFaults = () => nodes.flatMap(({ log }) => faultTimesIn(log));

@@ -6,7 +6,7 @@ import { chunkMessages } from '../../../node/broker/stream/chunk-messages.ts';
 import type { Stream } from '../../../node/broker/stream/stream.ts';
 import type { Ending } from '../../../node/plugins/migration/ending.ts';
 import { OWN_PREFIX } from '../../../node/plugins/migration/plan.ts';
-import { isLongRun } from '../../support/case-count.ts';
+import { longTest } from '../../support/case-count.ts';
 import { startStreamNode } from '../stream/support.ts';
 
 const REFUSAL = /'events' has messages on Warren from offset 2 that did not return.* delete it on Warren/;
@@ -60,7 +60,7 @@ test('a stream that has grown on both brokers is refused, and is copied after it
   assert.deepEqual(await bodies(), ['a', 'b', 'new']);
 });
 
-test('--force names a stream that it leaves behind', { skip: !isLongRun && 'it waits for 10 s' }, async (context) => {
+longTest('--force names a stream that it leaves behind', async (context) => {
   const { finishUntil } = await afterUnfinishedReturn(context, ['a', 'b', 'new']);
   assert.match(String((await finishUntil(() => false, true)).errors), REFUSAL);
 });
