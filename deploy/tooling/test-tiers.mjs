@@ -48,7 +48,6 @@ export const nightlyTests = [
   'sim/streams',
   'sim/tasks',
   'sim/clocks',
-  'sim/links',
 
   // The pages in detail. Kept: ui/every-page, which opens all of them, the login, and the pages of queues.
   'ui/admin',
@@ -177,6 +176,7 @@ export const longTests = [
   'cluster/replication/walks',
   'sim/failover',
   'sim/joining',
+  'sim/links',
   'sim/metadata',
   'sim/older-copies',
   'sim/second-copy',

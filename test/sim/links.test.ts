@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sampleOf } from '../support/case-count.ts';
 import { serve } from './support/pulsed-cluster.ts';
 
 const PAUSE_MS_MAX = 5000;
@@ -19,7 +20,7 @@ const PAIRS = [
 for (const isOneWay of [false, true]) {
   const what = isOneWay ? 'one direction of a link' : 'a link';
   test(`${what} is cut in a cluster of three: no client waits longer than 5 s for any queue`, async () => {
-    for (const [seed, [one, other]] of PAIRS.entries()) {
+    for (const [seed, [one, other]] of sampleOf([...PAIRS.entries()])) {
       const { world, nodes, pulses } = await serve(seed + 1);
       const ends = [nodes[one]!.name, nodes[other]!.name] as const;
       for (const [from, to] of isOneWay ? [ends] : [ends, ends.toReversed() as [string, string]]) {
