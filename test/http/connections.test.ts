@@ -5,7 +5,7 @@ import { descriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import { FIRST_REQUEST_MS, LINGER_MS, PIPELINED_MAX } from '../../node/http/connection.ts';
 import { HttpRoom } from '../../node/http/room.ts';
 import { type Answer, json } from '../../node/http/route.ts';
-import { waitFor } from '../support/wait-for.ts';
+import { soonerThan, waitFor } from '../support/wait-for.ts';
 import { CONNECTIONS_MAX, GET, put, startServer } from './support.ts';
 
 function text(pieces: AsyncIterable<string>): Answer {
@@ -21,6 +21,7 @@ test('refused uploads, unfinished headers and idle connections are closed after 
   await refused.closed;
   timers.advance(FIRST_REQUEST_MS - LINGER_MS);
   await slow.closed;
+  timers.advance(600_000 - FIRST_REQUEST_MS - 1);
   idle.socket.write(GET);
   await idle.receives(/"ok".*"ok"/s);
   timers.advance(600_000);
@@ -77,7 +78,8 @@ test('the response to a client that does not read is abandoned', async (t) => {
   }
   const { send, faults } = await startServer(t, { inactivityMs: 20 }, () => text(endless()));
   (await send(GET)).socket.pause();
-  await waitFor(() => isAbandoned);
+  const abandoned = waitFor(() => isAbandoned);
+  await soonerThan(60_000, abandoned);
   assert.deepEqual(faults, []);
 });
 

@@ -11,7 +11,7 @@ import type { ClientSocket } from '../../node/network/client-socket.ts';
 import { Listener } from '../../node/network/listener.ts';
 import type { WebSocketEndpoint } from '../../node/network/websocket/endpoint.ts';
 import { WebSocketAcceptor } from '../../node/network/websocket/websocket-acceptor.ts';
-import { WAIT_MS_MAX, waitFor } from '../support/wait-for.ts';
+import { soonerThan, WAIT_MS_MAX, waitFor } from '../support/wait-for.ts';
 
 const ENDPOINT: WebSocketEndpoint = {
   prefix: 'web_test',
@@ -107,7 +107,8 @@ test('other requests get an error, and their connection is closed', async (conte
 });
 
 test('silent connections are closed, before and after the upgrade', async (context) => {
-  await once(connect((await startPort(context, { requestMs: 20 })).port, '127.0.0.1'), 'close');
+  const { port } = await startPort(context, { requestMs: 20 });
+  await soonerThan(10_000, once(connect(port, '127.0.0.1'), 'close'));
   const { open, room } = await startPort(context, { idleMs: 20 });
   await open();
   await waitFor(() => room.count === 0);

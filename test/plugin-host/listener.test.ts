@@ -12,7 +12,7 @@ import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { version1 } from '../support/proxy-headers.ts';
-import { eventually, waitFor } from '../support/wait-for.ts';
+import { eventually, soonerThan, waitFor } from '../support/wait-for.ts';
 import { WrappedDatabase } from '../support/wrapped-database.ts';
 import { startHosted } from './hosted.ts';
 import { LineClient } from './line-client.ts';
@@ -168,7 +168,7 @@ test('a fault of the plugin, a late login and a deleted queue each close one con
   const [crashing, consuming] = [await LineClient.loggedIn(t, port), await LineClient.loggedIn(t, port)];
   assert.equal(await crashing.ask('CRASH'), 'BYE an error of the server');
   assert.match(logged.join('\n'), /line: closed: the plugin failed: a bug/);
-  assert.equal(await new LineClient(t, port).next(), 'BYE no login within handshake_timeout');
+  assert.equal(await soonerThan(10_000, new LineClient(t, port).next()), 'BYE no login within handshake_timeout');
   assert.equal(await consuming.ask('SUB q 1'), 'OK');
   await amqp.deleteQueue('q');
   assert.equal(await consuming.next(), "BYE queue 'q' in vhost '/' was deleted");

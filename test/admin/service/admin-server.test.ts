@@ -30,6 +30,7 @@ import { silentLog } from '../../../node/logging/log.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';
 import { partsOfNode } from '../../support/broker/parts-of-node.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 
 const cookie = 'a cookie for this test';
 const operations = createFakeOperations();
@@ -143,7 +144,7 @@ test('a silent connection is closed after a while', async (context) => {
   const other = await AdminServer.start(impatient, auth, operations, silentLog);
   context.after(() => other.stop());
   const socket = connect(other.port, '127.0.0.1');
-  await once(socket.resume(), 'close');
+  await soonerThan(adminStrangers.provingMs, once(socket.resume(), 'close'));
 });
 
 test('challenges of different connections are independent, and end with their connection', () => {

@@ -8,6 +8,7 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import { farewellOf } from '../../../cluster/transport/peer/refusals.ts';
 import { Random } from '../../fuzz/core/random.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { startNodes, TEST_KIND, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { cardOf, codec, packed, RawDialer, summed, textOf } from './support/raw-peer.ts';
 
@@ -23,13 +24,12 @@ test('a connection that does not prove the cookie is dropped in time, whatever i
     socket.on('error', () => {}); // the node may reset the connection
     socket.write(said);
     socket.resume();
-    await once(socket, 'close');
+    await soonerThan(5000, once(socket, 'close'));
   }
   const halfWay = new RawDialer(node.links.port);
   context.after(async () => halfWay.close());
   halfWay.control.say({ step: 'hello', nonce: Buffer.alloc(32), identity: cardOf(), linkToken: token, isBulk: false });
-  await halfWay.control.closed;
-  await halfWay.bulk.closed;
+  await soonerThan(5000, Promise.all([halfWay.control.closed, halfWay.bulk.closed]));
 });
 
 test('many unauthenticated connections do not prevent a node from connecting', withinMs, async (context) => {

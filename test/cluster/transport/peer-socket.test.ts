@@ -13,6 +13,7 @@ import { SocketStream } from '../../../cluster/transport/peer/socket/socket-stre
 import { WINDOW_BYTES } from '../../../cluster/transport/peer/stream.ts';
 import { socketOptions } from '../../../cluster/transport/peer/tls.ts';
 import { type OutgoingFrame, SplitFrame } from '../../../proto/peer/split-frame.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { cardOf, codec, framesIn } from './support/raw-peer.ts';
 import { readSocketBytes, socketBytes } from './support/socket-bytes.ts';
@@ -93,7 +94,8 @@ test('a bulk socket needs a certificate of the current authority', withinMs, asy
 test('a bulk socket without a proof is closed after the time for a handshake', withinMs, async (context) => {
   const node = new TestNode({ timings: { handshakeMs: 50 } });
   await startNodes(context, node);
-  assert.equal(await isAnswered(connect(node.links.port, '127.0.0.1'), hello.subarray(0, -1)), false);
+  const socket = connect(node.links.port, '127.0.0.1');
+  assert.equal(await soonerThan(5000, isAnswered(socket, hello.subarray(0, -1))), false);
 });
 
 test('a bulk socket with a wrong proof is refused', withinMs, async (context) => {

@@ -9,6 +9,7 @@ import { after, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { connect } from 'amqplib';
 import { TestAuthority } from '../../support/certificates.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { authority, clientOptions, startTlsNode } from './support/tls-node.ts';
 
 const client = authority.issue('client', { subject: '/C=DE/O=Acme, Inc./CN=client one' });
@@ -110,7 +111,7 @@ test('only the configured TLS versions are accepted', async () => {
 
 test('an unfinished handshake is closed after the time limit', async () => {
   const { port } = await start({ ssl_handshake_timeout: '100' });
-  await once(createConnection(port, '127.0.0.1'), 'close');
+  await soonerThan(5000, once(createConnection(port, '127.0.0.1'), 'close'));
 });
 
 test('the host name that a client asks for selects the certificate', async () => {

@@ -5,6 +5,7 @@ import { connect } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { proxiedEnds } from '../../../node/network/accept/proxy-acceptor.ts';
 import { version1, version2 } from '../../support/proxy-headers.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { startRelay } from './support/relay.ts';
 import { clientOptions, listedAs, startTlsNode, type TlsNode } from './support/tls-node.ts';
 
@@ -59,5 +60,6 @@ test('a connection with an unfinished header is closed after the handshake time-
   const { port } = await startTlsNode(t, { proxy_protocol: 'true', handshake_timeout: '100' });
   const socket = connect(port, '127.0.0.1');
   socket.write('PROXY TCP4');
-  await once(socket, 'close').catch((error) => assert.equal(error.code, 'ECONNRESET'));
+  const closed = once(socket, 'close').catch((error) => assert.equal(error.code, 'ECONNRESET'));
+  await soonerThan(10_000, closed);
 });

@@ -13,6 +13,7 @@ import { pemBlocks } from '../../../proto/x509/pem.ts';
 import { openssl, TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { builtSettings, HAS_STOMP } from '../../support/stomp/presence.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { authority, clientOptions, server, startTlsNode, tlsFiles } from './support/tls-node.ts';
 import { startTlsServer } from './support/tls-server.ts';
 
@@ -188,8 +189,8 @@ test('downloads are limited in time, size and number', async (context) => {
     ['/large', 60_000, /expected at most/],
   ] as const) {
     const sources = sourcesWith(timeoutMs);
-    await sources.include([web.url + path]);
-    assert.match(String(await sources.refresh()), fault);
+    const refreshed = sources.include([web.url + path]).then(() => sources.refresh());
+    assert.match(String(await (path === '/silent' ? soonerThan(5000, refreshed) : refreshed)), fault);
   }
 });
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { AuthServer } from '../../access/support/auth-server.ts';
 import { TestSigner } from '../../access/support/tokens.ts';
-import { waitFor } from '../../support/wait-for.ts';
+import { soonerThan, waitFor } from '../../support/wait-for.ts';
 import { seen } from './support/client.ts';
 import { startConsumeNode } from './support/node.ts';
 
@@ -62,7 +62,8 @@ test('a stream gets heartbeats, and ends when its user loses the permission or i
   const queue = await queueWith(['a', 'b']);
   const client = queue.as(await addUser('leaving'));
   const stream = await client.stream({ prefetch: 1 });
-  await waitFor(() => stream.commentCount >= 2);
+  const commented = waitFor(() => stream.commentCount >= 2);
+  await soonerThan(15_000, commented);
   await client.poll();
   await api.ok('PUT', '/api/permissions/%2F/leaving', { configure: '', write: '', read: '' });
   assert.equal((await stream.ended())?.error, 'access_refused');

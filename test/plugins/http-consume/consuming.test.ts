@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
 import { after, test } from 'node:test';
-import { eventually } from '../../support/wait-for.ts';
+import { eventually, soonerThan } from '../../support/wait-for.ts';
 import { bodyOf, type ConsumeClient, EventStream, seen } from './support/client.ts';
 import { startConsumeNode } from './support/node.ts';
 
@@ -105,14 +105,14 @@ test('nack requeues a message or dead-letters it, and a quorum queue counts the 
 test('a message that times out is requeued, and its former token cannot settle the next delivery', async () => {
   const queue = await queueWith(['a']);
   const stream = await queue.client.stream({ ack_timeout: 1 });
-  const [first, second] = await stream.take(2);
+  const [first, second] = await soonerThan(60_000, stream.take(2));
   assert.deepEqual(seen([first!, second!]), ['a', 'a!']);
   assert.equal((await queue.client.ack(first!)).status, 410);
   stream.close();
   await queue.has(1, 0, 0);
 
   const polled = await queue.client.poll({ ack_timeout: 0.2 });
-  await queue.has(1, 0, 0);
+  await soonerThan(60_000, queue.has(1, 0, 0));
   assert.equal((await queue.client.ack(...polled)).status, 410);
 });
 

@@ -6,7 +6,7 @@ import { PublishOutcome, type PublishSink } from '../../../node/broker/queue/que
 import { startNode } from '../../../node/index.ts';
 import { PENDING_BYTES_MAX } from '../../../node/plugins/http-publish/client.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { eventually, waitFor } from '../../support/wait-for.ts';
+import { eventually, soonerThan, waitFor } from '../../support/wait-for.ts';
 import { HttpPublisher, headOf, RawHttp } from './support/client.ts';
 import { startHttpNode, takeAll } from './support/node.ts';
 
@@ -36,15 +36,16 @@ test('slow clients and missing confirms end at their time limits', async (contex
   holdPublishes(context);
   const slowBody = new RawHttp(port, `${headOf(path, 'content-length: 2')}a`);
   const slowHeaders = new RawHttp(port, `${headOf('/%2f/amq.direct/k')}POST /%2f/amq.direct/k HTTP/1.1\r\nhost`);
-  const { status, text } = await http.post(path, 'x');
+  const { status, text } = await soonerThan(30_000, http.post(path, 'x'));
   assert.deepEqual([status, /not confirmed within 2000 ms .* may still arrive/.test(text)], [503, true]);
-  assert.deepEqual([await slowBody.answers(), await slowHeaders.closed()], [[408], [204]]);
+  assert.deepEqual(await soonerThan(30_000, slowBody.answers()), [408]);
+  assert.deepEqual(await soonerThan(75_000, slowHeaders.closed()), [204]);
 });
 
 test('a connection without a request is closed after the handshake time', async (context) => {
   const node = await startNode({ httpPublish: true, config: { handshake_timeout: 100 } });
   context.after(() => node.stop());
-  assert.deepEqual(await new RawHttp(node.ports.httpPublish!, 'POST /').closed(), []);
+  assert.deepEqual(await soonerThan(10_000, new RawHttp(node.ports.httpPublish!, 'POST /').closed()), []);
 });
 
 test('204 waits for the confirm, also when the node stops, and back-pressure delays the next request', async (context) => {

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { serve, startConnector } from '../../plugin-host/tasks/connector.ts';
 import { TestAuthority } from '../../support/certificates.ts';
-import { eventually } from '../../support/wait-for.ts';
+import { eventually, soonerThan } from '../../support/wait-for.ts';
 
 const TYPE = 'x-influxdb-storage';
 const ALLOW = { 'warren.outbound.allow': '127.0.0.1' };
@@ -120,11 +120,12 @@ test('a limit of the server discards no point, and the points that exceed it blo
     mock.refused = 'bad';
     await db.declare();
     for (const key of ['a', 'bad', 'a']) db.send(key, '{"v":1}');
-    await db.expectTask({ state: 'failed', written: 2, rejected: 0, waiting: 1, lastError: /limit/ });
+    const failed = db.expectTask({ state: 'failed', written: 2, rejected: 0, waiting: 1, lastError: /limit/ });
+    await soonerThan(30_000, failed);
     db.send('a', '{"v":1}');
     await db.expectTask({ written: 3 });
     mock.refused = 'none';
-    await db.expectTask({ state: 'running', written: 4, rejected: 0, waiting: 0 });
+    await soonerThan(30_000, db.expectTask({ state: 'running', written: 4, rejected: 0, waiting: 0 }));
   }
   assert.equal(mock.stored.size, 12);
 });

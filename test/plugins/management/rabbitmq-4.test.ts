@@ -11,7 +11,7 @@ import { runAtOnce } from '../../../node/admin/definitions/steps.ts';
 import { VhostOperations } from '../../../node/admin/vhosts/vhost-operations.ts';
 import type { Operable } from '../../../node/wiring/node-options.ts';
 import { World } from '../../broker/support/world.ts';
-import { eventually } from '../../support/wait-for.ts';
+import { eventually, soonerThan } from '../../support/wait-for.ts';
 import { startApiNode } from './support/api.ts';
 
 test('a protected vhost cannot be deleted, and only an import that says so changes its protection', async (t) => {
@@ -142,4 +142,11 @@ test('at management.tcp.max_connections, a new connection replaces an idle one',
   const idle = connectTcp(api.port, '127.0.0.1').resume();
   await once(idle, 'connect');
   await Promise.all([once(idle, 'close'), api.ok('GET', '/api/version')]);
+});
+
+test('a connection without a further request is closed after management.tcp.idle_timeout', async (t) => {
+  const { api } = await startApiNode(t, { config: { 'management.tcp.idle_timeout': 100 } });
+  const socket = connectTcp(api.port, '127.0.0.1');
+  socket.write('GET /api/version HTTP/1.1\r\nhost: localhost\r\n\r\n');
+  assert.match(String(await soonerThan(60_000, socket.toArray())), /^HTTP\/1.1 \d+ .*keep-alive/is);
 });

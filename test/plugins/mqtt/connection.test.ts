@@ -7,7 +7,7 @@ import { ReasonCode } from '../../../proto/mqtt/errors.ts';
 import { AuthServer } from '../../access/support/auth-server.ts';
 import { TestSigner } from '../../access/support/tokens.ts';
 import { authority, clientOptions, tlsFiles } from '../../network/tls/support/tls-node.ts';
-import { eventually } from '../../support/wait-for.ts';
+import { eventually, soonerThan } from '../../support/wait-for.ts';
 import { type ConnectFields, RawMqttClient } from './support/client.ts';
 import { disconnectReason, startLoggedNode } from './support/logged-node.ts';
 
@@ -188,7 +188,7 @@ test('a silent client is disconnected after one and a half keep-alive intervals'
 
 test('a socket without CONNECT is closed after mqtt.login_timeout', async (t) => {
   const impatient = await startLoggedNode(t, { config: { 'mqtt.login_timeout': 100 } });
-  await (await RawMqttClient.open(impatient.port)).closed();
+  await soonerThan(10_000, (await RawMqttClient.open(impatient.port)).closed());
 });
 
 test('authentication methods, AUTH, and a session expiry that begins in DISCONNECT are refused', async () => {

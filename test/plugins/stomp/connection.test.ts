@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { type Headers, RawStompClient } from '../../support/stomp/client.ts';
 import { startStompNode } from '../../support/stomp/node.ts';
-import { waitFor } from '../../support/wait-for.ts';
+import { soonerThan, waitFor } from '../../support/wait-for.ts';
 
 const { api, port } = await startStompNode({ after });
 
@@ -58,7 +58,7 @@ test('the broker sends heart-beats, and disconnects a client that misses three o
 
 test('a socket without CONNECT is closed after stomp.login_timeout', async (t) => {
   const client = await RawStompClient.open((await startStompNode(t, { config: { 'stomp.login_timeout': 100 } })).port);
-  assert.equal(await client.error(), 'Bad CONNECT: no login within 100 ms (stomp.login_timeout)');
+  assert.equal(await soonerThan(10_000, client.error()), 'Bad CONNECT: no login within 100 ms (stomp.login_timeout)');
 });
 
 test('with stomp.implicit_connect, the first frame needs no CONNECT and gets no CONNECTED', async (t) => {

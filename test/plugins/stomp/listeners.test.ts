@@ -10,6 +10,7 @@ import { version1 } from '../../support/proxy-headers.ts';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { startStompNode } from '../../support/stomp/node.ts';
 import { openWebSocket } from '../../support/stomp/websocket.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { amqpClient } from '../management/objects/support.ts';
 
 const host = '127.0.0.1';
@@ -126,4 +127,13 @@ test('settings choose the path and the limits of WebSockets', async (context) =>
   await assert.rejects(openWebSocket(url), /503/);
   client.send('SEND', { destination: '/topic/a' }, 'x'.repeat(100));
   assert.equal((await once(webSocket, 'close'))[0], 1009);
+});
+
+test('settings limit the time before the request for a WebSocket, and the silence after it', async (context) => {
+  const before = await startStompNode(context, { config: { 'web_stomp.cowboy_opts.idle_timeout': 100 } });
+  const socket = connect(Number(new URL(before.webSocketUrl).port), '127.0.0.1');
+  await soonerThan(10_000, once(socket.resume(), 'close'));
+  const later = await startStompNode(context, { config: { 'web_stomp.ws_opts.idle_timeout': 100 } });
+  const { webSocket } = await openWebSocket(later.webSocketUrl);
+  await soonerThan(10_000, once(webSocket, 'close')); // stomp.login_timeout would also close it
 });

@@ -1,8 +1,10 @@
 /** Invalid frames, limits, time limits and alarms of the stream protocol. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect as connectTcp } from 'node:net';
 import { after, test } from 'node:test';
 import { Code, Key } from '../../../proto/stream/frames.ts';
-import { eventually } from '../../support/wait-for.ts';
+import { eventually, soonerThan } from '../../support/wait-for.ts';
 import { FIRST, frameOf, message, publishFrame, RawStreamClient, subEntry, u8, u16, u32, u64 } from './raw-client.ts';
 import { startStreamNode, texts } from './support.ts';
 
@@ -142,9 +144,9 @@ test('a client is disconnected if it answers neither heartbeats nor ConsumerUpda
   const group = { 'single-active-consumer': 'true', name: 'group' };
   assert.equal(await member.subscribe(0, 'unanswered', FIRST, 1, group), Code.ok);
   await member.update();
-  await member.closed();
+  await soonerThan(30_000, member.closed());
   await silent.next(Key.heartbeat);
-  await silent.closed();
+  await soonerThan(60_000, silent.closed());
 });
 
 test('settings limit connections, frames before the login, partitions and sub-entries', async (t) => {
@@ -166,4 +168,9 @@ test('settings limit connections, frames before the login, partitions and sub-en
   assert.deepEqual([await client.errors(), await client.confirms(2)], [[[0, Code.frameTooLarge]], [1, 2]]);
   client.socket.destroy();
   await eventually(Code.ok, () => new RawStreamClient(limited.port).logIn({}));
+});
+
+test('a connection without a login is closed after handshake_timeout', async (t) => {
+  const impatient = await startStreamNode(t, { handshake_timeout: 100 });
+  await soonerThan(10_000, once(connectTcp(impatient.port, '127.0.0.1').resume(), 'close'));
 });

@@ -11,6 +11,8 @@ import { composite } from '../../../../proto/amqp10/composites.ts';
 import { AMQP_HEADER, encodeFrame, FrameType, SASL_HEADER } from '../../../../proto/amqp10/frame-parser.ts';
 import { TestSigner } from '../../../access/support/tokens.ts';
 import { TestAuthority } from '../../../support/certificates.ts';
+import { soonerThan } from '../../../support/wait-for.ts';
+import { startApiNode } from '../../management/support/api.ts';
 import { Peer, startWireNode } from './peer.ts';
 
 const host = '127.0.0.1';
@@ -92,7 +94,7 @@ test('settings switch off ANONYMOUS, or the whole protocol', async (t) => {
 test('a silent client gets heartbeats, and is closed after the idle time-out', async (t) => {
   const peer = await Peer.open((await startWireNode(t, { heartbeat: 1 })).port, { idleTimeOut: 100 });
   assert.deepEqual((await once(peer.socket, 'data'))[0].subarray(0, 8), encodeFrame(0, null));
-  assert.match(await peer.error('close'), /resource-limit-exceeded: no frame for 1 s/);
+  assert.match(await soonerThan(60_000, peer.error('close')), /resource-limit-exceeded: no frame for 1 s/);
 });
 
 test('a client works over WebSocket', async () => {
@@ -183,4 +185,14 @@ test('a connection ends when its token expires, unless it was renewed by one tha
   t.mock.method(Date, 'now', () => exp * 1000);
   assert.match(await errorOf(expiring), /unauthorized-access: .* has expired/);
   await roundTrip(renewed, await queueOf());
+});
+
+test('handshake_timeout ends a connection without a login, before and after the header of each version', async (t) => {
+  const { node } = await startApiNode(t, { config: { handshake_timeout: 300 } });
+  const closed = ['', 'AMQP\0\0\x09\x01', SASL_HEADER].map((header) => {
+    const socket = connect(node.ports.amqp, host).resume();
+    socket.write(header);
+    return once(socket, 'close');
+  });
+  await soonerThan(10_000, Promise.all(closed));
 });
