@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { SETTLES_PER_TURN_MAX as SETTLES_PER_TURN } from '../../node/network/consuming/delivery-tags.ts';
 import { INPUT_MS_PER_TURN } from '../../node/network/input/reading-gate.ts';
 import { EMPTY_TABLE } from '../../proto/amqp091/field-table.ts';
@@ -17,6 +18,7 @@ import { openClient, type TestClient } from './support/client.ts';
 
 const get: Method = { name: 'basic.get', queue: 'q', noAck: true };
 const ackAll: Method = { name: 'basic.ack', deliveryTag: 0, multiple: true };
+const LARGE = SETTLES_PER_TURN * 4;
 
 /** A client whose every basic.get takes `getMs`. */
 async function slowGets(getMs: number): Promise<{ client: TestClient; queue: FakeQueue }> {
@@ -87,12 +89,32 @@ test('a recover of very many deliveries is answered after the last one is requeu
   assert.equal(queue.settled.length, SETTLES_PER_TURN + 1);
 });
 
-test('if a client disconnects during a large ack, the remaining deliveries are released', async () => {
-  const { client, queue } = await holding(SETTLES_PER_TURN + 5);
-  client.send(1, ackAll);
+for (const [method, outcome] of [
+  [{ name: 'basic.ack', deliveryTag: LARGE, multiple: true }, SettleOutcome.accept],
+  [{ name: 'basic.nack', deliveryTag: LARGE, multiple: true, requeue: false }, SettleOutcome.reject],
+] as const) {
+  test(`a large ${method.name} is completed over several turns if the client disconnects meanwhile`, async () => {
+    const { client, queue } = await holding(LARGE + 5);
+    client.send(1, method);
+    client.socket.destroy();
+    for (let turn = 0; turn < 20 && queue.released.length === 0; turn++) {
+      const before = queue.settled.length;
+      await Promise.resolve();
+      client.turns.endOne();
+      assert.ok(queue.settled.length - before <= SETTLES_PER_TURN, `${queue.settled.length - before} in one turn`);
+    }
+    assert.equal(queue.settled.length, LARGE);
+    assert.ok(queue.settled.every((settle, index) => settle.position === index + 1 && settle.outcome === outcome));
+    assert.deepEqual(queue.released, [queue.request?.holder]);
+  });
+}
+
+test('a large ack in a transaction settles nothing if the client disconnects meanwhile', async () => {
+  const { client, queue } = await holding(LARGE);
+  client.send(1, { name: 'tx.select' }, ackAll);
   client.socket.destroy();
   await client.settle();
-  assert.equal(queue.settled.length, SETTLES_PER_TURN);
+  assert.deepEqual(queue.settled, []);
   assert.deepEqual(queue.released, [queue.request?.holder]);
 });
 

@@ -15,6 +15,8 @@ import { LeftQueues } from './left-queues.ts';
 
 /** The cost of opening a channel, expressed as bytes of published input. A new channel also takes 1.7 KB of memory. */
 export const CHANNEL_INPUT_BYTES = 4096;
+/** While a connection ends, this many settles count as the release of one channel or consumer. */
+const SETTLES_PER_RELEASE = 40;
 
 export interface ChannelsHost extends ChannelHost {
   readonly gate: { count(bytes: number): void };
@@ -113,7 +115,9 @@ export class Channels implements Ending {
 
   get remaining(): number {
     let count = 0;
-    for (const channel of this.byNumber.values()) count += 1 + channel.consuming.consumerCount;
+    for (const { consuming } of this.byNumber.values()) {
+      count += 1 + consuming.consumerCount + Math.ceil(consuming.unfinishedCount / SETTLES_PER_RELEASE);
+    }
     return count;
   }
 
@@ -132,6 +136,8 @@ export class Channels implements Ending {
     let count = 0;
     for (const channel of this.byNumber.values()) {
       const { consuming } = channel;
+      count += Math.ceil(consuming.finishSome((countMax - count) * SETTLES_PER_RELEASE) / SETTLES_PER_RELEASE);
+      if (count >= countMax) break;
       if (consuming.consumerCount > countMax - count) {
         return count + consuming.releaseSome(countMax - count);
       }

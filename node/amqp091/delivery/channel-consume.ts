@@ -64,6 +64,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   private isAtLimit = false;
   /** The consumer whose delivery reached the limit. The other consumers are served first afterwards. */
   private lastServed: Consumer | null = null;
+  /** The cumulative settle that continues in the next turn. Null in a transaction, which ends with the connection. */
+  private unfinished: { readonly tag: number; readonly outcome: SettleOutcome } | null = null;
   private isClosed = false;
 
   constructor(channel: Channel) {
@@ -222,18 +224,38 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   /** Settles up to SETTLES_PER_TURN_MAX per turn. The channel processes no other frame until all are settled. */
   private settleThrough(tag: number, outcome: SettleOutcome, onDone: (() => void) | null): void {
-    for (let left = SETTLES_PER_TURN_MAX; left > 0; left--) {
-      const entry = this.unsettled.takeOldest(tag);
-      if (entry === null) {
-        onDone?.();
-        return;
-      }
-      this.settleEntry(entry, outcome);
+    if (this.settleSome(tag, outcome, SETTLES_PER_TURN_MAX) < SETTLES_PER_TURN_MAX) {
+      onDone?.();
+      return;
     }
+    if (this.channel.publishing.transaction === null) this.unfinished = { tag, outcome };
     this.channel.waitForTurn(() => {
       this.settleThrough(tag, outcome, onDone);
       this.refill();
     });
+  }
+
+  /** Returns the number of settled deliveries. */
+  private settleSome(tag: number, outcome: SettleOutcome, countMax: number): number {
+    for (let count = 0; count < countMax; count++) {
+      const entry = this.unsettled.takeOldest(tag);
+      if (entry === null) {
+        this.unfinished = null;
+        return count;
+      }
+      this.settleEntry(entry, outcome);
+    }
+    return countMax;
+  }
+
+  /** An upper bound of the deliveries that are left for `finishSome`. */
+  get unfinishedCount(): number {
+    return this.unfinished === null ? 0 : this.unsettled.count;
+  }
+
+  /** Continues a cumulative settle after the connection has ended. Returns the number of settled deliveries. */
+  finishSome(countMax: number): number {
+    return this.unfinished === null ? 0 : this.settleSome(this.unfinished.tag, this.unfinished.outcome, countMax);
   }
 
   private settleEntry(entry: UnsettledEntry<Holding>, outcome: SettleOutcome, change?: Modification): void {
@@ -422,6 +444,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.getsByQueueId.clear();
     this.held.clear();
     this.deferredCancels = [];
+    this.unfinished = null;
     this.endReplies();
   }
 
