@@ -355,7 +355,21 @@ export class QueueClient implements LiveQueue {
     const flags = (ifUnused ? REMOVE_IF_UNUSED : 0) | (ifEmpty ? REMOVE_IF_EMPTY : 0);
     // Only the leader can check conditions. If it is merely cut off, it may even have consumers.
     if (flags === 0 && !this.isDeleted && this.isAway) removeWithoutLeader(this, this.owner, sink, token);
-    else this.question(QueueQuestion.remove, flags, sink, token);
+    else this.question(QueueQuestion.remove, flags, this.afterOwnDeletion(sink, flags === 0), token);
+  }
+
+  /**
+   * The leader does not wait for a slow node, whose client would still find the deleted queue. Such a node proposes the
+   * deletion again, which ends when it has applied it, or at the time limit of proposals.
+   */
+  private afterOwnDeletion(sink: QueueReplySink, isUnconditional: boolean): QueueReplySink {
+    const onQueueReply: QueueReplySink['onQueueReply'] = (queue, token, reply) => {
+      const answer = (): void => sink.onQueueReply(queue, token, reply);
+      const isDone = reply.type === 'removed' || (reply.type === 'gone' && isUnconditional);
+      if (isDone && !this.isDeleted) this.owner.requestDelete(this, 'removed', answer);
+      else answer();
+    };
+    return { onQueueReply };
   }
 
   barrier(sink: QueueReplySink, token: number): void {
