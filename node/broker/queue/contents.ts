@@ -328,7 +328,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Replaces a returned message by a copy at the tail. Its content is read first if necessary. */
   moveToTail(item: QueuedMessage, annotations: Buffer | null): void {
-    if (item.message === null) this.dying.revive(item, annotations);
+    if (item.message === null || this.dying.revivingCount > 0) this.dying.revive(item, annotations);
     else this.requeueAtTail(item, contentOf(item, annotations));
   }
 

@@ -19,6 +19,7 @@ import { countAtDeath } from './carried-count.ts';
 import type { DeadLetterSink, DeadLetters } from './context.ts';
 import type { LookAhead } from './look-ahead.ts';
 import { type Queue, WAITING_ANNOTATIONS_BYTES_MAX } from './queue.ts';
+import { Revivals } from './revivals.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
 /** Maximum number of dead letters of one queue in flight, and per turn: about 20 ms of work. */
@@ -38,8 +39,6 @@ export interface DyingOwner {
 }
 
 export class Dying implements DeadLetterSink, ContentWaiter {
-  /** The number of messages between `revive` and `onRevived`. */
-  revivingCount = 0;
   private readonly queue: Queue;
   private readonly owner: DyingOwner;
   private readonly deadLetters: DeadLetters;
@@ -54,6 +53,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
    * while this node may have been replaced (rules 36 and 57).
    */
   private uncommitted: QueuedMessage[] = [];
+  /** Created at first use. */
+  private revivals: Revivals | null = null;
   private readonly isReplicated: boolean;
   /** The reason of each dead letter that is not published yet, by position. Null for a message passed to `revive`. */
   private readonly reasons = new LazyMap<number, DeathReason | null>();
@@ -75,6 +76,11 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   get count(): number {
     return this.items.size;
+  }
+
+  /** The number of messages between `revive` and `onRevived`. */
+  get revivingCount(): number {
+    return this.revivals?.count ?? 0;
   }
 
   values(): Iterable<QueuedMessage> {
@@ -138,12 +144,12 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.owner.onDyingRoom(); // waiting messages continue at the end of the turn
   }
 
-  /** Reads the content of a message that has none in memory; `onRevived` follows. */
+  /** Takes a message that has no content in memory, or must not overtake such a message. `onRevived` follows. */
   revive(item: QueuedMessage, annotations: Buffer | null = null): void {
     this.add(item, annotations);
     this.reasons.set(item.position, null);
-    this.revivingCount++;
-    this.owner.fetchContent(item);
+    this.revivals ??= new Revivals(this.owner);
+    this.revivals.add(item);
   }
 
   private wait(item: QueuedMessage, reason: DeathReason): void {
@@ -169,10 +175,11 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   onContent(item: QueuedMessage): void {
     if (this.reasons.get(item.position) === null) {
-      this.reasons.delete(item.position);
-      this.forget(item);
-      this.revivingCount--;
-      this.owner.onRevived(item, this.takeContent(item));
+      for (let next = this.revivals?.shift(); next; next = this.revivals?.shift()) {
+        this.reasons.delete(next.position);
+        this.forget(next);
+        this.owner.onRevived(next, this.takeContent(next));
+      }
       return;
     }
     for (let next = this.unpublished?.peek(); next?.message; next = this.unpublished?.peek()) {
@@ -226,7 +233,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.reasons.clear();
     this.annotations = null;
     this.annotationsBytes = 0;
-    this.revivingCount = 0;
+    this.revivals = null;
     this.totalBytes = 0;
     this.begunCount = 0;
     this.begunBytes = 0;

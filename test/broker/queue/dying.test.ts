@@ -80,6 +80,32 @@ test('a dead letter in memory does not overtake one that is being read from disk
   assert.equal(bench.queue.status().unsettled, 0);
 });
 
+for (const [order, arrange] of [
+  ['ascending', (index: number) => index],
+  ['descending', (index: number, count: number) => count - 1 - index],
+  ['mixed', (index: number, count: number) => (index * 37 + 50) % count],
+] as const) {
+  test(`a quorum queue keeps the ${order} order of requeues at the tail, also if some are read from disk`, () => {
+    const bench = new TestBench({ definition: { type: 'quorum' }, limits: { windowBytesMax: 10_000 } });
+    const count = DYING_COUNT_MAX + 100;
+    const { consumer, holder } = bench.subscribe({ prefetch: count });
+    for (const body of numbers(0, count)) {
+      bench.publish(body, { isPersistent: true });
+      bench.settle();
+    }
+    const first = consumer.deliveries.splice(0);
+    const requeued = first.map((_, index) => first[arrange(index, count)]!);
+    for (const { epoch, position } of requeued) bench.queue.settle(holder, epoch, position, SettleOutcome.requeue);
+    bench.settle();
+    assert.ok(bench.queue.counters.diskReads > 0);
+    assert.deepEqual(
+      consumer.deliveries.map(({ body }) => body),
+      requeued.map(({ body }) => body),
+    );
+    assert.equal(bench.queue.status().unsettled, count);
+  });
+}
+
 for (const type of ['classic', 'quorum'] as const) {
   test(`a dead letter is marked as a possible duplicate after a repeated publish, but not after a requeue: ${type}`, () => {
     const bench = new TestBench({ definition: { type }, arguments: DLX });
