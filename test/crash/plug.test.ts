@@ -62,13 +62,17 @@ test(`every promise survives ${ROUNDS} power failures, and no start reports dama
   if (ROUNDS >= 10) assert.ok(world.looseBytes > 0, 'no round had unsynced bytes to lose');
 });
 
+/**
+ * A node refuses to start if it notices that synced commits are gone. The first case starts it anyway, to prove that
+ * the comparison with the promises finds a loss by itself.
+ */
 const LIARS = [
-  ['messages', /confirmed messages are lost/],
-  ['journal', /confirmed messages are lost|are gone/],
-  ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/],
+  ['messages', /confirmed messages are lost/, ['--accept-damage']],
+  ['journal', /confirmed messages are lost|are gone/, []],
+  ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/, []],
 ] as const;
 
-for (const [unsynced, loss] of isLongRun ? LIARS : []) {
+for (const [unsynced, loss, words] of isLongRun ? LIARS : []) {
   test(`a broker that only pretends to sync its ${unsynced} is detected`, { skip: whyNot }, async (t) => {
     const world = new World(new PluggedNode({ settings: SETTINGS }));
     t.after(() => world.node.remove());
@@ -77,10 +81,10 @@ for (const [unsynced, loss] of isLongRun ? LIARS : []) {
     world.node.unsynced = unsynced;
     await assert.rejects(async () => {
       for (let round = 0; round < LIAR_ROUNDS; round += 1) {
-        await world.startAndCheck();
+        await world.startAndCheck(words);
         await world.loadAndPull('nothing');
       }
-      await world.startAndCheck();
+      await world.startAndCheck(words);
     }, loss);
   });
 }
@@ -118,8 +122,8 @@ class World {
     );
   }
 
-  async startAndCheck(): Promise<void> {
-    await this.node.start();
+  async startAndCheck(words: readonly string[] = []): Promise<void> {
+    await this.node.start(words);
     const connection = await connect(this.node.address);
     const channel = await connection.openChannel();
     await checkExistence(channel, [...this.books, ...this.declared.values()]);
@@ -127,7 +131,7 @@ class World {
     await checkBindings(channel, this.declared.values());
     for (const book of [...this.declared.values()]) if (book.existence === 'gone') this.declared.delete(book.queue);
     await connection.close();
-    assert.doesNotMatch(this.node.output, /damage|"level":"error"|\berror\b/i);
+    if (!words.includes('--accept-damage')) assert.doesNotMatch(this.node.output, /damage|"level":"error"|\berror\b/i);
   }
 
   async pullAtStart(tear: Tear): Promise<void> {

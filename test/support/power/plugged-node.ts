@@ -56,9 +56,10 @@ export class PluggedNode {
     return this.running;
   }
 
-  async start(): Promise<void> {
+  /** @param words additional command line arguments */
+  async start(words: readonly string[] = []): Promise<void> {
     this.beginJournal();
-    this.running = await WarrenProcess.start({ ...this.processOptions, settings: this.options.settings ?? {} });
+    this.running = await WarrenProcess.start({ ...this.processOptions, words, settings: this.options.settings ?? {} });
   }
 
   private get processOptions(): WarrenProcessOptions {
