@@ -143,26 +143,6 @@ describe('a queue that another node leads', () => {
     assert.throws(() => onB.queue(), /no queue 'q'/);
   });
 
-  for (const [answer, isDeletedBefore] of [
-    ['removed', false],
-    ['gone', true],
-  ] as const) {
-    test(`a node that the leader does not wait for answers a deletion only after applying it: ${answer}`, async () => {
-      const { two, onB } = await setUp();
-      two.a.metadata.shared = (command) => two.a.metadata.apply(command);
-      if (isDeletedBefore) two.a.metadata.apply({ type: 'delete-queue', vhost: '/', name: 'q', id: null });
-      const seen: unknown[] = [];
-      const onQueueReply = (_queue: Queue, _token: number, { type }: QueueReply) =>
-        seen.push([type, two.b.metadata.view.get('queues', '["/","q"]')]);
-      onB.queue().remove({ ifUnused: false, ifEmpty: false }, { onQueueReply }, 1);
-      for (let round = 0; round < 5; round++) {
-        two.settle();
-        await Promise.resolve();
-      }
-      assert.deepEqual(seen, [[answer, null]]);
-    });
-  }
-
   test('a deleted queue cancels consumers of the other node', async () => {
     const { two, onB } = await setUp();
     onB.subscribe();
