@@ -237,6 +237,8 @@ export const longTests = [
   'plugins/federation/queues',
   'access/api-logins',
   'access/planted-secrets',
+  'deploy/ci-parts',
+  'deploy/release',
   'deploy/test-runner',
   'sim/lying-disks',
   'admin/backup/moving',
