@@ -1,7 +1,6 @@
 /**
  * Keeps growing backlogs out of the commits while LevelDB's compactions lag. LevelDB would soon stop all writes until it
- * has caught up, and every queue of the node would wait for that. With the brake, only the publishers of these backlogs
- * wait.
+ * has caught up, and every queue of the node would wait for that. With the brake, only the growing queues wait.
  *
  * Source: docs/decisions/0045-journal.md.
  */

@@ -47,7 +47,7 @@ const OPEN_FILES_SMALL = 74;
 /** LevelDB compacts level 0 from 4 tables on, slows down writes from 8, and stops them at 12. */
 const CONGESTED_TABLES = 7;
 const STOPPING_TABLES = 11;
-/** Compactions count as advancing for this long after they have synced a table. */
+/** Compactions count as advancing for this long after they have finished a table. */
 const ADVANCING_MS = 2000;
 /** The tables are counted this often per write buffer, and at this interval while there are too many. */
 const COUNTS_PER_BUFFER = 4;
@@ -108,8 +108,8 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   /**
-   * Counts the tables until the database is not congested. Counting blocks the event loop while LevelDB holds its lock, which it does
-   * for as long as it deletes files. So each count follows a call that has waited for that lock in another thread.
+   * Counts the tables repeatedly while the database is congested. Counting needs LevelDB's lock, and would block the
+   * event loop while LevelDB deletes files. So each count follows a call that has waited for the lock in another thread.
    */
   private async watchCongestion(): Promise<void> {
     const { level } = this;

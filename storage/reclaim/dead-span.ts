@@ -32,7 +32,10 @@ export class DeadSpan {
   private first = Infinity;
   private last = -1;
   private hasParts = false;
-  /** Bytes that the sweeper has yet to delete. Counting them earlier would spend them on a rewrite of other keys. */
+  /**
+   * Bytes that the sweeper has yet to delete. If they were part of `bytes`, a rewrite before their deletion would reset
+   * the count, and their space would never be freed.
+   */
   unsweptBytes = 0;
 
   constructor(records: KeySpace, parts: KeySpace, live: { readonly bodyBytes: number }) {

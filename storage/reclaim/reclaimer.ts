@@ -38,6 +38,7 @@ const FORCED_PIECE_BYTES = 16 * 1024 * 1024;
 /** If there are more ranges of removed queues than this, neighbours are joined, whatever lies between them. */
 const RUNS_MAX = 1024;
 
+/** Still: almost nothing is written. Idle: little is written or deleted. */
 type Load = 'still' | 'idle' | 'busy';
 
 const EVERYTHING = { first: Buffer.from([Prefix.records]), last: Buffer.from([Prefix.transientRecords + 1]) };
