@@ -24,20 +24,21 @@ const CHANNELS = 2000;
 test(`${DAWDLERS} clients that send a byte a second and never log in`, { skip: reasonToSkip() }, async (t) => {
   const warren = await LimitedWarren.start(t, {
     isEphemeral: true,
-    settings: { handshake_timeout: String(HANDSHAKE_MS) },
+    // A client that finds the system's queue full tries again after a second, and the first ones would time out meanwhile.
+    settings: { handshake_timeout: String(HANDSHAKE_MS), 'tcp_listen_options.backlog': String(DAWDLERS) },
   });
   await beside(t, warren, 120 * MIB, async () => {
     const dawdlers = new Dawdlers(t, warren.address.port);
     await dawdlers.connect(DAWDLERS);
-    await delay(200);
-    assert.ok(dawdlers.open <= DAWDLERS_MAX, `${dawdlers.open} of them may wait at a time`);
-    assert.ok(dawdlers.open > DAWDLERS_MAX / 2, `only ${dawdlers.open} are left before their time`);
 
     const startedAt = performance.now();
     const honest = await connect(warren.address);
     await (await honest.openChannel()).declareQueue();
     assert.ok(performance.now() - startedAt < 1000, 'who logs in comes through');
     honest.destroy();
+    // The node has accepted all the others before that client.
+    assert.ok(dawdlers.open <= DAWDLERS_MAX, `${dawdlers.open} of them may wait at a time`);
+    assert.ok(dawdlers.open > DAWDLERS_MAX / 2, `only ${dawdlers.open} are left before their time`);
 
     const giveUpAt = performance.now() + HANDSHAKE_MS + 3000;
     while (dawdlers.open > 0 && performance.now() < giveUpAt) await delay(50);
