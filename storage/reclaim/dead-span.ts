@@ -9,7 +9,10 @@ import type { KeySpace } from '../database/message-keys.ts';
 
 /** Estimated size of an entry without its body. */
 const ENTRY_BYTES = 48;
-/** Stands for the size of a sweep that an earlier process has begun. The reclaimer limits it to what it measures. */
+/**
+ * After a restart, the size of an unfinished sweep is unknown, and this large number is used instead. The reclaimer
+ * reduces it to the measured size of the database.
+ */
 const UNKNOWN_BYTES = 2 ** 40;
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Tests who waits while LevelDB's compactions lag: the queues whose backlog grows, and no others.
+ * While LevelDB's compactions lag, queues with a growing backlog must wait, and other queues must not.
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
