@@ -164,7 +164,10 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
     try {
       await this.options.prepare?.();
     } catch (fault) {
-      return run.retryLater(fault, this.failureCount++, () => this.prepare());
+      // The destination reports a lost connection itself, and `poll` prepares the next one.
+      if (this.connection.error === null) run.retryLater(fault, this.failureCount++, () => this.prepare());
+      else this.phase = 'unprepared';
+      return;
     }
     if (this.failureCount > 0) run.setOutage(null);
     this.failureCount = 0;

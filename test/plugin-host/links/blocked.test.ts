@@ -3,6 +3,8 @@
  * of 1. A message that was returned to it would arrive with the header x-delivery-count, or not at all.
  */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { type Keys, numbers, startShovels } from '../../plugins/shovel/support.ts';
 import { eventually } from '../../support/wait-for.ts';
@@ -116,6 +118,27 @@ test('a link whose destination takes nothing', async (t) => {
       await until({ state: 'running', failures });
     }
     await expect(numbers(6));
+  });
+
+  await t.test('counts one failure for a connection that is lost while it declares the destination', async (t) => {
+    const { to, set, fill, until, expect } = await setUp();
+    const sockets: Socket[] = [];
+    const proxy = createServer((socket) => {
+      const isSecond = sockets.push(socket) === 2;
+      const upstream = connect(here.node.ports.amqp, '127.0.0.1');
+      socket.on('data', (chunk) => (isSecond && chunk.includes(to) ? socket.destroy() : upstream.write(chunk)));
+      socket.on('error', () => {}).on('close', () => upstream.destroy());
+      upstream.on('error', () => {}).pipe(socket);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => void proxy.close());
+    await set({ 'dest-uri': `amqp://127.0.0.1:${(proxy.address() as AddressInfo).port}`, 'reconnect-delay': 1 });
+    await until({ state: 'running' });
+    sockets[0]!.destroy();
+    await eventually(3, async () => sockets.length);
+    await fill('a');
+    await expect(['a']);
+    await until({ state: 'running', failures: 2 });
   });
 
   await t.test('takes nothing more after the consumer timeout of the source', async () => {
