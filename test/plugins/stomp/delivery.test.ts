@@ -34,6 +34,18 @@ test('ack:client acknowledges any number of earlier messages, but only of its ow
   await eventually([0, 0, 0, 1], async () => [...(await countsOf('many')), ...(await countsOf('other'))]);
 });
 
+test('a large ACK is completed if the connection breaks directly after it', async () => {
+  const count = 10 * SETTLES_PER_TURN_MAX;
+  await fill('broken', 2 * count);
+  const client = await connect();
+  await client.request('SUBSCRIBE', { destination: '/queue/broken', id: 0, ack: 'client', 'prefetch-count': count });
+  await client.bodies(count - 1);
+  const { headers } = await client.next('MESSAGE');
+  // The broker notices the end when it sends the next messages.
+  client.socket.write(frameBytes('ACK', { id: headers['ack']! }), () => client.destroy());
+  await eventually([count, 0], () => countsOf('broken'));
+});
+
 test('unacknowledged messages return to the queue when the connection breaks, also after UNSUBSCRIBE', async () => {
   await fill('returned', 2);
   const client = await connect();

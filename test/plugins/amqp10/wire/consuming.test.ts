@@ -1,6 +1,7 @@
 /** Credit, windows and dispositions of receivers. `Peer.next` fails if a transfer arrives that was not expected. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { SETTLES_PER_TURN_MAX } from '../../../../node/network/consuming/delivery-tags.ts';
 import { pairsOf, typed } from '../../../../proto/amqp10/values.ts';
 import { eventually } from '../../../support/wait-for.ts';
 import { list, Peer, startWireNode } from './peer.ts';
@@ -102,6 +103,18 @@ test('a range of two billion ids settles the deliveries in it, and a detach requ
   peer.send(list('disposition', true, 7, 2e9, true, list('accepted')));
   await detach(peer);
   assert.equal(await readyIn(queue), 7);
+});
+
+test('a large range is settled completely if the connection breaks directly after it', async () => {
+  const count = 10 * SETTLES_PER_TURN_MAX;
+  const queue = await queueOf(Array(count + 1).fill('a'));
+  const peer = await receiver(queue);
+  peer.credit(0, count);
+  await peer.letters(count);
+  peer.credit(count, 1); // the broker notices the reset when it sends this message
+  peer.send(list('disposition', true, 0, count - 1, true, list('accepted')));
+  peer.socket.write('', () => peer.socket.resetAndDestroy());
+  await eventually(1, () => readyIn(queue));
 });
 
 test('a settled link removes what it sends, but not a message above its max-message-size', async () => {
