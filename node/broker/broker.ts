@@ -163,7 +163,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort, windDown: this.windDown };
     const router = new Router(createFaultLog(clock, parts.onNote));
     const hashSeed = random(4).readUInt32BE(0);
-    const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
+    const replies = new ReplyDirectory(random, this.alarms, parts.remote?.repliesOf(nodeId) ?? null);
     this.topology = new Topology(metadata.view, {
       nodeId,
       exchangeTypes: parts.exchangeTypes,
@@ -260,6 +260,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       incarnation,
       leaderships,
+      alarms: this.alarms,
       publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id)?.joinedAt ?? 0, life),
       deadlines: this.deadlines,
       monotonicMs: () => clock.monotonicMs(),

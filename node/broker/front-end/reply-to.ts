@@ -2,14 +2,17 @@
  * Direct reply-to (behaviours 124 to 127). A channel that consumes from `amq.rabbitmq.reply-to` gets an address.
  * Messages that are published to this address through the default exchange go to the channel without a queue.
  *
- * Replies are delivered at most once, as in RabbitMQ. If the client does not read, they are buffered up to a limit and
- * then dropped. The address contains random bytes, so other clients can't guess it. In a cluster, it ends with the id
- * of the channel's node, to which other nodes forward replies.
+ * Replies are delivered at most once, as in RabbitMQ. If the client does not read, they wait in memory. Their publisher
+ * is not paused, because it serves other clients too; the memory alarm limits them.
+ *
+ * The address contains random bytes, so other clients can't guess it. In a cluster, it ends with the id of the channel's
+ * node, to which other nodes forward replies.
  */
 
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import type { ConsumerSink, HolderId } from '../queue/queue.ts';
 import type { ReplyConsumer } from './session.ts';
 
@@ -18,8 +21,7 @@ export const REPLY_NAME = 'amq.rabbitmq.reply-to';
 const ADDRESS_PREFIX = `${REPLY_NAME}.`;
 const TOKEN_BYTES = 18;
 
-/** Limits of buffered replies per channel. Most clients wait for only one reply at a time. */
-export const HELD_REPLIES_MAX = 4096;
+/** Limits the waiting replies of a channel while memory is critical. An alarm does not stop replies from other nodes. */
 export const HELD_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Returns whether the name has the form of a reply address. Its consumer need not exist. */
@@ -45,8 +47,6 @@ export interface DistantReplies {
 export class ReplyDestination implements ReplyConsumer, ReplyTarget {
   readonly address: string;
   visit = 0;
-  /** The number of replies that were dropped because the client did not read them. */
-  dropped = 0;
   private readonly directory: ReplyDirectory;
   private readonly consumer: ConsumerSink;
   private readonly holder: HolderId;
@@ -89,10 +89,7 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 
   private buffer(message: Message): void {
     const bytes = message.memoryBytes;
-    if (this.held.length >= HELD_REPLIES_MAX || this.heldBytes + bytes > HELD_REPLY_BYTES_MAX) {
-      this.dropped++;
-      return;
-    }
+    if (this.heldBytes + bytes > HELD_REPLY_BYTES_MAX && this.directory.alarms.isMemoryCritical) return;
     message.own();
     this.held.push(message);
     this.heldBytes += bytes;
@@ -119,13 +116,19 @@ class DistantReply implements ReplyTarget {
 
 /** Finds reply consumers by address, on this node and on others. */
 export class ReplyDirectory {
+  readonly alarms: Pick<AlarmBoard, 'isMemoryCritical'>;
   private readonly byAddress = new Map<string, ReplyDestination>();
   private readonly random: (bytes: number) => Buffer;
   private readonly distant: DistantReplies | null;
 
   /** @param distant null: there are no other nodes */
-  constructor(random: (bytes: number) => Buffer, distant: DistantReplies | null = null) {
+  constructor(
+    random: (bytes: number) => Buffer,
+    alarms: ReplyDirectory['alarms'],
+    distant: DistantReplies | null = null,
+  ) {
     this.random = random;
+    this.alarms = alarms;
     this.distant = distant;
   }
 

@@ -225,7 +225,7 @@ export interface Session {
 export interface ReplyConsumer {
   /** `amq.rabbitmq.reply-to.TOKEN`. It replaces reply_to in the messages that the channel publishes. */
   readonly address: string;
-  /** Pauses or resumes deliveries. During a pause, replies are buffered up to a limit, and then dropped. */
+  /** Pauses or resumes deliveries. During a pause, replies wait in memory. */
   setFlow(isOpen: boolean): void;
   close(): void;
 }

@@ -13,6 +13,7 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { type QueueAnswerHandler, QueueQuestion, REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
 import { type Carrier, NO_QUEUE } from '../calls/carrier.ts';
 import { type CarrierFeatures, LinkCarrier } from '../calls/link-carrier.ts';
@@ -32,6 +33,7 @@ const ASK_AGAIN_MS = 50;
 export interface RemotePeersContext extends ServedPeerContext {
   readonly nodeId: string;
   readonly incarnation: number;
+  readonly alarms: AlarmBoard;
   /** Returns name@host of a member, or its id if the name is unknown. */
   nameOf(nodeId: string): string;
   /** Returns whether the metadata considers the node dead. */
@@ -47,7 +49,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   readonly nodeId: string;
   carrier: Carrier | null = null;
   isServing = false;
-  readonly replies = new RepliesOut(this, () => this.context()?.hasFeature('kept_deliveries') === true);
+  readonly replies = new RepliesOut(this, () => this.context());
   private readonly context: () => RemotePeersContext | null;
   private readonly queues = new Map<number, QueueClient>();
   private readonly holders = new Map<HolderId, QueueClient>();

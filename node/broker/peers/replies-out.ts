@@ -1,41 +1,52 @@
 /**
  * Sends direct replies to the clients of one other node. A reply is kept until that node has it, and sent again on the
- * next link (rule 58). Publishers cannot be paused, so replies are dropped if too many wait for a slow or broken link.
+ * next link (rule 58). Above a limit, replies are dropped while the link is broken, or while it is full and memory is critical.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import type { Carrier } from '../calls/carrier.ts';
 import { HELD_REPLY_BYTES_MAX } from '../front-end/reply-to.ts';
 import type { RemoteLeader } from '../proxy/remote-leader.ts';
 
+interface RepliesContext {
+  readonly alarms: AlarmBoard;
+  hasFeature(name: 'kept_deliveries'): boolean;
+}
+
 export class RepliesOut {
   private readonly node: Pick<RemoteLeader, 'carrier' | 'hasEnded'>;
-  private readonly isKeeping: () => boolean;
+  private readonly context: () => RepliesContext | null;
   /** The replies that the node has not answered. The last one has the number `sequence`. */
   private readonly kept = new RingQueue<Message>();
   private sequence = 0;
   /** The bytes that were accepted since the link became full or broke. */
   private excessBytes = 0;
 
-  /** @param isKeeping returns whether all nodes answer replies */
-  constructor(node: RepliesOut['node'], isKeeping: () => boolean) {
+  constructor(node: RepliesOut['node'], context: RepliesOut['context']) {
     this.node = node;
-    this.isKeeping = isKeeping;
+    this.context = context;
+  }
+
+  /** True if all nodes answer replies. */
+  private get isKeeping(): boolean {
+    return this.context()?.hasFeature('kept_deliveries') === true;
   }
 
   /** The function that sends a reply, or null if no reply can reach the node. */
   get sender(): ((message: Message) => void) | null {
-    return this.node.carrier !== null || (this.isKeeping() && !this.node.hasEnded) ? this.send : null;
+    return this.node.carrier !== null || (this.isKeeping && !this.node.hasEnded) ? this.send : null;
   }
 
   private readonly send = (message: Message): void => {
     const { carrier } = this.node;
+    const isLimited = carrier === null || this.context()?.alarms.isMemoryCritical === true;
     if (carrier?.pathOf(REPLY_QUEUE_ID).isOpen === true) this.excessBytes = 0;
-    else if (this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX) return;
+    else if (isLimited && this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX) return;
     else this.excessBytes += message.memoryBytes;
     this.sequence++;
-    if (this.isKeeping()) this.kept.push(message);
+    if (this.isKeeping) this.kept.push(message);
     if (carrier === null) message.own();
     else write(carrier, this.sequence, message);
   };

@@ -1,7 +1,7 @@
 /** Direct reply-to consumers: order, limits under back-pressure, and closing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HELD_REPLIES_MAX, HELD_REPLY_BYTES_MAX, ReplyDirectory } from '../../../node/broker/front-end/reply-to.ts';
+import { HELD_REPLY_BYTES_MAX, ReplyDirectory } from '../../../node/broker/front-end/reply-to.ts';
 import type { ConsumerSink } from '../../../node/broker/queue/queue.ts';
 import { message } from '../support/messages.ts';
 
@@ -18,10 +18,10 @@ class Client implements ConsumerSink {
   onAckTimeout(): void {}
 }
 
-function replying() {
+function replying(isMemoryCritical = false) {
   const client = new Client();
   let chance = 0;
-  const directory = new ReplyDirectory((bytes) => Buffer.alloc(bytes, ++chance));
+  const directory = new ReplyDirectory((bytes) => Buffer.alloc(bytes, ++chance), { isMemoryCritical });
   return { client, directory, reply: directory.add(client, 1) };
 }
 
@@ -41,20 +41,19 @@ test('replies are buffered in order while the client is paused', () => {
   );
 });
 
-test('the replies buffered for a paused client are limited in number and in bytes', () => {
-  const many = replying();
-  many.reply.setFlow(false);
-  for (let i = 0; i < HELD_REPLIES_MAX + 5; i++) many.reply.deliver(message('', 'r', { body: String(i) }));
-  many.reply.setFlow(true);
-  assert.deepEqual([many.client.bodies.length, many.reply.dropped], [HELD_REPLIES_MAX, 5]);
-
-  const large = replying();
-  large.reply.setFlow(false);
-  const body = 'x'.repeat(HELD_REPLY_BYTES_MAX / 2 - 1000);
-  for (let i = 0; i < 3; i++) large.reply.deliver(message('', 'r', { body }));
-  large.reply.setFlow(true);
-  assert.deepEqual([large.client.bodies.length, large.reply.dropped], [2, 1]);
-});
+for (const [isMemoryCritical, count] of [
+  [false, 5],
+  [true, 2],
+] as const) {
+  test(`a paused client gets ${count} of 5 large replies if memory is ${isMemoryCritical ? 'critical' : 'left'}`, () => {
+    const { client, reply } = replying(isMemoryCritical);
+    reply.setFlow(false);
+    const body = 'x'.repeat(HELD_REPLY_BYTES_MAX / 2 - 1000);
+    for (let i = 0; i < 5; i++) reply.deliver(message('', 'r', { body }));
+    reply.setFlow(true);
+    assert.equal(client.bodies.length, count);
+  });
+}
 
 test('a closed reply consumer is not found and keeps nothing', () => {
   const { client, directory, reply } = replying();

@@ -49,13 +49,21 @@ test('a closed consumer gets no reply, and an address on an unreachable node is 
   }
 });
 
-test('the replies buffered for a full link are bounded', () => {
+const BURST = Array<string>(24).fill('x'.repeat(HELD_REPLY_BYTES_MAX / 8));
+
+test('replies wait for a full link', () => {
   const { two, asker, server, reply } = conversation();
-  const body = 'x'.repeat(1024 * 1024);
-  const count = (3 * HELD_REPLY_BYTES_MAX) / body.length;
-  for (let i = 0; i < count; i++) server.publish(body, reply.address);
+  for (const body of BURST) server.publish(body, reply.address);
   two.settle();
-  assert.ok(asker.bodies.length >= 7 && asker.bodies.length < count, `${asker.bodies.length} of ${count}`);
+  assert.equal(asker.bodies.length, BURST.length);
+});
+
+test('the replies that wait for a full link are bounded while memory is critical', () => {
+  const { two, asker, server, reply } = conversation();
+  two.b.broker.alarms.setMemoryCritical(true);
+  for (const body of BURST) server.publish(body, reply.address);
+  two.settle();
+  assert.ok(asker.bodies.length >= 7 && asker.bodies.length < BURST.length, `${asker.bodies.length} arrived`);
   server.publish('after', reply.address);
   two.settle();
   assert.equal(asker.bodies.at(-1), 'after');

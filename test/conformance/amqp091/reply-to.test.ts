@@ -68,6 +68,16 @@ describe('direct reply-to', { concurrency: true }, () => {
     assert.equal((await ask(asker, server, { isConsuming: true })).address, address);
   });
 
+  test('[126] a requester that reads late gets all its replies', async (t) => {
+    const { asker, server, address } = await conversation(t);
+    const bodies = Array.from({ length: 300 }, (_, index) => String(index).padEnd(100_000));
+    asker.connection.pauseReading();
+    server.publishTo(address, ...bodies);
+    await server.declareQueue();
+    asker.connection.resumeReading();
+    for (const body of bodies) assert.equal((await asker.nextDelivery()).body.trim(), body.trim());
+  });
+
   test('[127] a passive declaration succeeds for the pseudo-queue and an address in use, and fails for an old address', async (t) => {
     const { asker, server, address } = await conversation(t);
     const bare = await asker.call('queue.declare', { queue: REPLY_TO, passive: true });

@@ -27,7 +27,7 @@ export abstract class LocalLink extends OutgoingLink {
   }
 }
 
-/** Direct reply-to. Replies wait for credit, within the limits of node/broker/front-end/reply-to.ts. */
+/** Direct reply-to. Replies wait for credit. */
 export class ReplyLink extends LocalLink implements ConsumerSink {
   private readonly consumer = this.client.broker.createReplyConsumer(
     this,
