@@ -248,6 +248,7 @@ export const longTests = [
   'plugins/stateful/crashes',
   'plugin-host/policy-keys',
   'plugins/stomp/listeners',
+  'network/time-limits',
   'config/load-files',
   'logging/message-bodies',
   'access/authors',

@@ -1,13 +1,14 @@
 /** The LDAP backend against OpenLDAP. The groups `shop` and `admins` contain each other; anna is in `shop`. */
 import assert from 'node:assert/strict';
 import { once, setMaxListeners } from 'node:events';
-import { createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { after, test } from 'node:test';
 import amqp from 'amqplib';
 import { whenDecided } from '../../node/access/access.ts';
 import { classicSettings, openTestAccess } from '../access/support/test-access.ts';
 import { TestView } from '../access/support/test-view.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
+import { soonerThan } from '../support/wait-for.ts';
 import { Slapd } from './slapd.ts';
 
 type Settings = Readonly<Record<string, string>>;
@@ -206,6 +207,16 @@ test('the second server is used if the first one fails', async (t) => {
   await once(failing.listen(slapd.port, '127.0.0.2'), 'listening');
   t.after(() => failing.close());
   assert.equal(await (await open({ 'servers.0': '127.0.0.2' }))('anna'), 'accepted');
+});
+
+test('an unused connection is closed after auth_ldap.idle_timeout', async (t) => {
+  const proxy = createServer((socket) => socket.pipe(connect(slapd.port, '127.0.0.1')).pipe(socket));
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => proxy.close());
+  const closed = once(proxy, 'connection').then(([socket]) => once(socket, 'close'));
+  const port = String((proxy.address() as AddressInfo).port);
+  assert.equal(await (await open({ port, timeout: '3000', idle_timeout: '3000' }))('anna'), 'accepted');
+  await soonerThan(300_000, closed);
 });
 
 test('logins work again after a restart of the server', async () => {

@@ -4,6 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
+import dns from 'node:dns';
 import { after, before, beforeEach, test } from 'node:test';
 import { whenDecided } from '../../../node/access/access.ts';
 import { hashPassword } from '../../../node/access/password-hash.ts';
@@ -15,6 +16,7 @@ import { startBroker, type TestBroker } from '../../support/broker/broker.ts';
 import { connect } from '../../support/raw-client/connect.ts';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { HAS_STOMP } from '../../support/stomp/presence.ts';
+import { soonerThan } from '../../support/wait-for.ts';
 import { HttpPublisher, pathOf } from '../http-publish/support/client.ts';
 import { RawMqttClient } from '../mqtt/support/client.ts';
 
@@ -123,6 +125,17 @@ test('with POST, the parameters are a form; without a server, logins are refused
   assert.equal((await access.authenticate('anna', 'secret', '::1')).type, 'refused');
   assert.match(notes[0]!, /^authentication: http:\/\/127\.0\.0\.1:\d+\/user: connect ECONNREFUSED/);
   assert.doesNotMatch(notes.join(), /secret/);
+});
+
+test('a login is refused if there is no connection within auth_http.connection_timeout', async (t) => {
+  t.mock.method(dns, 'lookup', () => {}); // never answers
+  const { access, notes } = await openTestAccess(new TestView(), {
+    ...server.settings(),
+    'auth_http.user_path': 'http://auth.invalid/user',
+    'auth_http.connection_timeout': '50',
+  });
+  assert.equal((await soonerThan(15_000, access.authenticate('anna', 'secret', '::1'))).type, 'refused');
+  assert.match(notes[0]!, /no connection within 50 ms/);
 });
 
 test('answers are used for a limited time, then publishers are checked again', async () => {

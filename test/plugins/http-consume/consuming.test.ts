@@ -116,6 +116,13 @@ test('a message that times out is requeued, and its former token cannot settle t
   assert.equal((await queue.client.ack(...polled)).status, 410);
 });
 
+test('warren.http_consume.ack_timeout applies if the request names no time', async (t) => {
+  const impatient = await startConsumeNode(t, { config: { 'warren.http_consume.ack_timeout': 200 } });
+  const queue = await impatient.queueWith(['a']);
+  assert.deepEqual(seen(await queue.client.poll()), ['a']);
+  await soonerThan(60_000, queue.has(1, 0, 0));
+});
+
 test('a batch settles its valid tokens and reports the invalid ones', async () => {
   const queue = await queueWith(['a', 'b']);
   const [a, b] = await queue.client.poll({ count: 2 });

@@ -5,7 +5,19 @@ import { connect as connectTcp } from 'node:net';
 import { after, test } from 'node:test';
 import { Code, Key } from '../../../proto/stream/frames.ts';
 import { eventually, soonerThan } from '../../support/wait-for.ts';
-import { FIRST, frameOf, message, publishFrame, RawStreamClient, subEntry, u8, u16, u32, u64 } from './raw-client.ts';
+import {
+  FIRST,
+  frameOf,
+  message,
+  plain,
+  publishFrame,
+  RawStreamClient,
+  subEntry,
+  u8,
+  u16,
+  u32,
+  u64,
+} from './raw-client.ts';
 import { startStreamNode, texts } from './support.ts';
 
 const MESSAGE_BYTES_MAX = 3_000_000;
@@ -168,6 +180,15 @@ test('settings limit connections, frames before the login, partitions and sub-en
   assert.deepEqual([await client.errors(), await client.confirms(2)], [[[0, Code.frameTooLarge]], [1, 2]]);
   client.socket.destroy();
   await eventually(Code.ok, () => new RawStreamClient(limited.port).logIn({}));
+});
+
+test('the broker proposes stream.heartbeat', async (t) => {
+  const client = new RawStreamClient((await startStreamNode(t, { 'stream.heartbeat': 7 })).port);
+  await client.ok(Key.peerProperties, {});
+  await client.ok(Key.saslAuthenticate, 'PLAIN', plain('guest', 'guest'));
+  const tune = await client.next(Key.tune);
+  const [, heartbeat] = [tune.u32(), tune.u32()];
+  assert.equal(heartbeat, 7);
 });
 
 test('a connection without a login is closed after handshake_timeout', async (t) => {
