@@ -54,7 +54,7 @@ test('a node refuses a backup or definitions that its heap cannot hold, and cont
   const manyQueues = `${START.replace('{}', `{"queues":${plain(25_000)}}`)}0}`;
   assert.match((await restore(node, fileOf([FrameKind.header, manyQueues]))).errors, tooLarge);
   writeFileSync(path, `{"queues":${plain(3000)}}`);
-  assert.deepEqual(await run(node, ['import_definitions', '--quiet', path]), { code: 0, errors: '' });
+  assert.deepEqual(await run(node, ['import_definitions', '--quiet', path]), { code: 0, errors: '', output: '' });
   await restored(node, fileOf(header('0')));
 
   truncateSync(path, 400 * MIB);

@@ -49,13 +49,12 @@ async function start(context: TestContext, config: StartNodeOptions['config'] = 
       context.after(() => connection.destroy());
       return connection.openChannel();
     },
-    /** The stored rows, without the fields that belong to one cluster. */
+    /** The stored rows, without the fields that belong to one cluster, and the queues that tasks declare later. */
     rows: () =>
       TABLES.map((table) => {
         const common = { id: 0, leader: '', replication: null, user: '', order: 0, ttlSinceMs: 0 };
-        return new Map(
-          Array.from(parts.metadata.view.rows(table), (row) => [keyOfRow(table, row), { ...row, ...common }]),
-        );
+        const rows = [...parts.metadata.view.rows(table)].filter((row) => !(table === 'queues' && 'exchange' in row));
+        return new Map(rows.map((row) => [keyOfRow(table, row), { ...row, ...common }]));
       }),
   };
 }

@@ -30,9 +30,10 @@ test('moved messages beyond the memory limit cost a further round, or the exit c
       for await (const part of parts) {
         yield part;
         for (const { kind, queue } of reader.push(part)) {
-          if (kind !== FrameKind.messages || queue === previous) continue;
+          // `work` may be read out of turn, in the middle of another queue.
+          if (kind !== FrameKind.messages || queue === 1 || queue === previous) continue;
           previous = queue;
-          if (queue === 1 || stalls-- <= 0) continue;
+          if (stalls-- <= 0) continue;
           for (const _ of JOBS) {
             channel.nack((await channel.get('work')) || assert.fail());
             await eventually(2, () => countOf(channel, 'work'));
