@@ -1,7 +1,7 @@
 /**
  * Knows the alarms of the other nodes, and which queues they block. A queue is blocked by any alarm of its leader, and
- * by the alarm of a replica in sync that lacks room for more messages. The alarms of this node are in alarm-board.ts;
- * they block all its publishers.
+ * by the alarm of a replica in sync that lacks room for more messages. A memory alarm also blocks those who send direct
+ * replies to the node. The alarms of this node are in alarm-board.ts; they block all its publishers.
  *
  * A migration blocks queues in the same way until their backlog has arrived, but only for clients.
  *
@@ -37,10 +37,11 @@ export interface PeerAlarmWatcher {
   onPeerAlarms(): void;
 }
 
-/** Why the queues that a node leads are blocked, and those that it follows. */
+/** Why the queues that a node leads are blocked, those that it follows, and the replies to its clients. */
 interface Reasons {
   readonly asLeader: string;
   readonly asFollower: string | null;
+  readonly forReplies: string | null;
 }
 
 /** The names of queues by their vhost. */
@@ -82,7 +83,11 @@ export class PeerAlarms {
     else {
       const asLeader = `${low} on node ${name}`;
       const hasRoom = kind === 'ram' ? !alarms.memory : !alarms.disk;
-      this.reasons.set(nodeId, { asLeader, asFollower: hasRoom ? null : asLeader });
+      this.reasons.set(nodeId, {
+        asLeader,
+        asFollower: hasRoom ? null : asLeader,
+        forReplies: alarms.memory ? asLeader : null,
+      });
     }
     this.onChange();
   }
@@ -109,6 +114,11 @@ export class PeerAlarms {
       reason = this.reasons.get(replication.inSync[i]!)?.asFollower ?? null;
     }
     return reason;
+  }
+
+  /** Returns why those who send direct replies to a node are blocked, or null. */
+  reasonForReplies(nodeId: string | null): string | null {
+    return nodeId === null ? null : (this.reasons.get(nodeId)?.forReplies ?? null);
   }
 
   watch(watcher: PeerAlarmWatcher): void {

@@ -21,7 +21,7 @@ export const REPLY_NAME = 'amq.rabbitmq.reply-to';
 const ADDRESS_PREFIX = `${REPLY_NAME}.`;
 const TOKEN_BYTES = 18;
 
-/** Limits the waiting replies of a channel while memory is critical. An alarm does not stop replies from other nodes. */
+/** Limits the waiting replies of a channel while memory is critical. */
 export const HELD_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Returns whether the name has the form of a reply address. Its consumer need not exist. */
@@ -31,6 +31,8 @@ export function isReplyName(name: string): boolean {
 
 /** The target of a reply, on this node or on another one. */
 export interface ReplyTarget {
+  /** Null for this node. */
+  readonly nodeId: string | null;
   /** Number of the last routing pass that reached this target. Prevents duplicates. */
   visit: number;
   deliver(message: Message): void;
@@ -45,6 +47,7 @@ export interface DistantReplies {
 }
 
 export class ReplyDestination implements ReplyConsumer, ReplyTarget {
+  readonly nodeId = null;
   readonly address: string;
   visit = 0;
   private readonly directory: ReplyDirectory;
@@ -98,11 +101,13 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 
 /** A reply consumer on another node, created for one message. Only that node knows whether it still exists. */
 class DistantReply implements ReplyTarget {
+  readonly nodeId: string;
   visit = 0;
   private readonly address: string;
   private readonly send: (message: Message) => void;
 
-  constructor(address: string, send: (message: Message) => void) {
+  constructor(nodeId: string, address: string, send: (message: Message) => void) {
+    this.nodeId = nodeId;
     this.address = address;
     this.send = send;
   }
@@ -151,7 +156,7 @@ export class ReplyDirectory {
     const dot = address.indexOf('.', ADDRESS_PREFIX.length);
     const nodeId = dot < 0 ? '' : address.slice(dot + 1);
     const send = nodeId === '' || nodeId === this.distant.nodeId ? null : this.distant.senderTo(nodeId);
-    return send === null ? null : new DistantReply(address, send);
+    return send === null ? null : new DistantReply(nodeId, address, send);
   }
 
   /** Delivers a reply from another node. Drops it if its consumer has ended. */

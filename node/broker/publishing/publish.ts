@@ -196,7 +196,11 @@ export class BrokerPublisher implements Publisher {
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += targets.length + replies - matches.storedCount;
     this.meters.onPublish(this.identity.vhost, message, targets.length + replies);
-    for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
+    for (let i = 0; i < replies; i++) {
+      const reply = matches.replies[i]!;
+      reply.deliver(message);
+      this.writer.onReplySent(reply.nodeId);
+    }
     if (route.vhost.isTraced) this.trace(route.vhost, message, targets);
     if (targets.length > 0) return this.writer.write(targets, message, token);
     return replies > 0 ? PublishResult.accepted : this.unroutable(route);

@@ -83,6 +83,8 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private readonly peerAlarms: PeerAlarms | null;
   private readonly blockedTargets = new LazySet<PublishTarget>();
   private block: PeerBlock | null = null;
+  /** The node to which the publisher has sent a direct reply during its alarm. */
+  private replyNodeId: string | null = null;
   /** Whether the node held too many messages already when `block` began. */
   private isSurplus = false;
   private isCheckDue = false;
@@ -153,6 +155,8 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   /** Stops calls of the sink. Pending publishes are still completed, unless the node has no room to hold them. */
   close(): void {
     this.isClosed = true;
+    this.replyNodeId = null;
+    this.tellBlock();
     if (this.block !== null && this.isSurplus && this.context.peerAlarms.isFull) this.discardHeld(this.block);
     this.updateWatch();
   }
@@ -324,6 +328,13 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.context.turn.markDirty(this);
   }
 
+  /** Blocks the publisher if it has sent a direct reply to a node that is low on memory. */
+  onReplySent(nodeId: string | null): void {
+    if ((this.peerAlarms?.reasonForReplies(nodeId) ?? null) === null) return;
+    this.replyNodeId = nodeId;
+    this.tellBlock();
+  }
+
   /** Blocks the target if its queue is blocked. Only `checkAlarms` frees it, so that held messages come first. */
   private checkAlarm(target: PublishTarget): void {
     if (target.alarm !== null || this.isBestEffort(target)) return;
@@ -382,7 +393,9 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
 
   private tellBlock(): void {
     const [first] = this.blockedTargets.values();
-    const what = first?.alarm ?? null;
+    const forReplies = this.context.peerAlarms.reasonForReplies(this.replyNodeId);
+    if (forReplies === null) this.replyNodeId = null;
+    const what = first?.alarm ?? forReplies;
     if (what === (this.block?.what ?? null)) return;
     if (this.block === null) this.isSurplus = this.context.peerAlarms.isFull;
     this.block = what === null ? null : { what, sinceMs: this.block?.sinceMs ?? this.context.clock.wallMs() };

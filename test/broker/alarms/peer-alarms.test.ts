@@ -78,6 +78,29 @@ async function setUp() {
 }
 
 describe('during the alarm of another node', () => {
+  for (const [alarms, isClosed, blocks] of [
+    [MEMORY, false, [REASON, null]],
+    [MEMORY, true, [REASON, null]],
+    [DISK, false, []],
+  ] as const) {
+    const end = isClosed ? 'it closes' : 'the alarm ends';
+    test(`a direct reply arrives, and its publisher gets ${JSON.stringify(blocks)} until ${end}`, async () => {
+      const { two, sick, setAlarms, open } = await setUp();
+      const { address } = two.a.session().createReplyConsumer(sick, two.a.broker.nextHolderId());
+      const { sink, publisher, publish } = open();
+      setAlarms(alarms);
+      publish('reply', address);
+      two.settle();
+      assert.deepEqual([sick.bodies, sink.blocks], [['reply'], blocks.slice(0, 1)]);
+      if (isClosed) publisher.close();
+      else setAlarms(NONE);
+      assert.deepEqual(sink.blocks, blocks);
+      setAlarms(alarms);
+      publish('other', 'well');
+      assert.deepEqual(sink.blocks, blocks);
+    });
+  }
+
   test('messages for its queue wait, and arrive in order afterwards; other queues and publishers go on', async () => {
     const { two, sick, well, setAlarms, open } = await setUp();
     const [blocked, other] = [open(), open()];
