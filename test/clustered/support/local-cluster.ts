@@ -101,8 +101,9 @@ export class LocalCluster {
   /** Restarts a node that was killed, and returns it with its new process and ports. */
   async restarted({ nodeName, pid }: LocalNode): Promise<LocalNode> {
     const find = () => this.nodes.find((node) => node.nodeName === nodeName && node.pid !== pid);
+    await eventually(false, () => isRunning(pid)); // the script restarts only nodes whose end it has seen
     this.startEnded();
-    await eventually(true, () => find() !== undefined);
+    await eventually(true, () => find() !== undefined).catch(() => assert.fail(`no restart: ${this.said}`));
     return find()!;
   }
 
