@@ -124,7 +124,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/proxy/remote-holder.js',
     from: ', ...unanswered]',
     to: ']',
-    by: { test: 'broker/peers/queue-client.test.js' },
+    by: { test: 'broker/peers/kept-deliveries.test.js' },
   },
   {
     name: 'a settle is answered when it is committed (rule 33)',

@@ -45,7 +45,9 @@ export class ScriptedWorld extends World {
 
   /** Applies all proposed commands, and delivers the changes to the nodes in `ends`. */
   agree(ends: readonly string[]): void {
+    let count = 0;
     do {
+      assert.ok(++count < 1000, 'the leaders propose changes without end');
       this.client.view = this.register.head;
       this.pump(ends);
     } while (this.applyProposal());
