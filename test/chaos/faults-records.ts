@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { Channel } from 'amqplib';
-import { flipText, hasFlippedValue } from '../support/storage/table-files.ts';
+import { flippedKeys, flipText } from '../support/storage/table-files.ts';
 import { withChannel } from './clients.ts';
 import type { ChaosNode } from './cluster.ts';
 import { patiently } from './patiently.ts';
@@ -52,15 +52,18 @@ async function damage(node: ChaosNode, text: string): Promise<string> {
   const folder = join(node.dataFolder, 'messages');
   const logLength = node.log.length;
   const log = (): string => node.log.slice(logLength);
+  // LevelDB keeps a deleted value if a read was open during the compaction, so an earlier repair may have left one.
+  const earlier = await patiently(READY_MS, async () => flippedKeys(folder));
+  const isFlipped = (): boolean => flippedKeys(folder).some((key) => !earlier.includes(key));
   for (let attempt = 1; attempt <= ATTEMPTS_MAX && !log().includes('is damaged'); attempt++) {
-    await patiently(READY_MS, async () => hasFlippedValue(folder) || flipText(folder, text));
+    await patiently(READY_MS, async () => isFlipped() || flipText(folder, text));
     await node.control('scrub').catch(() => {}); // it fails if it finds damage, or if it takes long
   }
   return patiently(READY_MS, async () => {
     node.checkRunning();
     const [said] = /damaged records were deleted, [1-9]\d* messages are fetched again/.exec(log()) ?? [];
     if (said === undefined) throw new Error(`${node.name} has not repaired the message: ${node.lastWords()}`);
-    if (hasFlippedValue(folder)) throw new Error(`the damage is still in a table of ${node.name}`);
+    await node.control('scrub'); // it fails while a table or a record is damaged
     return said;
   });
 }

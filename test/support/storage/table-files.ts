@@ -83,8 +83,8 @@ export function flipText(path: string, text: string): string {
   return table;
 }
 
-/** Returns whether a table still contains damage that `flipText` has done. */
-export function hasFlippedValue(path: string): boolean {
-  for (const { key, value } of valuesOf(path)) if (value.length > 0 && !isSealed(key, value)) return true;
-  return false;
+/** Returns the keys of the values that `flipText` has damaged, including deleted ones that are still in a table. */
+export function flippedKeys(path: string): readonly string[] {
+  const flipped = [...valuesOf(path)].filter(({ key, value }) => value.length > 0 && !isSealed(key, value));
+  return flipped.map(({ key }) => key.toString('hex'));
 }
