@@ -148,13 +148,17 @@ function untilReplicated(): Promise<void> {
   return eventually([], async () => (await apiOf(rabbits[0]!).ok('GET', '/api/queues/shop')).filter(isExposed));
 }
 
-/** The sensor starts last, because its messages reach only the sessions that exist. */
+/**
+ * Two publishers start last. The messages of the sensor reach only the sessions that exist. And RabbitMQ confirms a topic
+ * binding that another client is still adding, before it routes by it.
+ */
 async function startApplications(): Promise<void> {
-  const sensor = shop.application('MQTT sensor');
-  for (const application of shop.applications) if (application !== sensor) await application.use(anyOf(rabbits));
+  const last = [shop.application('MQTT sensor'), shop.application('ledger publisher')];
+  for (const application of shop.applications) if (!last.includes(application)) await application.use(anyOf(rabbits));
   const path = '/api/exchanges/shop/amq.topic/bindings/source';
   await eventually(2, async () => (await apiOf(rabbits[0]!).ok('GET', path)).length);
-  await sensor.use(anyOf(rabbits));
+  await eventually(2, async () => (await apiOf(rabbits[0]!).request('GET', '/api/queues/shop/ledger')).json?.consumers);
+  for (const application of last) await application.use(anyOf(rabbits));
 }
 
 /** Waits until each place has got a message that was published after the call. */
