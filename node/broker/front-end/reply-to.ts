@@ -19,6 +19,12 @@ import type { ReplyConsumer } from './session.ts';
 /** The name from which a client consumes, and which it puts into reply_to. */
 export const REPLY_NAME = 'amq.rabbitmq.reply-to';
 const ADDRESS_PREFIX = `${REPLY_NAME}.`;
+/**
+ * Each token begins with an Erlang process id of the node `warren@0`, in base64. A migration or a shovel can take a request
+ * to RabbitMQ 3, which decodes the token of a reply. If that fails, it closes the connection of the server.
+ */
+const TOKEN_START = 'g1h3CHdhcnJlbkAwAAAAAAAAAAAAAAAA';
+/** In hexadecimal, these bytes are valid base64 too. */
 const TOKEN_BYTES = 18;
 
 /** Limits the waiting replies of a channel while memory is critical. */
@@ -142,7 +148,7 @@ export class ReplyDirectory {
   }
 
   add(consumer: ConsumerSink, holder: HolderId): ReplyDestination {
-    const token = this.random(TOKEN_BYTES).toString('base64url');
+    const token = TOKEN_START + this.random(TOKEN_BYTES).toString('hex');
     const address = `${ADDRESS_PREFIX}${token}${this.distant === null ? '' : `.${this.distant.nodeId}`}`;
     const destination = new ReplyDestination(this, address, consumer, holder);
     this.byAddress.set(address, destination);

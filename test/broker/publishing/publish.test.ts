@@ -372,7 +372,7 @@ test('behaviour 126: an answer to a reply address goes to the consumer, without 
     },
     5,
   );
-  assert.match(consumer.address, /^amq\.rabbitmq\.reply-to\.[\w-]{24}$/);
+  assert.match(consumer.address, /^amq\.rabbitmq\.reply-to\.\w{68}$/);
   assert.ok(scene.session.isReplyAddress(consumer.address));
   const route = scene.route('', consumer.address);
   const answer = message('', consumer.address, { body: 'pong' });

@@ -2,8 +2,11 @@
  * Direct reply-to (behaviours 124 to 127).
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { after, describe, test } from 'node:test';
+import { ReplyDirectory } from '../../../node/broker/front-end/reply-to.ts';
 import { startBroker, type TestScope } from '../../support/broker/broker.ts';
+import { FakeConsumer } from '../../support/queues/test-bench.ts';
 import type { RawChannel } from '../../support/raw-client/channel.ts';
 
 const REPLY_TO = 'amq.rabbitmq.reply-to';
@@ -102,6 +105,14 @@ describe('direct reply-to', { concurrency: true }, () => {
       const returned = await server.expect('basic.return');
       assert.deepEqual([returned.number('replyCode'), returned.text('routingKey')], [312, routingKey]);
     }
+  });
+
+  test('[127] a reply to the address of another Warren cluster is no error', async (t) => {
+    const node = { nodeId: randomBytes(16).toString('hex'), senderTo: () => null };
+    const { address } = new ReplyDirectory(randomBytes, { isMemoryCritical: false }, node).add(new FakeConsumer(), 1);
+    const server = await broker.channel(t);
+    await server.call('confirm.select');
+    await server.publishConfirmed(1, { routingKey: address, body: 'answer' });
   });
 
   test('[127] a mandatory reply to a valid address arrives; only RabbitMQ 3 returns it as well', async (t) => {
