@@ -116,7 +116,7 @@ async function soak() {
   const startedAt = performance.now();
   const sinceStart = () => performance.now() - startedAt;
   await startLoads(world, sinceStart);
-  await protocols?.start(world);
+  await protocols?.start(world, Number(new URL(broker.uri).port));
   const ping = await startPing();
   ping.on('error', (error) => world.fail(new Error('the ping has failed', { cause: error })));
   startTicker(world);

@@ -45,7 +45,9 @@ export class Protocols {
     return Object.entries(settingsOf(this.#node)).map(([key, value]) => `${key}=${value}`);
   }
 
-  async start(world) {
+  /** @param amqpPort replaces the one in `settings`, because the broker's option --port overrides that */
+  async start(world, amqpPort) {
+    this.#node.ports.amqp = amqpPort;
     const rates = { perSecond: perSecond * world.rate, keyedPerSecond: keyedPerSecond * world.rate };
     this.#load = new ProtocolLoad({ nodes: [this.#node], ...rates, patienceMs, stayMs: Infinity });
     await this.#load.start();
