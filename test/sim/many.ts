@@ -33,7 +33,7 @@ const EVENTS = [
   'frame in the lane for large publishes',
   'frame in the lane for large deliveries',
 ];
-/** These scenarios run one after the other, beside `brokers`. */
+/** These scenarios run one after the other, beside `brokers`. The last one has the longest lives. */
 const RARE_SCENARIOS = [
   'adoption',
   'cancels',
@@ -43,8 +43,8 @@ const RARE_SCENARIOS = [
   'isolation',
   'jobs',
   'moves',
-  'streams',
   'tasks',
+  'streams',
 ];
 const RARE_ONE_IN = 20;
 /** An event that is missing after this many rounds of lives counts as impossible. */
