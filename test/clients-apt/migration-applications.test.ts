@@ -114,8 +114,12 @@ test('applications lose nothing and see only a restart when the node of Warren t
 async function beginCutover(): Promise<{ finished: Promise<string>; owner: LocalNode }> {
   await buildBacklog();
   await eventually([], async () => (await apiOf(operator).ok('GET', '/api/migration')).applications);
+  const { faults } = shop.application('first ledger consumer');
+  const faultCount = faults.length;
   const finished = finish(operator).catch(String);
-  const owner = await Promise.race([ownerOfCutover(operator), finished.then(assert.fail)]);
+  // The task exists since an earlier abort. The cutover has begun when it has closed the clients.
+  const begun = eventually(true, () => faults.length > faultCount).then(() => ownerOfCutover(operator));
+  const owner = await Promise.race([begun, finished.then(assert.fail)]);
   shop.isLedgerStalled = false;
   shop.celeryWorker!.signal('SIGCONT');
   const ledger = shop.arrivals.find(({ feed }) => feed === shop.ledger)!.numbers;
