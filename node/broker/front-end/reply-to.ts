@@ -27,7 +27,7 @@ const TOKEN_START = 'g1h3CHdhcnJlbkAwAAAAAAAAAAAAAAAA';
 /** In hexadecimal, these bytes are valid base64 too. */
 const TOKEN_BYTES = 18;
 
-/** Limits the waiting replies of a channel while memory is critical. */
+/** Limits the waiting replies of a channel or link while memory is critical. */
 export const HELD_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Returns whether the name has the form of a reply address. Its consumer need not exist. */

@@ -1,6 +1,6 @@
 /**
  * Sends direct replies to the clients of one other node. A reply is kept until that node has it, and sent again on the
- * next link (rule 58). Above a limit, replies are dropped while the link is broken, or while it is full and memory is critical.
+ * next link (rule 58). The memory alarm limits those that wait for a full or broken link.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -41,9 +41,9 @@ export class RepliesOut {
 
   private readonly send = (message: Message): void => {
     const { carrier } = this.node;
-    const isLimited = carrier === null || this.context()?.alarms.isMemoryCritical === true;
     if (carrier?.pathOf(REPLY_QUEUE_ID).isOpen === true) this.excessBytes = 0;
-    else if (isLimited && this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX) return;
+    else if (this.excessBytes + message.memoryBytes > HELD_REPLY_BYTES_MAX && this.context()?.alarms.isMemoryCritical)
+      return;
     else this.excessBytes += message.memoryBytes;
     this.sequence++;
     if (this.isKeeping) this.kept.push(message);

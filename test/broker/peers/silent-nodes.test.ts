@@ -218,13 +218,19 @@ describe('direct replies to a silent node', () => {
     assert.deepEqual(onA.bodies, ['arrived', 'in transit', 'later']);
   });
 
-  test('are dropped above the limit', async () => {
-    const { onA, silence, comeBack, reply } = await conversation();
-    silence(NODE_A);
-    for (let i = 0; i < 12; i++) reply('x'.repeat(HELD_REPLY_BYTES_MAX / 8));
-    comeBack(NODE_A);
-    assert.equal(onA.bodies.length, 7);
-  });
+  for (const [isMemoryCritical, count] of [
+    [false, 12],
+    [true, 7],
+  ] as const) {
+    test(`above the limit are ${isMemoryCritical ? 'dropped if memory is critical' : 'kept'}`, async () => {
+      const { two, onA, silence, comeBack, reply } = await conversation();
+      two.b.broker.alarms.setMemoryCritical(isMemoryCritical);
+      silence(NODE_A);
+      for (let i = 0; i < 12; i++) reply('x'.repeat(HELD_REPLY_BYTES_MAX / 8));
+      comeBack(NODE_A);
+      assert.equal(onA.bodies.length, count);
+    });
+  }
 
   test('are dropped when it has ended, and further ones are unroutable', async () => {
     const { onA, silence, end, comeBack, reply } = await conversation();
