@@ -59,6 +59,7 @@ const FEATURES = {
   resting_clusters: { level: 14, description: 'Idle clusters of more than three nodes exchange fewer heartbeats' },
   retry_delayed: { level: 14, description: 'Any node can make the delayed messages of a queue due' },
   silent_nodes: { level: 13, description: 'Queues that depend on a silent node wait for it for a minute' },
+  spooled_backlogs: { level: 15, description: 'Backlogs are stored in the order of their arrival, with fewer writes' },
   steady_expiry: { level: 9, description: 'Streams and MQTT messages expire independently of the clocks' },
   stream_checkpoints: { level: 9, description: 'A new leader of a stream reads only its latest entries' },
   stream_filtering: { level: 8, description: 'Consumers of streams can select messages by a filter value' },

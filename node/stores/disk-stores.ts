@@ -66,7 +66,7 @@ async function openIn(
   const space = new FullDisk();
   if (dataDir.isFull) space.begin('reserve', new Error(`${dataDir.path} has no space to restore its reserve`));
   dataDir.reserve.whenRestored(() => space.end('reserve'));
-  dataDir.messages.onWrite = (bytes) => space.onWrite(bytes);
+  dataDir.messages.journaled.onWrite = (bytes) => space.onWrite(bytes);
   const messageEvents: MessageStoreEvents = {
     onFatal: (error) => options.onFatal(withRemedy(error, acceptDamage)),
     onNoSpace: (error) => space.begin('messages', error),
@@ -147,7 +147,7 @@ async function openIn(
     replicas,
     streams: streams.store,
     raft,
-    databases: [dataDir.raft, dataDir.messages.level],
+    databases: [dataDir.raft, dataDir.messages],
     stalls: new StallWatch([messages.database, raft.database, ...streams.store.slots]),
     messageCommits: messages.database,
     tellRaftFaults: (events) => {

@@ -98,6 +98,19 @@ export class Journal {
     }
   }
 
+  /** Forgets the last recovered frame. */
+  dropLast(stamp: Buffer): void {
+    const earlier = this.frames.bytes.subarray(0, this.lastFrameAt);
+    this.clear(true);
+    this.recover(earlier, stamp);
+  }
+
+  /** Returns the latest change of a key, as views that are valid until `clear`. */
+  find(key: Buffer, where: 'anywhere' | 'last-frame' = 'anywhere'): Change | null {
+    const at = this.index.find(this.frames.bytes, key);
+    return at < (where === 'anywhere' ? 0 : this.lastFrameAt) ? null : this.changeAt(at);
+  }
+
   /** Opens the file for `append`. @throws the error of the system */
   async open(): Promise<void> {
     if (this.files !== null) return;
@@ -110,7 +123,7 @@ export class Journal {
     }
   }
 
-  /** Writes a frame. A sync includes all earlier frames. Do not append before `done`, or after an error. */
+  /** Writes a frame. A sync includes all earlier frames. Do not append again before `accept`. */
   append(stamp: Buffer, batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     this.appendedAt = this.frames.at;
     this.writtenTo = isSync ? this.syncedBytes : this.appendedAt;
@@ -145,9 +158,13 @@ export class Journal {
       return;
     }
     if (this.isSync) this.syncedBytes = this.frames.at;
-    this.indexFrame(this.appendedAt);
     this.onAppended(null);
   };
+
+  /** Makes the appended frame visible to reads and to the checkpoint. */
+  accept(): void {
+    this.indexFrame(this.appendedAt);
+  }
 
   /** Returns the latest change of each key in a range, in ascending order, as views that are valid until `clear`. */
   changesIn({ from, until }: { readonly from: Buffer; readonly until: Buffer }): Change[] {

@@ -10,10 +10,12 @@
  * While most records outlive the journal, as in a growing backlog, batches go to LevelDB directly, unless its compactions
  * lag. The backlog waits then (`BacklogBrake`), and the other queues need not wait for LevelDB.
  *
+ * The values in `WriteBatch.beside` go to LevelDB while the journal is written, so that the commit waits for only one
+ * sync. The frame names one of their keys, and a start ignores the last frame if LevelDB lacks that key.
+ *
  * Source: docs/decisions/0045-journal.md.
  */
 import { join } from 'node:path';
-import { asError } from '../../proto/base/error-text.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
 import { COMMIT_PREFIX } from './commit-record.ts';
@@ -28,11 +30,14 @@ import {
   WriteBatch,
   type WriteDone,
 } from './key-value.ts';
+import type { LevelDatabase } from './level-database.ts';
 import { Prefix } from './message-keys.ts';
-import { firstKey, keyAfter, readAll } from './read-all.ts';
+import { firstKey, keyAfter, readAll, type Slice } from './read-all.ts';
+import { called, Steps } from './steps.ts';
 import { readOrNull, writeFileSynced } from './synced-file.ts';
 
 const STAMP_KEY = Buffer.from([Prefix.info, 3]);
+const BESIDE_KEY = Buffer.from([Prefix.info, 4]);
 const NO_VALUE = Buffer.alloc(0);
 /** Maximum number of keys in the journal. Each read compares all of them, and a checkpoint writes them in one turn. */
 const KEYS_MAX = 8192;
@@ -74,9 +79,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   /** A fault that the next write must report, because LevelDB has to be reopened. */
   private fault: unknown = null;
   private runningReads = 0;
-  /** The callback of the running step. Steps that write run one after the other. */
-  private running: WriteDone | null = null;
-  private readonly waiting: (() => void)[] = [];
+  private readonly steps = new Steps();
 
   private constructor(level: Level, path: string, bytesMax: number) {
     this.level = level;
@@ -114,6 +117,8 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
       this.stamp = newest;
     }
     if (this.stamp !== null) this.journal.recover(file, this.stamp);
+    const beside = this.journal.find(BESIDE_KEY, 'last-frame')?.value?.subarray(VALUE_HEADER_BYTES);
+    if (beside && (await firstKey(this.level, beside, keyAfter(beside))) === null) this.journal.dropLast(this.stamp!);
     if (found <= expected || this.journal.keyCount === 0) return;
     // The lost checkpoint may have ended this generation. Its changes must not replace those of later commits.
     const later = await firstKey(this.level, keyAfter(this.journal.lastTrace.key), Buffer.of(COMMIT_PREFIX + 1));
@@ -130,27 +135,41 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
 
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     invariant(batch.length > 0, 'a batch has a change');
-    this.onWrite(batch.bytes);
-    if (this.running === null) this.startWrite(batch, isSync, done);
-    else this.waiting.push(() => this.startWrite(batch, isSync, done));
+    this.onWrite(batch.totalBytes);
+    this.steps.add(done, (end) => this.startWrite(batch, isSync, end));
   }
 
-  private startWrite(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
-    this.isLastWriteJournaled = this.fault === null && this.takes(batch, isSync);
-    if (this.isLastWriteJournaled) {
-      this.running = done;
-      this.journal.append(this.stamp!, batch, isSync, this.onAppended);
-    } else this.run(done, () => this.writeThrough(batch, isSync));
+  /** Returns whether the next commit should have this share of its bytes in `beside`. Such a commit ends a bypass. */
+  takesBeside(share: number): boolean {
+    return this.isUsable && !this.isStopping && (this.bypassBytes <= 0 || share > LIVE_SHARE_MAX);
   }
 
-  private readonly onAppended = (error: Error | null): void => {
-    this.needsCheckpoint = error !== null;
-    this.endStep(error);
-  };
+  private get isUsable(): boolean {
+    return this.isEnabled && !this.needsCheckpoint && this.isLevelSynced && this.fault === null;
+  }
+
+  private startWrite(batch: WriteBatch, isSync: boolean, end: WriteDone): Promise<void> | void {
+    const beside = batch.beside !== null && batch.beside.length > 0 ? batch.beside : null;
+    if (beside !== null) this.bypassBytes = 0;
+    this.isLastWriteJournaled = this.takes(batch, isSync);
+    if (!this.isLastWriteJournaled) return this.writeThrough(batch, isSync, beside);
+    let runningWrites = beside === null ? 1 : 2;
+    let fault: Error | null = null;
+    const onWritten: WriteDone = (error) => {
+      fault ??= error;
+      if (--runningWrites > 0) return;
+      if (fault === null) this.journal.accept();
+      else this.needsCheckpoint = true;
+      end(fault);
+    };
+    if (beside !== null) batch.put(BESIDE_KEY, withHeader(beside.keys[0]!));
+    this.journal.append(this.stamp!, batch, isSync, onWritten);
+    if (beside !== null) this.level.write(beside, true, onWritten);
+  }
 
   private takes(batch: WriteBatch, isSync: boolean): boolean {
     const { journal, bytesMax } = this;
-    if (!this.isEnabled || this.needsCheckpoint || !this.isLevelSynced) return false;
+    if (!this.isUsable) return false;
     if (this.bypassBytes > 0 && !this.isStopping) return false;
     if (batch.skipsJournal || (!isSync && journal.bytes === 0)) return false;
     if (batch.bytes > bytesMax / 2 || journal.keyCount + batch.length > KEYS_MAX) return false;
@@ -158,8 +177,9 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     return journal.bytes + frameBytes(batch) <= (mayGrow ? GROWTH_FACTOR_MAX * bytesMax : bytesMax);
   }
 
-  private async writeThrough(batch: WriteBatch, isSync: boolean): Promise<void> {
+  private async writeThrough(batch: WriteBatch, isSync: boolean, beside: WriteBatch | null): Promise<void> {
     if (this.fault !== null) throw this.fault;
+    if (beside !== null) await called((done) => this.level.write(beside, true, done));
     this.bypassBytes -= batch.bytes;
     if (this.journal.bytes > 0 || (this.isEnabled && this.needsCheckpoint)) return this.writeCheckpoint(batch);
     await called((done) => this.level.write(batch, isSync, done));
@@ -179,7 +199,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     journal.addChanges(checkpoint, batch?.keys ?? []);
     this.planBypass(checkpoint.bytes);
     for (let i = 1; batch !== null && i < batch.length; i++) checkpoint.add(batch.keys[i]!, batch.values[i]!);
-    checkpoint.put(STAMP_KEY, Buffer.concat([Buffer.alloc(VALUE_HEADER_BYTES, VALUE_VERSION), stamp]));
+    checkpoint.put(STAMP_KEY, withHeader(stamp));
     await called((done) => this.level.write(checkpoint, true, done));
     checkpoint.clear();
     journal.clear(this.runningReads > 0 || this.bypassBytes > 0);
@@ -219,13 +239,22 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     });
   }
 
+  /** As in `LevelDatabase`. */
+  async get(this: JournaledDatabase<LevelDatabase>, keys: readonly Buffer[]): Promise<(Buffer | null)[]> {
+    const changes = keys.map((key) => this.journal.find(key));
+    const own = changes.map((change) => (change?.value ? Buffer.from(change.value) : null));
+    const stored = await this.level.get(keys.filter((_, i) => changes[i] === null));
+    let next = 0;
+    return own.map((value, i) => (changes[i] === null ? stored[next++]! : value));
+  }
+
   measure(first: Buffer, last: Buffer, done: MeasureDone): void {
     this.level.measure(first, last, done);
   }
 
   /** Empties the journal first, because LevelDB must know the deletions. */
   compact(first: Buffer, last: Buffer, done: WriteDone): void {
-    this.run(
+    this.steps.add(
       () => this.level.compact(first, last, done),
       () => this.empty(),
     );
@@ -242,7 +271,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   }
 
   reopen(done: WriteDone): void {
-    this.run(done, async () => {
+    this.steps.add(done, async () => {
       await called((reopened) => this.level.reopen(reopened));
       this.fault = null;
     });
@@ -250,42 +279,19 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
 
   /** Leaves the journal as it is. In a checkpoint, one damaged byte would cost all its commits. */
   close(done: WriteDone): void {
-    this.run(done, async () => {
+    this.steps.add(done, async () => {
       await this.journal.close();
       await called((closed) => this.level.close(closed));
     });
   }
-
-  private run(done: WriteDone, step: () => Promise<void>): void {
-    if (this.running !== null) {
-      this.waiting.push(() => this.run(done, step));
-      return;
-    }
-    this.running = done;
-    step().then(
-      () => this.endStep(null),
-      (error: unknown) => this.endStep(asError(error)),
-    );
-  }
-
-  private endStep(error: Error | null): void {
-    this.running!(error); // steps that it adds wait behind the earlier ones
-    this.running = null;
-    this.waiting.shift()?.();
-  }
 }
 
-function called(call: (done: WriteDone) => void): Promise<void> {
-  return new Promise((resolve, reject) => call((error) => (error === null ? resolve() : reject(error))));
+function withHeader(bytes: Buffer): Buffer {
+  return Buffer.concat([Buffer.alloc(VALUE_HEADER_BYTES, VALUE_VERSION), bytes]);
 }
 
 /** Applies the changes to a result of LevelDB. Both lists are in the order of the range. */
-function merge(
-  range: KeyRange,
-  stored: readonly KeyValue[],
-  isStoredEnd: boolean,
-  changes: readonly Change[],
-): { readonly pairs: readonly KeyValue[]; readonly isEnd: boolean } {
+function merge(range: KeyRange, stored: readonly KeyValue[], isStoredEnd: boolean, changes: readonly Change[]): Slice {
   const pairs: KeyValue[] = [];
   const sign = range.isReverse ? -1 : 1;
   let bytes = 0;

@@ -73,6 +73,7 @@ export class LevelDatabase implements KeyValueDatabase {
   private youngTables = 0;
   private uncountedBytes = 0;
   private isAdvancing = false;
+  private isFlushing = false;
   private readonly sizes = new TableSizes(() => this.tables());
 
   private constructor(path: string, options: LevelDatabaseOptions, level: Bytes) {
@@ -92,6 +93,12 @@ export class LevelDatabase implements KeyValueDatabase {
   /** Compresses the messages that are written from now on. Older releases would consider them damaged. */
   enableCompression(): void {
     this.packer ??= new ValuePacker();
+  }
+
+  /** Returns the bytes that would be stored under this key. */
+  pack(key: Buffer, value: Buffer): Buffer {
+    const packed = this.packer?.pack(key, value) ?? value;
+    return packed === value ? value : Buffer.from(packed);
   }
 
   /** Returns the table files that are in use now. Empty while the database is closed. */
@@ -185,6 +192,27 @@ export class LevelDatabase implements KeyValueDatabase {
       if (isNoSpace(asError(error))) throw error;
     }
     return range.isKeysOnly ? found.map(([key]) => ({ key, value: NO_VALUE })) : unpackPairs(found, range.bytesMax);
+  }
+
+  /** Returns the stored bytes of each key, or null. @throws DamageError, or the error of LevelDB */
+  async get(keys: Buffer[]): Promise<(Buffer | null)[]> {
+    if (keys.length === 0) return [];
+    try {
+      return (await this.checked().getMany(keys, { fillCache: false })).map((value) => value ?? null);
+    } catch (error) {
+      throw asReadError(this.path, error); // a fault of the disk
+    }
+  }
+
+  /** Starts to write the write buffer as a table. Returns false if LevelDB is too busy for that. */
+  flush(): boolean {
+    if (this.isFlushing || this.isCongested || this.level.status !== 'open') return false;
+    this.isFlushing = true;
+    const end = (): void => {
+      this.isFlushing = false; // the next write reports a fault
+    };
+    this.level.compactRange(ANY_KEY, ANY_KEY).then(end, end);
+    return true;
   }
 
   measure(first: Buffer, last: Buffer, done: MeasureDone): void {

@@ -6,7 +6,7 @@
  *   c | number                             commits: see commit-record
  *   d | queue | page                       counts and due times of returned messages: see stored-returns
  *   i                                      generation, raised at every start; state of the last stop: see clean-stop;
- *                                          stamp of the journal: see journaled-database
+ *                                          rows of the journal: see journaled-database
  *   k | queue | publisher                  last sequence of an idempotent publisher: see stored-sequences
  *   m | queue | lane | first position      record of persistent messages
  *   p | queue | lane | position | part     part of a large persistent body
@@ -15,9 +15,7 @@
  *   u | queue | lane | position            a large persistent body that is only partly written: see body-parts
  *   t q | generation | queue | lane | chain | ...   like m and p, for transient messages; with the generation of the start
  *                                          that wrote them
- *
- * Every commit writes the keys a and c again. They make the tables of LevelDB overlap, so the records of a growing
- * backlog are written about twice. Writing them less often would save little.
+ *   v, y, z | ...                          large records and parts of backlogs: see spool-rows
  */
 import { copyBytes } from '../../proto/base/copy-bytes.ts';
 import { readU48BE, writeU48BE } from '../../proto/base/integers.ts';
@@ -37,11 +35,16 @@ export const Prefix = {
   settled: 0x73,
   transientRecords: 0x74,
   unfinished: 0x75,
+  spoolSections: 0x76,
   replicaRanges: 0x77,
   uncollected: 0x78,
+  spoolCopies: 0x79,
+  /** Must be the highest prefix, so that no table with other keys overlaps the spool's next table. */
+  spool: 0x7a,
 } as const;
 export type Prefix = (typeof Prefix)[keyof typeof Prefix];
 
+export const QUEUE_KEY_BYTES = 7;
 export const POSITION_MAX = 2 ** 48 - 1;
 
 /** The keys of one kind in one lane. Their common beginning is stored once, and copied into every key. */
@@ -115,7 +118,7 @@ export function keysEnd(head: Buffer): Buffer {
 }
 
 export function queueKey(queueId: number): Buffer {
-  const key = Buffer.allocUnsafe(7);
+  const key = Buffer.allocUnsafe(QUEUE_KEY_BYTES);
   key[0] = Prefix.queue;
   writeU48BE(key, 1, queueId);
   return key;

@@ -2,19 +2,29 @@
  * Reads whole ranges of a database as a promise. It is used for opening, where time is not critical. It reads
  * in slices, so that no single answer is large.
  */
-import type { KeyValue, KeyValueDatabase } from './key-value.ts';
+import type { KeyRange, KeyValue, KeyValueDatabase } from './key-value.ts';
 
 const SLICE_COUNT = 4096;
 const SLICE_BYTES = 4 * 1024 * 1024;
+
+export interface Slice {
+  readonly pairs: readonly KeyValue[];
+  readonly isEnd: boolean;
+}
 
 /**
  * Returns all pairs of a range.
  * @throws the error of the database
  */
-export async function readAll(kv: Pick<KeyValueDatabase, 'read'>, from: Buffer, until: Buffer): Promise<KeyValue[]> {
+export async function readAll(
+  kv: Pick<KeyValueDatabase, 'read'>,
+  from: Buffer,
+  until: Buffer,
+  isKeysOnly = false,
+): Promise<KeyValue[]> {
   const all: KeyValue[] = [];
   for (;;) {
-    const { pairs, isEnd } = await readSlice(kv, from, until);
+    const { pairs, isEnd } = await readSlice(kv, from, until, SLICE_BYTES, isKeysOnly);
     for (const pair of pairs) all.push(pair);
     if (isEnd) return all;
     from = keyAfter(pairs.at(-1)!.key);
@@ -26,8 +36,12 @@ export function readSlice(
   from: Buffer,
   until: Buffer,
   bytesMax = SLICE_BYTES,
-): Promise<{ pairs: readonly KeyValue[]; isEnd: boolean }> {
-  const range = { from, until, isReverse: false, isKeysOnly: false, countMax: SLICE_COUNT, bytesMax };
+  isKeysOnly = false,
+): Promise<Slice> {
+  return readRange(kv, { from, until, isReverse: false, isKeysOnly, countMax: SLICE_COUNT, bytesMax });
+}
+
+export function readRange(kv: Pick<KeyValueDatabase, 'read'>, range: KeyRange): Promise<Slice> {
   return new Promise((resolve, reject) => {
     kv.read(range, (error, pairs, isEnd) => (error === null ? resolve({ pairs, isEnd }) : reject(error)));
   });

@@ -35,6 +35,7 @@ import { removeOrphans } from '../level-files/orphans.ts';
 import { mendTable } from '../level-files/table-mend.ts';
 import { cutTornManifest } from '../level-files/torn-manifest.ts';
 import { unusedAfter } from '../reclaim/key-runs.ts';
+import { SpooledDatabase } from '../spool/spooled-database.ts';
 import { type DataLayout, readLayout, STREAMS_FOLDER } from './data-layout.ts';
 import { type Closable, closeDatabase, lockDataDir } from './data-lock.ts';
 import { DISK_ID_KEY, settleDiskId } from './disk-id.ts';
@@ -45,7 +46,7 @@ import { DiskSpaceWatch } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
-export const DATA_VERSION = 14;
+export const DATA_VERSION = 15;
 /** The first format with a journal. Only on Linux does a write with O_DSYNC reach the disk for certain. */
 const JOURNAL_VERSION = process.platform === 'linux' ? 7 : Infinity;
 /** The format with streams but without their list, whose absence shows the loss of the folder in later formats. */
@@ -54,6 +55,7 @@ export const STREAM_LIST_VERSION = 9;
 /** The first format that must have the file `last-commits`. Before it, an older release may have run since its last write. */
 const LAST_COMMITS_VERSION = 9;
 const COMPRESSION_VERSION = 14;
+const SPOOL_VERSION = 15;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
@@ -86,7 +88,7 @@ export interface DataDir {
   readonly hasStreamList: boolean;
   /** The id of the thread that compacts the databases, if it is known. */
   readonly backgroundThread: number | null;
-  readonly messages: JournaledDatabase<LevelDatabase>;
+  readonly messages: SpooledDatabase;
   readonly raft: LevelDatabase;
   readonly reserve: Reserve;
   /** True if the start has found the reserve released, and no space to restore it. */
@@ -169,9 +171,11 @@ async function openLocked(
   const level = await openDatabase(join(path, 'messages'), hasNoMessages, writeBufferBytes, checksAll, policy);
   opened.push(level);
   const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, level, policy);
-  const messages = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
-  messages.isEnabled = version >= JOURNAL_VERSION;
-  if (version >= COMPRESSION_VERSION) level.enableCompression();
+  const journaled = await JournaledDatabase.open(level, level.path, writeBufferBytes, policy);
+  opened.push(journaled);
+  journaled.isEnabled = version >= JOURNAL_VERSION;
+  const messages = await SpooledDatabase.open(journaled, policy);
+  useFormat(messages, version);
   await mkdir(streams, { recursive: true, mode: 0o700 }); // the next write syncs its name
   // A compaction that began with the opening may have taken the free space. Reopening would begin it again.
   const raise = () => raiseIncarnation(path, diskId, isNew, knownVersion, policy);
@@ -187,8 +191,7 @@ async function openLocked(
     if (wanted <= version) return;
     await writeFileSynced(versionFile, `${wanted}\n`);
     version = wanted;
-    messages.isEnabled ||= wanted >= JOURNAL_VERSION;
-    if (wanted >= COMPRESSION_VERSION) level.enableCompression();
+    useFormat(messages, version);
   };
   await beginRun(path, Date.now());
   const unlock = async (): Promise<void> => {
@@ -200,6 +203,12 @@ async function openLocked(
   const databases = { messages, raft, reserve, messagesSpace, raftSpace };
   const hasStreamList = version >= STREAM_LIST_VERSION;
   return { path, diskId, isNew, hasStreamList, ...run, ...databases, accepted, raiseVersion, unlock };
+}
+
+function useFormat(messages: SpooledDatabase, version: number): void {
+  messages.journaled.isEnabled = version >= JOURNAL_VERSION;
+  if (version >= COMPRESSION_VERSION) messages.level.enableCompression();
+  messages.isEnabled = version >= SPOOL_VERSION;
 }
 
 /**

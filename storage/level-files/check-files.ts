@@ -90,7 +90,11 @@ async function checkTables(
   const check = async ([number, table]: readonly [number, TableFile]) => {
     const file = files.get(number);
     if (file === undefined) return { wrong: `table ${number} of ${path} is gone`, table: null };
-    return { wrong: await checkTable(file, table.bytes, choice), table: { path: file, ...table } };
+    const isSelfChecked = choice !== null && table.smallest[0] === Prefix.spool;
+    return {
+      wrong: await checkTable(file, table.bytes, isSelfChecked ? () => false : choice),
+      table: { path: file, ...table },
+    };
   };
   const damage: string[] = [];
   for (const tables = [...manifest.tables]; tables.length > 0; ) {
@@ -103,7 +107,14 @@ async function checkTables(
   return damage;
 }
 
-const SELF_CHECKED: readonly number[] = [Prefix.records, Prefix.parts, Prefix.transientParts, Prefix.transientRecords];
+const SELF_CHECKED: readonly number[] = [
+  Prefix.records,
+  Prefix.parts,
+  Prefix.transientParts,
+  Prefix.transientRecords,
+  Prefix.spoolCopies,
+  Prefix.spool,
+];
 
 /**
  * Returns whether a block may contain other keys than records or body parts. Records and body parts need no check here,

@@ -11,7 +11,7 @@ import { EntryError, RecordReader } from '../../proto/entry/entry-codec.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import type { DamagePolicy } from '../database/damage.ts';
 import { type KeyValue, type KeyValueDatabase, WriteBatch } from '../database/key-value.ts';
-import { KeySpace, keysEnd, Prefix, queueIdOf, queueKey } from '../database/message-keys.ts';
+import { KeySpace, keysEnd, Prefix, QUEUE_KEY_BYTES, queueIdOf, queueKey } from '../database/message-keys.ts';
 import { keyAfter, readAll, readSlice } from '../database/read-all.ts';
 import { VarintWriter } from '../database/varint.ts';
 import { writeNow } from '../database/write-now.ts';
@@ -32,7 +32,6 @@ import { LaneLoss, tellQueueLoss } from './loss-report.ts';
 const BATCH_MAX = 1024;
 /** Number of positions that a repaired queue skips, because its highest used position may be among the lost ones. */
 const POSITIONS_SKIPPED = 1_000_000;
-const QUEUE_KEY_BYTES = 7;
 const RECORD_KEY_BYTES = 14;
 
 export interface QueueWalk {

@@ -118,7 +118,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     const handedOut = await readCleanStop(kv, incarnation, options);
     const sequences = await readSequences(kv, options);
     const returns = await readReturns(kv, options);
-    const reclaimer = new Reclaimer(database, space, options.writeBufferBytes);
+    const reclaimer = new Reclaimer(database, space, options.writeBufferBytes, kv.sharedSpace ?? null);
     for (const [queueId, state] of states) addConsumed(reclaimer, queueId, state);
     // The previous run may have ended between the deletion of a queue and the compaction that frees its space.
     const queueIds = [...states.keys()].sort((a, b) => a - b);

@@ -383,6 +383,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       const chain = chains[i]!;
       const before = chain.last;
       chain.isDirty = false;
+      batch.noteBacklog(this.queueId, chain.bodyBytes);
       chain.writeInto(batch);
       this.runningBytes += chain.writingBytes;
       if (chain.dead.isThere) this.store.reclaimer.addSpan(chain.dead);

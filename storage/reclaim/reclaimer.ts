@@ -8,10 +8,12 @@
  * range, so a range waits until half of it was deleted. Deletions are counted before compression, so the first rewrite
  * of a compressed range can come too early. Its result corrects the estimate.
  *
+ * The spool counts its deletions itself. Its ranges mix the records of several queues, so they are rewritten sooner.
+ *
  * Source: LevelDB db/db_impl.cc (CompactRange, PickLevelForMemTableOutput); decision 0010.
  */
 import type { CommitSource, Database, SpaceWatch } from '../database/database.ts';
-import type { WriteBatch } from '../database/key-value.ts';
+import type { SharedRange, SharedSpace, WriteBatch } from '../database/key-value.ts';
 import { Prefix } from '../database/message-keys.ts';
 import { GROWTH_MAX } from '../database/snappy.ts';
 import type { DeadKeys, DeadSpan, TakenSpan } from './dead-span.ts';
@@ -33,21 +35,31 @@ const BUSY_DEAD_SHARE = 0.95;
 const BUSY_DEAD_BYTES_MAX = 512 * 1024 * 1024;
 /** Maximum size of one rewrite, which occupies LevelDB's only thread for about 0.1 s. */
 const PIECE_BYTES = 64 * 1024 * 1024;
-/** Maximum size of one forced rewrite (see `compactRest`), about ten LevelDB files. */
-const FORCED_PIECE_BYTES = 16 * 1024 * 1024;
+/**
+ * The same for a forced rewrite (see `compactRest`), and for the spool. It has more files, which LevelDB deletes while it
+ * holds its lock, and more live records, whose copies need free space.
+ */
+const SMALL_PIECE_BYTES = 16 * 1024 * 1024;
 /** If there are more ranges of removed queues than this, neighbours are joined, whatever lies between them. */
 const RUNS_MAX = 1024;
 
 /** Still: almost nothing is written. Idle: little is written or deleted. */
 type Load = 'still' | 'idle' | 'busy';
 
-const EVERYTHING = { first: Buffer.from([Prefix.records]), last: Buffer.from([Prefix.transientRecords + 1]) };
+/**
+ * The share of a range of the spool that must be deleted. `ended` applies after the last deletion and on a full disk, so
+ * that the purge of one queue frees its space. While consumers are deleting, it would cause many rewrites of each range.
+ */
+const SHARED_DEAD_SHARES = { busy: 1 / 2, deleting: 1 / 4, ended: 1 / 64 };
+
+const EVERYTHING = { first: Buffer.from([Prefix.records]), last: Buffer.from([Prefix.spool + 1]) };
 
 export class Reclaimer implements CommitSource {
   isCommitDirty = false;
   private readonly db: Database;
   private readonly space: SpaceWatch;
   private readonly writeBufferBytes: number;
+  private readonly shared: SharedSpace | null;
   private readonly spans = new Set<DeadSpan>();
   private runs: DeadKeys[] = [];
   private stopLooking: (() => void) | null = null;
@@ -55,6 +67,7 @@ export class Reclaimer implements CommitSource {
   private isClosed = false;
   private writtenAtLook = 0;
   private pendingAtLook = 0;
+  private sharedDeletionsAtLook = 0;
   /** Bytes that were not worth reclaiming at the last check. More must be deleted before the next attempt. */
   private leftOver = 0;
   private reopens = 0;
@@ -66,10 +79,12 @@ export class Reclaimer implements CommitSource {
   /** Number of rewrites since the start. */
   compactions = 0;
 
-  constructor(db: Database, space: SpaceWatch, writeBufferBytes: number) {
+  constructor(db: Database, space: SpaceWatch, writeBufferBytes: number, shared: SharedSpace | null) {
     this.db = db;
     this.space = space;
     this.writeBufferBytes = writeBufferBytes;
+    this.shared = shared;
+    if (shared !== null && shared.rangesWith(0).length > 0) this.startLooking();
   }
 
   /** Registers a chain that has deleted something. */
@@ -128,13 +143,16 @@ export class Reclaimer implements CommitSource {
     const isIdle = load !== 'busy';
     const bytesMin = isIdle ? this.writeBufferBytes / 4 : this.writeBufferBytes * 8;
     const hasUnknown = this.runs.some((run) => run.bytes === Infinity);
-    if (pending - this.leftOver < bytesMin && !hasUnknown) {
-      if (load === 'still' && !this.db.isLowOnSpace) this.endLooking();
+    const phase = this.sharedPhase();
+    const shared = this.shared?.rangesWith(SHARED_DEAD_SHARES[phase]) ?? [];
+    const sharedBytes = shared.reduce((sum, { dead }) => sum + dead, 0);
+    if (Math.max(pending - this.leftOver, sharedBytes) < bytesMin && !hasUnknown) {
+      if (load === 'still' && phase === 'ended' && !this.db.isLowOnSpace) this.endLooking();
       return;
     }
     this.isWorking = true;
     try {
-      await this.round(bytesMin, isIdle);
+      await this.round(bytesMin, isIdle, shared);
       this.leftOver = this.pendingBytes();
     } catch (error) {
       this.leftOver = 0;
@@ -162,7 +180,15 @@ export class Reclaimer implements CommitSource {
     return written < STILL_WRITTEN_BYTES_MAX || this.db.isLowOnSpace ? 'still' : 'idle';
   }
 
-  private async round(bytesMin: number, isIdle: boolean): Promise<void> {
+  private sharedPhase(): keyof typeof SHARED_DEAD_SHARES {
+    const before = this.sharedDeletionsAtLook;
+    this.sharedDeletionsAtLook = this.shared?.deletions ?? 0;
+    if (this.db.isLowOnSpace) return 'ended';
+    if (this.load === 'busy') return 'busy';
+    return this.sharedDeletionsAtLook > before ? 'deleting' : 'ended';
+  }
+
+  private async round(bytesMin: number, isIdle: boolean, shared: readonly SharedRange[]): Promise<void> {
     const unflushedMax = this.load === 'still' ? 2 * this.writeBufferBytes : 0;
     const unflushed = Math.min(this.db.bytesWritten - this.writtenAtFlush, unflushedMax);
     const total = await this.measure(EVERYTHING.first, EVERYTHING.last);
@@ -174,7 +200,7 @@ export class Reclaimer implements CommitSource {
     this.spans.clear();
     let judged: readonly Judged[] = [];
     try {
-      judged = await this.judge(taken, runs, total + unflushed);
+      judged = [...(await this.judge(taken, runs, total + unflushed)), ...shared.map(counted)];
       if (isWorthIt(judged, bytesMin, unflushed)) await this.compactAll(judged, isIdle);
       else this.putBack(taken, judged);
     } catch (error) {
@@ -222,6 +248,7 @@ export class Reclaimer implements CommitSource {
     if (isIdle) await this.learnShares(judged.filter(isDue));
     // Only the next write reports that a compaction has found the disk full. These ranges are then kept for another attempt.
     await this.mark([unusedAfter(EVERYTHING.first)]);
+    if (!this.db.isLowOnSpace && !this.isClosed) for (const { run } of judged) run.onRewritten?.();
     const kept = this.db.isLowOnSpace ? judged : later;
     this.putBack(new Set(kept.flatMap(({ span }) => span ?? [])), kept);
   }
@@ -239,7 +266,8 @@ export class Reclaimer implements CommitSource {
 
   /** Rewrites a run. Each call first writes LevelDB's write buffer to a file. */
   private async compactRun(run: KeyRun): Promise<void> {
-    const pieces = await cutRun(run.first, run.last, PIECE_BYTES, this.measure);
+    const pieceBytes = run.last[0] === Prefix.spool ? SMALL_PIECE_BYTES : PIECE_BYTES;
+    const pieces = await cutRun(run.first, run.last, pieceBytes, this.measure);
     if (pieces.length === 0) pieces.push([run.first, run.last]);
     for (const [first, last] of pieces) await this.compact(first, last);
   }
@@ -252,7 +280,7 @@ export class Reclaimer implements CommitSource {
   private async compactRest(run: KeyRun): Promise<void> {
     const left = (await this.measure(run.first, run.last)) - (run.size - run.dead);
     if (left < this.writeBufferBytes / 16) return;
-    for (const [first, last] of await cutRun(run.first, run.last, FORCED_PIECE_BYTES, this.measure)) {
+    for (const [first, last] of await cutRun(run.first, run.last, SMALL_PIECE_BYTES, this.measure)) {
       await this.mark([unusedAfter(first), unusedAfter(last)]);
       await this.compact(first, unusedAfter(last));
     }
@@ -303,7 +331,7 @@ interface Judged {
   readonly bytes: number;
   /** The part of `bytes` that is not in table files. It may be in LevelDB's write buffer and write-ahead log. */
   readonly inMemory: number;
-  readonly run: KeyRun;
+  readonly run: KeyRun & Partial<SharedRange>;
 }
 
 function isWorthIt(judged: readonly Judged[], bytesMin: number, unflushed: number): boolean {
@@ -314,6 +342,11 @@ function isWorthIt(judged: readonly Judged[], bytesMin: number, unflushed: numbe
     memory += inMemory;
   }
   return files + Math.min(unflushed, memory) >= bytesMin;
+}
+
+/** It has no `bytes` to put back, because the spool remembers them. */
+function counted(run: SharedRange): Judged {
+  return { span: null, bytes: 0, inMemory: 0, run };
 }
 
 /** Returns a run whose size was not measured yet. */

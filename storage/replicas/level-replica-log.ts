@@ -442,6 +442,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
 
   private writeChains(batch: WriteBatch): void {
     for (const chain of this.chains) {
+      batch.noteBacklog(this.queueId, chain.bodyBytes);
       chain.writeInto(batch);
       if (chain.dead.isThere) this.store.reclaimer.addSpan(chain.dead);
       if (chain.isPersistent && chain.isChanged) this.isStateChanged = true;

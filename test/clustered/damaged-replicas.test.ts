@@ -3,6 +3,7 @@
  * replica has it.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { flipText, intoTables } from '../support/storage/table-files.ts';
@@ -24,6 +25,33 @@ async function metricOf({ ports }: LocalNode, name: string): Promise<number> {
   const text = await (await fetch(`http://127.0.0.1:${ports.prometheus}/metrics`)).text();
   return Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(text)?.[1]);
 }
+
+async function isIntact(node: LocalNode): Promise<boolean> {
+  return /records: 0/.test(await control(node, 'scrub').catch(() => ''));
+}
+
+test('a replica fetches a damaged record of a backlog, and rewrites its table in the spool', async (context) => {
+  const cluster = new LocalCluster(context);
+  const [first] = await cluster.start();
+  const { channel } = await clientOf(context, first!);
+  await channel.assertQueue('long', { arguments: { 'x-queue-type': 'quorum' } });
+  const bodies = Array.from({ length: 110 }, (_, i) => textOf('long', i) + randomBytes(75_000).toString('base64'));
+  for (const body of bodies) await publish(channel, 'long', [body]);
+  await cluster.stop();
+  const folder = join(cluster.folder, 'data', first!.nodeName.split('@')[0]!, 'messages');
+  await intoTables(folder);
+  const nodes = await cluster.start();
+  await eventually('running\n', () => control(nodes[0]!, 'list_queues', '-s', 'state'));
+  flipText(folder, textOf('long', 107));
+  await control(nodes[0]!, 'scrub').catch(() => {}); // it fails unless the repair has ended first
+  await eventually(1, () => metricOf(nodes[0]!, 'warren_replica_repairs_total'));
+  await eventually(true, () => isIntact(nodes[0]!));
+  const taken = await take((await clientOf(context, nodes[1]!)).channel, 'long', bodies.length);
+  assert.deepEqual(
+    taken.map(([text]) => text),
+    bodies,
+  );
+});
 
 test('replicas with damaged records fetch them from each other, and their nodes continue', async (context) => {
   const cluster = new LocalCluster(context);
@@ -59,9 +87,7 @@ test('replicas with damaged records fetch them from each other, and their nodes 
     flipText(folderOf(node), textOf('scrubbed', 300));
     await control(node, 'scrub').catch(() => {}); // it fails unless the repair has ended first
     await eventually([0, 0, 1], repairs);
-    await eventually(0, async () =>
-      /records: (\d+)/.exec(await control(node, 'scrub').catch(() => ''))?.[1] === '0' ? 0 : 1,
-    );
+    await eventually(true, () => isIntact(node));
     await eventually(['running', 'running', 'running'], () => column('state'));
   });
 

@@ -27,6 +27,8 @@ const BLOCKED_WITHIN_MS = 60_000;
 /** It takes seconds to delete the messages, free their space and check the disk again. */
 const UNBLOCKED_WITHIN_MS = 15_000;
 const SILENCE_MS = 500;
+/** Queues that get a copy of each message, and keep it. */
+const OTHERS = ['second', 'third'];
 
 const whyNot = reasonNotToMount();
 
@@ -72,10 +74,24 @@ for (const { name, limit } of sampleOf([
   });
 }
 
-for (const { name, diskMib, settings, isPurged } of sampleOf([
+for (const { name, diskMib, settings, isPurged, others = [] } of sampleOf([
   { name: 'the default limit, consumed', diskMib: 400, settings: {}, isPurged: false },
   { name: 'the default limit, purged', diskMib: 400, settings: {}, isPurged: true },
   { name: 'writes that fail, consumed', diskMib: 200, settings: { 'disk_free_limit.absolute': '1' }, isPurged: false },
+  {
+    name: 'the default limit, one of three backlogs purged',
+    diskMib: 500,
+    settings: {},
+    isPurged: true,
+    others: OTHERS,
+  },
+  {
+    name: 'writes that fail, one of three backlogs purged',
+    diskMib: 500,
+    settings: { 'disk_free_limit.absolute': '1' },
+    isPurged: true,
+    others: OTHERS,
+  },
 ])) {
   test(`full disk, ${name}: removed messages free space, and publishers continue within seconds`, {
     skip: whyNot,
@@ -87,10 +103,10 @@ for (const { name, diskMib, settings, isPurged } of sampleOf([
     await reserveMade(join(disk, 'data', 'reserve'));
     const connection = await connect(broker.address);
     const channel = await connection.openChannel();
-    await channel.declareQueue({ queue: 'full', durable: true });
+    for (const queue of ['full', ...others]) await channel.declareQueue({ queue, durable: true });
     await channel.call('confirm.select');
     const writer = new Writer(channel);
-    for (let round = 0; round < 2; round++) {
+    for (let round = 0; round < (others.length === 0 ? 2 : 1); round++) {
       const blocked = connection.expect(0, 'connection.blocked', BLOCKED_WITHIN_MS);
       await writer.publishUntil(blocked);
       assert.match((await blocked).text('reason'), /disk/);
@@ -168,7 +184,7 @@ class Writer {
     this.published += 1;
     const body = Buffer.from(BODY);
     body.writeUInt32BE(this.published);
-    this.channel.publish({ routingKey: 'full', properties: { deliveryMode: 2 }, body });
+    this.channel.publish({ routingKey: 'full', properties: { deliveryMode: 2, headers: { CC: OTHERS } }, body });
   }
 
   private async readConfirm(): Promise<void> {

@@ -30,6 +30,8 @@ const ROUNDS = Number(process.env['WARREN_TEST_PLUG_ROUNDS'] ?? caseCount({ shor
 const LIAR_ROUNDS = 5;
 const PROMISES_PER_ROUND_MAX = 400;
 const QUIET_PROMISES_PER_ROUND_MAX = 30;
+/** After this many confirms of large messages, a queue is long enough for the spool. */
+const BACKLOG_PROMISES = 200;
 /** Maximum delay of the power failure after the chosen promise, or after the start of a new write-ahead log. */
 const JITTER_MS_MAX = 25;
 const NEW_LOG_JITTER_MS_MAX = 60;
@@ -60,6 +62,17 @@ test(`every promise survives ${ROUNDS} power failures, and no start reports dama
   await world.startAndCheck();
   t.diagnostic(world.summary());
   if (ROUNDS >= 10) assert.ok(world.looseBytes > 0, 'no round had unsynced bytes to lose');
+});
+
+test(`backlogs in the spool survive ${ROUNDS} power failures`, { skip: whyNot }, async (t) => {
+  const world = new World(new PluggedNode({ settings: SETTINGS }), { hasBacklogs: true });
+  t.after(() => world.node.remove());
+  for (let round = 0; round < ROUNDS; round += 1) {
+    await world.startAndCheck();
+    await world.loadAndPull(TEARS[round % TEARS.length]!);
+  }
+  await world.startAndCheck();
+  t.diagnostic(world.summary());
 });
 
 /**
@@ -98,13 +111,15 @@ class World {
   );
   private readonly quorum = new PlugBook('quorum', { 'x-queue-type': 'quorum' });
   private readonly declared = new Map<string, PlugBook>();
+  private readonly hasBacklogs: boolean;
   private declarations = 0;
   private readonly pulls: Pulled[] = [];
   private promises = 0;
   private newLogs = 0;
   private pullsAtStart = 0;
 
-  constructor(node: PluggedNode) {
+  constructor(node: PluggedNode, { hasBacklogs = false } = {}) {
+    this.hasBacklogs = hasBacklogs;
     this.node = node;
     this.books.push(this.quorum);
   }
@@ -148,7 +163,7 @@ class World {
   async loadAndPull(tear: Tear): Promise<void> {
     const isBusy = this.pulls.length % 2 === 0;
     const promisesMax = isBusy ? PROMISES_PER_ROUND_MAX : QUIET_PROMISES_PER_ROUND_MAX;
-    const pullAt = this.promises + 1 + Math.floor(Math.random() * promisesMax);
+    const pullAt = this.promises + (this.hasBacklogs ? BACKLOG_PROMISES : 1) + Math.floor(Math.random() * promisesMax);
     let enough: () => void = () => {};
     const isEnough = new Promise<void>((resolve) => {
       enough = resolve;
@@ -179,6 +194,13 @@ class World {
   private work(isBusy: boolean, onPromise: () => void): readonly Work[] {
     const [small, large, consumed, transacted, purged, reborn] = this.books;
     const newBook = (): PlugBook => new PlugBook(`declared-${(this.declarations += 1)}`);
+    if (this.hasBacklogs) {
+      return [
+        ...[large!, this.quorum].map((book) => publisher(book, { window: 2, bodyBytesMax: 200_000, onPromise })),
+        publisher(consumed!, { window: 10, bodyBytesMax: 500, consumes: true, onPromise() {} }),
+        ...(isBusy ? [transientFlood('flooded')] : []),
+      ];
+    }
     if (!isBusy) {
       return [
         publisher(small!, { window: 1, bodyBytesMax: 2000, thinkMsMax: 10, onPromise }),

@@ -17,6 +17,10 @@ export class WrappedDatabase implements KeyValueDatabase {
     this.database = database;
   }
 
+  get sharedSpace(): KeyValueDatabase['sharedSpace'] {
+    return this.database.sharedSpace;
+  }
+
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     this.database.write(batch, isSync, done);
   }

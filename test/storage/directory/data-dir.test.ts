@@ -170,7 +170,7 @@ test('parts that do not belong together are refused, and the error names the exp
   const path = join(base, 'data');
   await close(await openDataDir(path, OPTIONS));
   const cases = [
-    { name: 'version', text: '15\n', error: /newer version \(format 15\); this one reads up to 14/ },
+    { name: 'version', text: '16\n', error: /newer version \(format 16\); this one reads up to 15/ },
     { name: 'version', text: 'x\n', error: /not a number/ },
     { name: 'disk-id', text: `${'0'.repeat(32)}\n`, error: /belongs to disk [0-9a-f]{32}, the directory says 0{32}/ },
     { name: 'disk-id', text: 'zz\n', error: DamageError },

@@ -11,10 +11,12 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { JournaledDatabase } from '../../../storage/database/journaled-database.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import { LevelReplicaStore } from '../../../storage/replicas/level-replica-store.ts';
+import { SpooledDatabase } from '../../../storage/spool/spooled-database.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { publish as publishOperation, ReplicaListener } from '../replicas/replica-support.ts';
 import {
@@ -42,16 +44,17 @@ const PER_COMMIT = 20;
 
 class Bench {
   readonly events = new Events();
-  private readonly path: string;
-  private kv: LevelDatabase | null = null;
+  private readonly path = temporaryFolder('reclaim');
+  private readonly hasSpool: boolean;
+  private kv: SpooledDatabase | LevelDatabase | null = null;
   private opened: LevelMessageStore | null = null;
 
-  private constructor(path: string) {
-    this.path = path;
+  private constructor(hasSpool: boolean) {
+    this.hasSpool = hasSpool;
   }
 
-  static async make(): Promise<Bench> {
-    const bench = new Bench(temporaryFolder('reclaim'));
+  static async make({ hasSpool = false } = {}): Promise<Bench> {
+    const bench = new Bench(hasSpool);
     await bench.open();
     return bench;
   }
@@ -64,6 +67,11 @@ class Bench {
     const options = { ...DATABASE_OPTIONS, writeBufferBytes: WRITE_BUFFER_BYTES };
     this.kv = await LevelDatabase.open(this.path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: true });
     this.kv.enableCompression();
+    if (this.hasSpool) {
+      const journaled = await JournaledDatabase.open(this.kv, this.path, WRITE_BUFFER_BYTES, options);
+      this.kv = await SpooledDatabase.open(journaled, options);
+      this.kv.isEnabled = journaled.isEnabled = true;
+    }
     this.opened = await LevelMessageStore.open(this.kv, turnQueue(), this.events, new Space(), options);
   }
 
@@ -237,6 +245,29 @@ for (const isRestarted of [false, true]) {
     await bench.looks();
     const bytes = await bench.diskBytes();
     assert.ok(bytes < WRITE_BUFFER_BYTES, `${bytes} bytes are left`);
+    await bench.end();
+  });
+}
+
+for (const isRestarted of [false, true]) {
+  test(`one of five backlogs in the spool releases its space ${isRestarted ? 'after a crash' : 'at once'}`, async () => {
+    const bench = await Bench.make({ hasSpool: true });
+    const listeners = Array.from({ length: 5 }, () => new Listener());
+    const logs = listeners.map((listener, i) => bench.store.open(i + 1, 1, listener));
+    await Promise.all(logs.map((log, i) => publish(log, listeners[i]!, 0, FEWER)));
+    logs[2]!.remove();
+    await settledDown(logs[0]!, listeners[0]!);
+    await until(() => bench.store.sweeper.isIdle, 'swept');
+    if (isRestarted) await bench.crash().then(() => bench.open());
+    await bench.looks();
+    const bytes = await bench.diskBytes();
+    assert.ok(bytes < 4 * FEWER * BODY_BYTES + 2 * WRITE_BUFFER_BYTES, `${bytes} bytes are left`);
+    await bench.end();
+    await bench.open();
+    await bench.looks();
+    assert.equal(bench.store.reclaimer.compactions, 0, 'nothing is rewritten twice');
+    const reader = new Listener();
+    assert.equal((await readWhole(bench.store.open(1, 2, reader), reader)).length, FEWER);
     await bench.end();
   });
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { JournaledDatabase } from '../../../storage/database/journaled-database.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
+import { Prefix } from '../../../storage/database/message-keys.ts';
 import { unpackValue } from '../../../storage/database/packed-values.ts';
 import { VarintReader } from '../../../storage/database/varint.ts';
 import {
@@ -86,5 +87,6 @@ export function flipText(path: string, text: string): string {
 /** Returns the keys of the values that `flipText` has damaged, including deleted ones that are still in a table. */
 export function flippedKeys(path: string): readonly string[] {
   const flipped = [...valuesOf(path)].filter(({ key, value }) => value.length > 0 && !isSealed(key, value));
-  return flipped.map(({ key }) => key.toString('hex'));
+  // The checksum of a spooled value belongs to another key.
+  return flipped.filter(({ key }) => key[0] !== Prefix.spool).map(({ key }) => key.toString('hex'));
 }
