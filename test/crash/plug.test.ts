@@ -110,6 +110,8 @@ class World {
     (queue) => new PlugBook(queue),
   );
   private readonly quorum = new PlugBook('quorum', { 'x-queue-type': 'quorum' });
+  /** With a limit, returned messages keep their positions. A power failure could interrupt their move to the tail. */
+  private readonly limited = new PlugBook('limited', { 'x-queue-type': 'quorum', 'x-delivery-limit': 1000 });
   private readonly declared = new Map<string, PlugBook>();
   private readonly hasBacklogs: boolean;
   private declarations = 0;
@@ -121,7 +123,7 @@ class World {
   constructor(node: PluggedNode, { hasBacklogs = false } = {}) {
     this.hasBacklogs = hasBacklogs;
     this.node = node;
-    this.books.push(this.quorum);
+    this.books.push(hasBacklogs ? this.limited : this.quorum);
   }
 
   summary(): string {
@@ -196,7 +198,7 @@ class World {
     const newBook = (): PlugBook => new PlugBook(`declared-${(this.declarations += 1)}`);
     if (this.hasBacklogs) {
       return [
-        ...[large!, this.quorum].map((book) => publisher(book, { window: 2, bodyBytesMax: 200_000, onPromise })),
+        ...[large!, this.limited].map((book) => publisher(book, { window: 2, bodyBytesMax: 200_000, onPromise })),
         publisher(consumed!, { window: 10, bodyBytesMax: 500, consumes: true, onPromise() {} }),
         ...(isBusy ? [transientFlood('flooded')] : []),
       ];
