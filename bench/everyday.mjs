@@ -69,11 +69,11 @@ async function run({ ports, pids, folder }, key, isLast, warmup) {
       throw new Error(`${drain.drained} of ${fill.preloaded} messages were consumed`);
     return { ...fill, ...drain, diskBytes, writtenBytes: written() - before };
   }
-  const [figures] = await Promise.all([
+  const [figures, beside] = await Promise.all([
     runOf(words, own, isLast ? [] : ['--keep']),
     neighbour && runOf(neighbour, '--queue-prefix', `${key}n`, '--duration', warmup + seconds + 1, '--warmup', 0),
   ]);
-  return { ...figures, seconds };
+  return { ...figures, beside, seconds };
 }
 
 /** Returns the allocated bytes of the files of all nodes. The broker may delete files meanwhile. */

@@ -7,6 +7,7 @@ const share = less('share of a core', '%', (it) => (100 * it.broker_cpu_s) / it.
 const cpu = less('CPU per message', 'us', (it) => (it.broker_cpu_s * 1e6) / (it.consumed_per_s * it.seconds));
 const memory = less('RSS of the nodes', 'MB', (it) => it.broker_peak_rss_kb / 1024);
 const latency = ['p50', 'p99'].map((rank) => less(rank, 'ms', (it) => it[`latency_${rank}_us`] / 1000));
+const growth = more('rate of the neighbour', '/s', (it) => it.beside.published_per_s);
 const backlog = [
   more('fill', '/s', 'fill_per_s'),
   more('drain', '/s', 'drain_per_s'),
@@ -29,7 +30,7 @@ function workload(title, figures, [queues, publishers, consumers], options) {
 function besideBacklogs(name, count) {
   const quiet = { confirm: 10, prefetch: 10, rate: 100 };
   return {
-    ...workload(`100 messages a second beside ${name}`, latency, [1, 1, 1], quiet),
+    ...workload(`100 messages a second beside ${name}`, [...latency, growth], [1, 1, 1], quiet),
     neighbour: [...workload('', [], [count, count, 0], { confirm: 100, 'drain-timeout': 0 }).load, '--no-check'],
     isSteady: false,
   };
