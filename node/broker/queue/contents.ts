@@ -10,7 +10,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { Message } from '../../../proto/entry/message.ts';
+import { MESSAGE_OVERHEAD_BYTES, type Message } from '../../../proto/entry/message.ts';
 import { partEntryCount } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
@@ -402,7 +402,8 @@ export class Contents implements QueueLogListener, DyingOwner {
     const unwrittenBytes = hasUnwritten ? this.context.store.unwrittenBytes : 0;
     const staying = lanes.isOverWindow ? lanes.stayingBytes : 0;
     const memoryBytes = lanes.memoryBytes - staying + (this.uncommitted?.memoryBytes ?? 0);
-    flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, this.eviction.isHeldForDeaths);
+    const readyBytes = lanes.bytes + lanes.count * MESSAGE_OVERHEAD_BYTES;
+    flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, readyBytes, this.eviction.isHeldForDeaths);
     if (lanes.isOverWindow && !flow.isHeldForConsumers && lanes.relieve(log)) this.queue.wake();
     if (!isUsed && !isWanted) lanes.pageTails(log);
     if (this.eviction.limits.isSet) lanes.restsUntilMs = 0;

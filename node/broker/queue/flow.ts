@@ -3,7 +3,8 @@
  *
  *   disk        Too many bytes wait to be written. Publishers continue below half of the limit.
  *   consumers   A quarter of the memory window is used, and the consumers would drain half of the window
- *               within 250 ms. Waiting for them is cheaper than paging. With slow consumers, the queue pages.
+ *               within 250 ms. Waiting for them is cheaper than paging. With slow consumers, the queue pages. It also
+ *               pages if they need more than a second for its backlog, because they reach the new messages only then.
  *   deaths      The queue is at its length limit, and too many of its dead letters are in flight.
  *
  * Each sink that publishes meanwhile gets `onFlow` once to pause, and once to continue.
@@ -15,6 +16,7 @@ import type { PublishSink, Queue } from './queue.ts';
 const RATE_WINDOW_MS = 100;
 const RATE_WINDOW_MIN_MS = 20;
 const DRAIN_WITHIN_MS = 250;
+const CATCH_UP_WITHIN_MS = 1000;
 /** Shares of the window at which publishers are paused and resumed if the consumers are fast. */
 const HOLD_SHARE = 1 / 4;
 const OPEN_SHARE = 1 / 8;
@@ -63,11 +65,19 @@ export class QueueFlow {
    * Updates `isFull`.
    * @param unwrittenBytes the store's unwritten bytes, or 0 if none of them belong to this queue
    * @param memoryBytes the size of the ready messages in memory
+   * @param readyBytes the size of all ready messages, including those on disk
    * @param isDying true if every publish causes a dead letter and too many are in flight
    */
-  evaluate(queue: Queue, nowMs: number, unwrittenBytes: number, memoryBytes: number, isDying: boolean): void {
+  evaluate(
+    queue: Queue,
+    nowMs: number,
+    unwrittenBytes: number,
+    memoryBytes: number,
+    readyBytes: number,
+    isDying: boolean,
+  ): void {
     this.measure(nowMs);
-    this.fullness = this.decide(nowMs, unwrittenBytes, memoryBytes);
+    this.fullness = this.decide(nowMs, unwrittenBytes, memoryBytes, readyBytes);
     if (this.fullness === 'open' && isDying) this.fullness = 'deaths';
     this.isFull = this.fullness !== 'open';
     if (!this.isFull && this.held.size > 0) this.letGo(queue);
@@ -82,9 +92,11 @@ export class QueueFlow {
     for (const sink of sinks) sink.onFlow(queue, true);
   }
 
-  private decide(nowMs: number, unwrittenBytes: number, memoryBytes: number): Fullness {
+  private decide(nowMs: number, unwrittenBytes: number, memoryBytes: number, readyBytes: number): Fullness {
     const { windowBytesMax, unwrittenBytesMax } = this.limits;
-    const isQuick = this.rate(nowMs) * DRAIN_WITHIN_MS >= windowBytesMax / 2;
+    const rate = this.rate(nowMs);
+    const isQuick =
+      rate * DRAIN_WITHIN_MS >= windowBytesMax / 2 && rate * CATCH_UP_WITHIN_MS >= readyBytes - memoryBytes;
     if (this.fullness === 'consumers' && isQuick && memoryBytes >= windowBytesMax * OPEN_SHARE) return 'consumers';
     if (this.fullness === 'disk') {
       const isWaiting =

@@ -187,6 +187,20 @@ test('with fast consumers a queue pauses publishers instead of paging; when they
   assert.ok(bench.queue.status().memoryBytes <= WINDOW);
 });
 
+test('publishers do not wait for fast consumers that need seconds for the backlog on disk', () => {
+  const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
+  fill(bench, 20_000, true);
+  const { consumer, holder } = bench.subscribe({ isAutoAck: true });
+  for (let turn = 0; turn < 100 && consumer.deliveries.length < 20; turn++) {
+    bench.turn();
+    bench.commit();
+  }
+  bench.queue.setFlow(holder, false);
+  assert.ok(consumer.deliveries.length >= 20 && bench.queue.status().ready > 19_000);
+  fill(bench, 30, true);
+  assert.deepEqual(bench.publisher.flow, []);
+});
+
 test('a message that is not delivered soon is copied out of its socket buffer', () => {
   const bench = new TestBench();
   const chunk = Buffer.alloc(65_536);
