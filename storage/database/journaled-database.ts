@@ -76,6 +76,8 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   private isLevelSynced = false;
   private bypassBytes = 0;
   private bypassFactor = 1;
+  /** The size of the values beside this generation. It is limited, because the loss of the file can cost them too. */
+  private besideBytes = 0;
   /** A fault that the next write must report, because LevelDB has to be reopened. */
   private fault: unknown = null;
   private runningReads = 0;
@@ -151,6 +153,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   private startWrite(batch: WriteBatch, isSync: boolean, end: WriteDone): Promise<void> | void {
     const beside = batch.beside !== null && batch.beside.length > 0 ? batch.beside : null;
     if (beside !== null) this.bypassBytes = 0;
+    this.besideBytes += beside?.bytes ?? 0;
     this.isLastWriteJournaled = this.takes(batch, isSync);
     if (!this.isLastWriteJournaled) return this.writeThrough(batch, isSync, beside);
     let runningWrites = beside === null ? 1 : 2;
@@ -173,6 +176,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     if (this.bypassBytes > 0 && !this.isStopping) return false;
     if (batch.skipsJournal || (!isSync && journal.bytes === 0)) return false;
     if (batch.bytes > bytesMax / 2 || journal.keyCount + batch.length > KEYS_MAX) return false;
+    if (journal.bytes > 0 && this.besideBytes > GROWTH_FACTOR_MAX * bytesMax) return false;
     const mayGrow = journal.liveBytes > CHEAP_SHARE * bytesMax && journal.liveBytes + batch.bytes <= bytesMax;
     return journal.bytes + frameBytes(batch) <= (mayGrow ? GROWTH_FACTOR_MAX * bytesMax : bytesMax);
   }
@@ -204,6 +208,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     checkpoint.clear();
     journal.clear(this.runningReads > 0 || this.bypassBytes > 0);
     this.stamp = stamp;
+    this.besideBytes = 0;
     this.needsCheckpoint = false;
     this.isLevelSynced = true;
   }

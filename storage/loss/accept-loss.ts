@@ -55,6 +55,8 @@ export interface LaneWalk {
   readonly state: LaneState;
   /** All positions up to here were read or are settled. */
   known: number;
+  /** The position of the last message that was read. */
+  lastRead: number;
   readonly loss: LaneLoss;
   readonly lost: PositionSet;
 }
@@ -140,7 +142,7 @@ function laneWalk(state: LaneState): LaneWalk {
   const loss = new LaneLoss(state.count);
   state.count = 0;
   state.bodyBytes = 0;
-  return { state, known: state.settled.low, loss, lost: new PositionSet() };
+  return { state, known: state.settled.low, lastRead: -1, loss, lost: new PositionSet() };
 }
 
 function walkOf(queues: Map<number, QueueWalk>, queueId: number, laneNumber: number): [QueueWalk, LaneWalk] {
@@ -151,7 +153,13 @@ function walkOf(queues: Map<number, QueueWalk>, queueId: number, laneNumber: num
   }
   let lane = queue.lanes.get(laneNumber);
   if (lane === undefined) {
-    lane = { state: Chain.emptyState(laneNumber), known: -1, loss: new LaneLoss(0), lost: new PositionSet() };
+    lane = {
+      state: Chain.emptyState(laneNumber),
+      known: -1,
+      lastRead: -1,
+      loss: new LaneLoss(0),
+      lost: new PositionSet(),
+    };
     queue.lanes.set(laneNumber, lane);
   }
   return [queue, lane];
@@ -197,6 +205,9 @@ async function walkEntries(
 ): Promise<void> {
   const { state } = lane;
   while (reader.next()) {
+    // If a deletion is lost, a record can exist beside the one that has replaced it.
+    if (reader.position <= lane.lastRead) throw new EntryError(`position ${reader.position} is in two records`);
+    lane.lastRead = reader.position;
     closeGap(lane, reader.position - reader.previousGap);
     lane.known = Math.max(lane.known, reader.position);
     state.last = Math.max(state.last, reader.position);

@@ -67,7 +67,7 @@ export async function cutRun(
 }
 
 /**
- * Returns an unused key in the middle between two keys (it is longer than all real ones), or null if there is
+ * Returns an unused key in the middle between two keys (no real one has its length), or null if there is
  * none.
  */
 export function middleOf(first: Buffer, last: Buffer): Buffer | null {
@@ -89,7 +89,7 @@ function asNumber(key: Buffer): bigint {
 
 /** Returns an unused key directly behind `key`. */
 export function unusedAfter(key: Buffer): Buffer {
-  const unused = Buffer.alloc(MIDDLE_BYTES + 1);
+  const unused = Buffer.alloc(Math.max(MIDDLE_BYTES, key.length) + 1);
   key.copy(unused);
   return unused;
 }

@@ -244,7 +244,8 @@ export class Reclaimer implements CommitSource {
     const runs = await joinRuns(due.sort(byFirstKey), this.measure);
     this.writtenAtFlush = this.db.bytesWritten;
     for (const run of runs) await this.compactRun(run);
-    if (isIdle) for (const run of runs) await this.compactRest(run);
+    // LevelDB would never rewrite what is left in the spool, because no new table overlaps it.
+    for (const run of runs) if (isIdle || isInSpool(run)) await this.compactRest(run);
     if (isIdle) await this.learnShares(judged.filter(isDue));
     // Only the next write reports that a compaction has found the disk full. These ranges are then kept for another attempt.
     await this.mark([unusedAfter(EVERYTHING.first)]);
@@ -266,7 +267,7 @@ export class Reclaimer implements CommitSource {
 
   /** Rewrites a run. Each call first writes LevelDB's write buffer to a file. */
   private async compactRun(run: KeyRun): Promise<void> {
-    const pieceBytes = run.last[0] === Prefix.spool ? SMALL_PIECE_BYTES : PIECE_BYTES;
+    const pieceBytes = isInSpool(run) ? SMALL_PIECE_BYTES : PIECE_BYTES;
     const pieces = await cutRun(run.first, run.last, pieceBytes, this.measure);
     if (pieces.length === 0) pieces.push([run.first, run.last]);
     for (const [first, last] of pieces) await this.compact(first, last);
@@ -344,7 +345,11 @@ function isWorthIt(judged: readonly Judged[], bytesMin: number, unflushed: numbe
   return files + Math.min(unflushed, memory) >= bytesMin;
 }
 
-/** It has no `bytes` to put back, because the spool remembers them. */
+function isInSpool({ last }: KeyRun): boolean {
+  return last[0] === Prefix.spool;
+}
+
+/** The result has no `bytes` to put back, because the spool remembers them. */
 function counted(run: SharedRange): Judged {
   return { span: null, bytes: 0, inMemory: 0, run };
 }

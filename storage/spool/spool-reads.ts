@@ -7,7 +7,7 @@
 import type { KeyValue } from '../database/key-value.ts';
 import type { LevelDatabase } from '../database/level-database.ts';
 import { unpackValue } from '../database/packed-values.ts';
-import { canBeSpooled, placeKey, readReference } from './spool-rows.ts';
+import { canBeSpooled, readReference, valueKey } from './spool-rows.ts';
 
 const NO_VALUE = Buffer.alloc(0);
 
@@ -33,7 +33,7 @@ export async function resolveReferences(
     bytes += pair.key.length + (reference?.originalBytes ?? pair.value.length);
     if (bytes > bytesMax) break;
   }
-  const values = await level.get(wanted.map(({ place }) => placeKey(place)));
+  const values = await level.get(wanted.map(({ index, place }) => valueKey(place, pairs[index]!.key)));
   for (const [i, { index }] of wanted.entries()) {
     const { key } = pairs[index]!;
     pairs[index] = { key, value: unpackValue(key, values[i] ?? NO_VALUE) };

@@ -5,7 +5,7 @@
  *   y | that key              a copy of the reference. A deletion looks here, because the key itself may have a large value
  *   v                         the next free place: [place u48]
  *   v | section               [live values u32][live bytes u48][dead bytes u48]
- *   z | place                 the record or part, exactly as it would be stored under its own key
+ *   z | place | that key      the record or part, exactly as it would be stored under its own key
  *
  * A place counts the KiB that were spooled before a value. A section is a range of places.
  */
@@ -57,6 +57,16 @@ export function copyKey(key: Buffer): Buffer {
   return copy;
 }
 
+export function valueKey(place: number, key: Buffer): Buffer {
+  return Buffer.concat([placeKey(place), key]);
+}
+
+/** Returns the key of the reference to a value. */
+export function ownerOf(keyOfValue: Buffer): Buffer {
+  return keyOfValue.subarray(NUMBERED_KEY_BYTES);
+}
+
+/** Returns a key directly before the value at this place. */
 export function placeKey(place: number): Buffer {
   return numberedKey(Prefix.spool, place);
 }
@@ -67,12 +77,13 @@ export function sectionKey(section: number): Buffer {
 
 /** Returns the place or the section in a key, or -1 if the key is damaged. */
 export function numberOf(key: Buffer): number {
-  return key.length === NUMBERED_KEY_BYTES ? key.readUIntBE(1, 6) : -1;
+  return key.length >= NUMBERED_KEY_BYTES ? key.readUIntBE(1, 6) : -1;
 }
 
-/** Returns the first key of a section, and that of the next one. */
-export function sectionRange(section: number): readonly [from: Buffer, until: Buffer] {
-  return [placeKey(section * SECTION_PLACES), placeKey((section + 1) * SECTION_PLACES)];
+/** Returns the keys of a section that are in use. */
+export function sectionRange(section: number, nextPlace: number): readonly [from: Buffer, until: Buffer] {
+  const first = section * SECTION_PLACES;
+  return [placeKey(first), placeKey(Math.max(first, Math.min(first + SECTION_PLACES, nextPlace)))];
 }
 
 export function referenceValue({ place, storedBytes, originalBytes }: Reference): Buffer {

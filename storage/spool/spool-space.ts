@@ -75,7 +75,7 @@ export class SpoolSpace implements SharedSpace {
     for (const [number, section] of this.sections) {
       const { deadBytes: dead, liveBytes } = section;
       if (dead === 0 || dead < deadShareMin * (dead + liveBytes)) continue;
-      const [first, last] = sectionRange(number);
+      const [first, last] = sectionRange(number, this.nextPlace);
       const onRewritten = (): void => {
         section.deadBytes -= dead;
         this.changed.add(number);

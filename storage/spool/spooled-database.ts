@@ -26,17 +26,18 @@ import { readRange, type Slice } from '../database/read-all.ts';
 import { called, Steps } from '../database/steps.ts';
 import type { LiveTable } from '../database/table-sizes.ts';
 import { resolveReferences } from './spool-reads.ts';
+import { repairSpool } from './spool-repair.ts';
 import {
   canBeSpooled,
   copyKey,
-  placeKey,
   type Reference,
   readReference,
   referenceValue,
   SPOOL_START,
+  valueKey,
 } from './spool-rows.ts';
 import type { SpoolSpace } from './spool-space.ts';
-import { findOrphans, loadSpool, rebuildSpool } from './spool-start.ts';
+import { findOrphans, loadSpool } from './spool-start.ts';
 
 /** Smaller values stay under their own keys, because a reference costs two more rows and a second read. */
 const VALUE_BYTES_MIN = 8 * 1024;
@@ -69,7 +70,7 @@ export class SpooledDatabase implements KeyValueDatabase {
 
   /** Writes nothing unless damage is accepted. @throws DamageError */
   static async open(journaled: JournaledDatabase<LevelDatabase>, policy: DamagePolicy): Promise<SpooledDatabase> {
-    const space = await (policy.acceptDamage ? rebuildSpool(journaled) : loadSpool(journaled, journaled.level.path));
+    const space = await (policy.acceptDamage ? repairSpool(journaled) : loadSpool(journaled, journaled.level.path));
     return new SpooledDatabase(journaled, space, await findOrphans(journaled, space));
   }
 
@@ -156,7 +157,7 @@ export class SpooledDatabase implements KeyValueDatabase {
     const stored = this.level.pack(key, value);
     const reference = { place: this.sharedSpace.nextPlace, storedBytes: stored.length, originalBytes: value.length };
     this.sharedSpace.add(key, reference);
-    beside.add(placeKey(reference.place), stored);
+    beside.add(valueKey(reference.place, key), stored);
     batch.replace(index, referenceValue(reference));
     batch.put(copyKey(key), referenceValue(reference));
     return reference;
@@ -165,8 +166,8 @@ export class SpooledDatabase implements KeyValueDatabase {
   private release(batch: WriteBatch, key: Buffer, reference: Reference): void {
     this.sharedSpace.release(reference);
     batch.delete(copyKey(key));
-    batch.delete(placeKey(reference.place));
-    if (batch.damagedKeys.includes(key)) this.damaged.push(placeKey(reference.place));
+    batch.delete(valueKey(reference.place, key));
+    if (batch.damagedKeys.includes(key)) this.damaged.push(valueKey(reference.place, key));
   }
 
   read(range: KeyRange, done: ReadDone): void {

@@ -8,7 +8,8 @@ import { Address } from '../../proto/entry/address.ts';
 import { joinedMessage } from '../../proto/entry/message.ts';
 import { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { DatabaseOptions, SpaceWatch } from '../../storage/database/database.ts';
-import { type KeyValueDatabase, WriteBatch, type WriteDone } from '../../storage/database/key-value.ts';
+import { type KeyValueDatabase, WriteBatch } from '../../storage/database/key-value.ts';
+import { called } from '../../storage/database/steps.ts';
 import type {
   LogBarrier,
   MessageStoreEvents,
@@ -193,8 +194,4 @@ export async function rewriteTables(kv: KeyValueDatabase): Promise<void> {
   await finished((done) => kv.compact(Buffer.from('a'), Buffer.from('zz'), done));
 }
 
-export function finished(call: (done: WriteDone) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    call((error) => (error === null ? resolve() : reject(error)));
-  });
-}
+export const finished = called;

@@ -17,7 +17,7 @@ import { scanLog } from '../../../storage/level-files/log-scan.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 const OPTIONS = DATA_DIR_DEFAULTS;
-const KEY = Buffer.from('\x7fkept');
+const KEY = Buffer.from('kept');
 const VALUE = Buffer.from('value');
 /** Offsets in a record at which a page of the file may end: in its header, after it, and in its data. */
 const CUTS = [1, 4, 6, 7, 8, 20, -1];

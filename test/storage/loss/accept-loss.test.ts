@@ -8,6 +8,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { DamageError, WriteBatch } from '../../../storage/database/key-value.ts';
+import { KeySpace, Prefix } from '../../../storage/database/message-keys.ts';
+import { readAll } from '../../../storage/database/read-all.ts';
+import { writeNow } from '../../../storage/database/write-now.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
 import {
@@ -222,4 +225,17 @@ test('a row with an incomplete key is reported, and deleted when the damage is a
   const store = await open(kv.crash(), 2, true, losses);
   assert.match(losses.join(), /a record of some queue is damaged: 6d01/);
   await store.close();
+});
+
+test('messages that are in two records are counted and served once', async () => {
+  const kv = await filled();
+  const records = KeySpace.persistent(Prefix.records, 3, 0);
+  const [pair] = await readAll(kv, records.key(100), records.key(101));
+  const batch = new WriteBatch();
+  batch.put(records.key(101), pair!.value);
+  await writeNow(kv, batch);
+  const store = await open(kv, 2, true, []);
+  assert.equal(store.stateOf(3)!.lanes[0]!.count, ALL.length);
+  const listener = new Listener();
+  assert.deepEqual(positions(await readWhole(store.open(3, 2, listener), listener)), ALL);
 });

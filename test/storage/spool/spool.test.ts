@@ -4,19 +4,19 @@
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { WriteBatch, type WriteDone } from '../../../storage/database/key-value.ts';
-import { KeySpace, Prefix, queueIdOf } from '../../../storage/database/message-keys.ts';
+import { KeySpace, Prefix, persistentHead, queueIdOf } from '../../../storage/database/message-keys.ts';
 import { readAll, readRange } from '../../../storage/database/read-all.ts';
 import { called } from '../../../storage/database/steps.ts';
 import { writeNow } from '../../../storage/database/write-now.ts';
 import { type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { type Finding, scrub } from '../../../storage/directory/scrub.ts';
-import { copyKey, NEXT_KEY, placeKey, sectionKey } from '../../../storage/spool/spool-rows.ts';
+import { copyKey, NEXT_KEY, sectionKey, valueKey } from '../../../storage/spool/spool-rows.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { waitFor } from '../../support/wait-for.ts';
 
@@ -256,8 +256,8 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
   });
 
   for (const [name, change] of [
-    ['a missing value', [placeKey(0), null]],
-    ['a wrong value', [placeKey(0), noise()]],
+    ['a missing value', [valueKey(0, record(0, 7)), null]],
+    ['a wrong value', [valueKey(0, record(0, 7)), noise()]],
     ['a wrong reference', [record(0, 7), Buffer.alloc(19, 0xc7)]],
   ] as const) {
     test(`the scrub names the queue of ${name}, and the deletion of the record removes the damage`, async (t) => {
@@ -277,6 +277,8 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
     ['a damaged next place', [NEXT_KEY, noise(11)], /the row 76 of the spool is damaged/],
     ['a missing next place', [NEXT_KEY, null], /2 of the latest records/],
     ['damaged counts', [sectionKey(0), noise(21)], /the row 76000000000000 of the spool is damaged/],
+    ['a missing reference', [record(0), null], null],
+    ['a damaged reference', [record(0), noise(19)], null],
     ['a damaged copy of a reference', [copyKey(record(0)), noise(19)], null],
   ] as const) {
     test(`accepting ${name} loses nothing`, async (t) => {
@@ -290,6 +292,43 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
       await world.assertIntact();
     });
   }
+
+  for (const [name, key] of [
+    ['in the spool', valueKey(0, part(0))],
+    ['under its own key', part(1)],
+  ] as const) {
+    test(`accepting a damaged body part ${name} leaves nothing for the scrub`, async (t) => {
+      const world = await World.open(t);
+      await world.write([
+        [part(0), noise()],
+        [part(1), noise(100)],
+      ]);
+      await world.damage([key, noise()]);
+      await world.restart(true);
+      world.model.delete(key.subarray(-part(0).length).toString('hex'));
+      await world.assertIntact();
+    });
+  }
+
+  test('a lost journal costs a replica at most four times its size, and another queue no spooled record', async (t) => {
+    const world = await World.open(t, { writeBufferBytes: 256 * KIB });
+    await writeNow(world.kv, batchOf([[persistentHead(Prefix.replica, 2), noise(20)]]));
+    for (let i = 0; i < 30; i++) await world.write([1, 2].map((queueId) => [record(i, queueId), noise(50 * KIB)]));
+    await world.crash();
+    rmSync(join(world.path, 'messages/journal'));
+    await world.restart(true);
+    for (let i = 22; i < 30; i++) world.model.delete(record(i, 2).toString('hex')); // each 11th commit was a checkpoint
+    await world.assertIntact();
+  });
+
+  test('the loss of all counts does not turn the values into orphans', async (t) => {
+    const world = await World.open(t);
+    await world.write([[record(0), noise()]]);
+    for (const key of [NEXT_KEY, sectionKey(0)]) await world.damage([key, null]);
+    await assert.rejects(world.restart(), /the counts of the spool are gone/);
+    await world.restart(true);
+    await world.assertIntact();
+  });
 
   test('every start names a value that the write-ahead log has lost, until the loss is accepted', async (t) => {
     const world = await World.open(t);
@@ -307,7 +346,7 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
       pairs.map(({ key, value }) => isSealed(key, value)),
       [true, false, true],
     );
-    await world.restart(); // the repair of the queues may leave the reference, as it does for a body part
+    await world.restart();
     await world.write([[record(1), null]]);
     await world.assertIntact();
   });

@@ -19,6 +19,7 @@ import {
   readIndex,
   TRAILER_BYTES,
 } from '../../../storage/level-files/table-blocks.ts';
+import { ownerOf } from '../../../storage/spool/spool-rows.ts';
 
 const FLIPPED_BIT = 0x10;
 
@@ -52,7 +53,8 @@ function* valuesOf(path: string): Generator<StoredValue> {
     readHandle(footer);
     for (const { handle } of readIndex(blockAt(readHandle(footer)))) {
       for (const { key: tagged, value: stored } of readEntries(blockAt(handle))) {
-        const key = tagged.subarray(0, -KEY_TAG_BYTES);
+        const untagged = tagged.subarray(0, -KEY_TAG_BYTES);
+        const key = untagged[0] === Prefix.spool ? ownerOf(untagged) : untagged;
         yield { table, at: stored.byteOffset - file.byteOffset, key, stored, value: unpackValue(key, stored) };
       }
     }
@@ -87,6 +89,5 @@ export function flipText(path: string, text: string): string {
 /** Returns the keys of the values that `flipText` has damaged, including deleted ones that are still in a table. */
 export function flippedKeys(path: string): readonly string[] {
   const flipped = [...valuesOf(path)].filter(({ key, value }) => value.length > 0 && !isSealed(key, value));
-  // The checksum of a spooled value belongs to another key.
-  return flipped.filter(({ key }) => key[0] !== Prefix.spool).map(({ key }) => key.toString('hex'));
+  return flipped.map(({ key }) => key.toString('hex'));
 }
