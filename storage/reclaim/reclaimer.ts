@@ -244,7 +244,7 @@ export class Reclaimer implements CommitSource {
     const runs = await joinRuns(due.sort(byFirstKey), this.measure);
     this.writtenAtFlush = this.db.bytesWritten;
     for (const run of runs) await this.compactRun(run);
-    // LevelDB would never rewrite what is left in the spool, because no new table overlaps it.
+    // New tables do not overlap the spool, so only a forced rewrite removes its remaining deleted values.
     for (const run of runs) if (isIdle || isInSpool(run)) await this.compactRest(run);
     if (isIdle) await this.learnShares(judged.filter(isDue));
     // Only the next write reports that a compaction has found the disk full. These ranges are then kept for another attempt.
