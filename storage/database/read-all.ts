@@ -1,6 +1,5 @@
 /**
- * Reads whole ranges of a database as a promise. It is used for opening, where time is not critical. It reads
- * in slices, so that no single answer is large.
+ * Reads ranges of a database as promises. Whole ranges are read in slices, so that no single answer is large.
  */
 import type { KeyRange, KeyValue, KeyValueDatabase } from './key-value.ts';
 

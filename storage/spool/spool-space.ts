@@ -20,7 +20,7 @@ import {
   sectionValue,
 } from './spool-rows.ts';
 
-/** The most that a table adds to a value. */
+/** Approximate size of the key and the index entry of a value in a table. */
 const OVERHEAD_BYTES = 64;
 
 export class SpoolSpace implements SharedSpace {
