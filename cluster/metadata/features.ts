@@ -54,6 +54,7 @@ const FEATURES = {
   remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },
   repaired_replicas: { level: 3, description: 'A replica with damaged records fetches them from another one' },
   revived_nodes: { level: 3, description: 'A drained node can lead queues again without a restart' },
+  shared_prefetch: { level: 16, description: 'Queues on all nodes share the global prefetch of a channel' },
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   sick_nodes: { level: 9, description: 'A slow or full node leaves the in-sync sets and leads no queue' },
   resting_clusters: { level: 14, description: 'Idle clusters of more than three nodes exchange fewer heartbeats' },
