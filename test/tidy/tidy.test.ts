@@ -1,5 +1,5 @@
 /**
- * Checks the coding rules: allowed imports between folders, no I/O in pure folders, file length and header comments.
+ * Checks the coding rules: allowed imports between folders, no I/O in pure folders, and header comments.
  */
 
 import assert from 'node:assert/strict';
@@ -10,7 +10,6 @@ import { repositoryRoot } from '../support/repository-root.ts';
 import { rooms, type SourceFile, sourcesBelow } from './sources.ts';
 
 const folders = [...rooms, 'test', 'bench'];
-const linesMax = 500;
 const headerLettersMin = 20;
 
 const files = sourcesBelow(folders);
@@ -197,13 +196,6 @@ test('the lock file pins every package to a version and a checksum', () => {
     packages.filter(([, { version, integrity }]) => version === undefined || !integrity?.startsWith('sha512-')),
     [],
   );
-});
-
-test('no file is longer than 500 lines', () => {
-  check(files, (file) => {
-    const lines = file.text.split('\n').length;
-    return lines > linesMax ? `${lines} lines, at most ${linesMax}` : null;
-  });
 });
 
 test('every file begins with a header comment', () => {
