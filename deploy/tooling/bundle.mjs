@@ -19,7 +19,7 @@ const common = { bundle: true, platform: 'node', format: 'esm', target: 'node20'
 
 // Replaces tsc's output for port.ts by a bundle with the patched raft library, which both the tests and dist/lib use.
 // Decision 0003 has the reason for each patch. Returns the paths of the sources.
-async function bundleRaft(root) {
+export async function bundleRaft(root) {
   const sizes = JSON.stringify(join(root, 'cluster/raft/port-sizes.ts'));
   const patches = [
     [/[\\/]raft-controller\.js$/, () => 'exports.emptyRaftData = null;'],
@@ -38,7 +38,7 @@ async function bundleRaft(root) {
     outdir: 'dist/cluster/raft',
     plugins: [{ name: 'patches', setup }],
   });
-  return Object.keys(metafile.inputs).filter((path) => path.includes('@coaty/')); // nothing is left of `debug`
+  return Object.keys(metafile.inputs).filter((path) => !path.includes('/debug/')); // nothing is left of `debug`
 }
 
 // Loads these modules with `require`, because `import` needs more time and memory:
@@ -63,7 +63,6 @@ export async function bundle(root) {
   const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const manifestOf = (name) => JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8'));
   const commonJs = Object.keys(dependencies).filter((name) => manifestOf(name).type !== 'module');
-  const raftInputs = await bundleRaft(root);
   const options = {
     ...common,
     absWorkingDir: root,
@@ -82,7 +81,7 @@ export async function bundle(root) {
   };
   const { inputs } = (await build({ ...options, write: false, logLevel: 'error' })).metafile;
   await build({ ...options, plugins: [...options.plugins, undividedCore(root, inputs)] });
-  return [...raftInputs, ...Object.keys(inputs)];
+  return Object.keys(inputs);
 }
 
 // esbuild does not know that the core is already loaded when a node loads a module on demand. It would cut the core into

@@ -51,7 +51,7 @@ exec "$(dirname "$0")/../lib/warren/bin/warrenctl" --data-dir "$data" "$@"
  * scripts. `cpu` is a value of `process.arch`.
  */
 export function install(root, target, cpu = process.arch) {
-  if (!existsSync(join(checkout, 'dist/stamp'))) throw new Error('install: dist is not built: npm run build');
+  if (!existsSync(join(checkout, 'dist/sbom.cdx.json'))) throw new Error('install: dist is not built: npm run build');
   const library = join(root, 'usr/lib/warren');
   for (const path of [...ours, ...packagesNeeded()]) copy(path, library, cpu);
   const programs = join(root, 'usr/bin');

@@ -32,7 +32,7 @@ if (changedAt('package-lock.json') > changedAt('node_modules/.package-lock.json'
   await step('installing packages', npmCommand(), ['ci', ...quiet, ...complete]);
 }
 if (!process.argv.includes('--install') && newestSource() > changedAt('dist/stamp')) {
-  await step('building', process.execPath, [join(root, 'deploy/tooling/build.mjs')]);
+  await step('building', process.execPath, [join(root, 'deploy/tooling/build.mjs'), '--update']);
 }
 
 // Repairs `npm install -g GIT-URL`. npm prepares its temporary clone with a second `npm install`, which inherits `-g`

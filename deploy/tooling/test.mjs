@@ -1,10 +1,11 @@
 // Runs the built tests:
 //
-//   npm test -- [--long] [--sample] [--only PATH-PART ...] [--folder NAME] [--list]
+//   npm test -- [--long] [--sample] [--only PATH-PART ...] [--folder NAME] [--list] [--watch]
 //
 // `--long` runs the files in test-tiers.mjs, with all their cases. `--only` and `--folder` find the files of both tiers.
 // `--sample` leaves out the nightly files, and runs a sample of the cases of the others.
-// `--list` prints the selected files without running them.
+// `--list` prints the selected files without running them. `--watch` runs them again after each change.
+// `npm test` adds `--build`, which first builds what the selected files need.
 //
 // `--only` selects the files whose path contains one of the values. It accepts the paths that this program prints,
 // and those of the sources. Without `--folder`, the folders in `onRequestFolders` are left out.
@@ -22,6 +23,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { buildFor, buildModules, watch } from './test-build.mjs';
 import { isolatedTests, longTests, nightlyTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -40,7 +42,9 @@ const [nightlyFiles, sampledFiles, isolatedFiles] = [nightlyTests, sampledTests,
 const longFiles = [...nightlyFiles, ...fileNamesOf(longTests)];
 const isWindows = process.platform === 'win32';
 
-const { only, folder, isLong, isSample, isListing } = readArguments();
+const { only, folder, isLong, isSample, isListing, isBuilding, isWatching } = readArguments();
+if (isWatching) await watch([...process.argv.slice(1).filter((word) => word !== '--watch'), '--build']);
+if (isBuilding) await buildModules();
 // Two test processes always run. A third one is started while they leave half a core idle. Tests that measure
 // latencies run alone.
 const [processesMin, processesMax] = ['quiet', 'upgrade'].includes(folder) ? [1, 1] : [2, 3];
@@ -59,6 +63,7 @@ if (files.length === 0) {
   const what = only.length === 0 ? '' : ` with ${only.join(' or ')} in its path`;
   refuse(`no test file${where}${what}`);
 }
+if (isBuilding && !isListing) await buildFor(files);
 
 const children = new Set();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopAll(signal));
@@ -251,12 +256,14 @@ function readArguments() {
     long: { type: 'boolean' },
     sample: { type: 'boolean' },
     list: { type: 'boolean' },
+    build: { type: 'boolean' },
+    watch: { type: 'boolean' },
     help: { type: 'boolean', short: 'h' },
   };
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
     if (values.help) {
-      console.log('usage: npm test -- [--long] [--sample] [--only PATH-PART ...] [--folder NAME] [--list]');
+      console.log('usage: npm test -- [--long] [--sample] [--only PATH-PART ...] [--folder NAME] [--list] [--watch]');
       process.exit(0);
     }
     if (values.only === undefined && positionals.length > 0)
@@ -267,6 +274,8 @@ function readArguments() {
       isLong: values.long === true,
       isSample: values.sample === true,
       isListing: values.list === true,
+      isBuilding: values.build === true,
+      isWatching: values.watch === true,
     };
   } catch (error) {
     console.error(`test: ${error.message}`); // refusal: wrong arguments

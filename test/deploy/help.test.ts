@@ -8,8 +8,10 @@ import { repositoryRoot } from '../support/repository-root.ts';
 
 /** These files are only imported. */
 const modules = [
+  'deploy/tooling/build-steps.mjs',
   'deploy/tooling/bundle.mjs',
   'deploy/tooling/options.mjs',
+  'deploy/tooling/test-build.mjs',
   'deploy/tooling/test-tiers.mjs',
   'dist/bench/micro/usage.js',
 ];

@@ -75,7 +75,7 @@ test('a selection without a test file names the values', () => {
 /** Runs a copy of the runner on test files with the given code, all in one folder. */
 function runCopy(sources: readonly string[]): { stdout: string; status: number | null } {
   const root = temporaryFolder('runner');
-  for (const path of ['package.json', 'deploy/tooling/test.mjs', 'dist/test/support/runner']) {
+  for (const path of ['package.json', 'deploy/tooling', 'dist/test/support/runner']) {
     cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
   }
   const tiers = 'export const isolatedTests = [], longTests = [], nightlyTests = [], sampledTests = [];';

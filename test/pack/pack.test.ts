@@ -55,7 +55,7 @@ function packedFiles(): readonly string[] {
 }
 
 before(() => {
-  assert.ok(existsSync(join(repositoryRoot, 'dist/stamp')), 'dist is not built: npm run build');
+  assert.ok(existsSync(join(repositoryRoot, 'dist/types')), 'dist is not built: npm run build');
   const name = run(repositoryRoot, 'npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
   tarball = join(folder, name.trim());
   mkdirSync(place);
