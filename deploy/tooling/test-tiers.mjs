@@ -237,6 +237,7 @@ export const longTests = [
   'plugins/federation/queues',
   'access/api-logins',
   'access/planted-secrets',
+  'deploy/build',
   'deploy/ci-parts',
   'deploy/release',
   'deploy/test-runner',
