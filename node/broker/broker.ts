@@ -35,6 +35,7 @@ import { BrokerMeters } from './meters/broker-meters.ts';
 import { DropLog } from './meters/drop-log.ts';
 import type { RemotePeers } from './peers/remote-peers.ts';
 import { QueueClient } from './proxy/queue-client.ts';
+import { keptBytesMaxOf, StalledQueues } from './proxy/stalled-queues.ts';
 import { Announcer } from './publishing/announcer.ts';
 import { BestEffortWriter } from './publishing/best-effort.ts';
 import { Firehose } from './publishing/firehose.ts';
@@ -100,6 +101,8 @@ export interface BrokerParts {
   readonly unsettledMax?: number;
   /** The node's limit in `AsideBudget`. Absent: the highest. */
   readonly asideMax?: number;
+  /** The limit for messages that wait for stalled queues, and that for dead letters in transit. Absent: the highest. */
+  readonly keptBytesMax?: number;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
   readonly nodeTimeoutMs: number;
@@ -138,6 +141,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   copiedVhosts: CopiedVhosts = new Map();
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
+  private readonly stalled: StalledQueues;
   private readonly session: SessionContext;
   /** Null on a single node. */
   /** Creates and ends the replicated queues that this node leads. Null on a single node. */
@@ -161,6 +165,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const bestEffort = new BestEffortWriter({ clock, turn, deadlines, peerAlarms }, parts.onNote);
     this.windDown = new WindDown(clock, deadlines, () => this.queueClients());
     const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort, windDown: this.windDown };
+    const keptBytesMax = parts.keptBytesMax ?? keptBytesMaxOf(Infinity);
+    this.stalled = new StalledQueues(feeding, keptBytesMax);
     const router = new Router(createFaultLog(clock, parts.onNote));
     const hashSeed = random(4).readUInt32BE(0);
     const replies = new ReplyDirectory(random, this.alarms, parts.remote?.repliesOf(nodeId) ?? null);
@@ -188,7 +194,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       store: parts.store,
       streams: parts.streams,
       positions: null,
-      deadLetters: new DeadLetterPublisher(feeding, topology, router, this.meters),
+      deadLetters: new DeadLetterPublisher(feeding, topology, router, this.meters, keptBytesMax),
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),
@@ -300,7 +306,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
             context,
             new SoloLog(this.parts.streams, definition.id, definition.epoch),
           )
-        : new QueueClient(definition, policy, remote.leader, context.owner);
+        : new QueueClient(definition, policy, remote.leader, context.owner, this.stalled);
       return new StreamClient(upstream, policy, context);
     }
     if (isLocal) {
@@ -308,7 +314,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
       return queue;
     }
-    return new QueueClient(definition, policy, remote.leader, context.owner, this.hasFeature);
+    return new QueueClient(definition, policy, remote.leader, context.owner, this.stalled, this.hasFeature);
   }
 
   private successorOf(
@@ -322,7 +328,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (definition.replication === null || remote === null) return null;
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
     this.leaderships?.retire(local);
-    const client = new QueueClient(definition, policy, remote.leader, owner, this.hasFeature);
+    const client = new QueueClient(definition, policy, remote.leader, owner, this.stalled, this.hasFeature);
     if (local instanceof LocalQueue && !isInternalQueue(definition)) passHolders(local, client, remote);
     if (!(queue instanceof StreamClient)) return client;
     queue.upstream = client;

@@ -26,6 +26,7 @@ import type { Stops } from '../base/stops.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { Broker } from '../broker/broker.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
+import { keptBytesMaxOf } from '../broker/proxy/stalled-queues.ts';
 import { asideMaxOf } from '../broker/queue/aside-budget.ts';
 import { unsettledMaxOf } from '../broker/queue/delivery-budget.ts';
 import { createQueue, type QueueFactory } from '../broker/queue/registry.ts';
@@ -98,6 +99,7 @@ export async function loadBroker(
     stamp: stampOf(values, name, () => clock.wallMs()),
     limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
     unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),
+    keptBytesMax: keptBytesMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),
     asideMax: asideMaxOf(Math.min(limitBytes, HEAP_SHARE_MAX * new HeapLimit().bytes(0))),
     defaultQueueType: values.defaultQueueType,
     isRedeclarationRelaxed: values.isRedeclarationRelaxed,

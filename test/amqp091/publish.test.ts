@@ -324,7 +324,7 @@ test('a full queue pauses its publishers until it has room', async () => {
   await client.settle();
   const [connection] = client.broker.open;
   assert.equal(connection!.status().state, 'flow');
-  assert.equal(connection!.status().heldBy?.what, 'a queue that channel 1 publishes to');
+  assert.equal(connection!.status().heldBy?.what, "back-pressure from queue 'q' (channel 1)");
   assert.equal(publisher.published.length, 0);
   publisher.sink.onPublisherFlow(true);
   await client.settle();

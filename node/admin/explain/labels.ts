@@ -71,6 +71,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
   warning: {
     'consumer-timeout': 'Near timeout',
     'credit-withheld': 'Throttled',
+    'dead-letters-held': 'Dead letters',
     'dead-letters-lost': 'Lost messages',
     'dropped-delivery-limit': 'Lost messages',
     'dropped-rejected': 'Lost messages',

@@ -211,6 +211,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     condition: conditionOf,
     oldest_ready_ms: (row) => row.status?.oldestReadyMs ?? null,
     requeue_loop: (row) => row.status?.requeueLoop ?? null,
+    dead_letters_wait_for: (row) => row.status?.deadLettersWaitFor ?? null,
     next_delayed_at: (row) => row.status?.work?.nextDelayedAtMs ?? null,
     last_delayed_at: (row) => row.status?.work?.lastDelayedAtMs ?? null,
     delayed_retry: ofSettings(retryText),

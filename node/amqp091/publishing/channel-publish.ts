@@ -73,6 +73,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     return this.mode === 'plain';
   }
 
+  get isTransactional(): boolean {
+    return this.mode === 'tx';
+  }
+
   get unconfirmedCount(): number {
     return this.confirms === null ? 0 : this.confirms.unconfirmed;
   }
@@ -253,7 +257,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     this.isFlowOpen = isOpen;
     const { host, number } = this.channel;
     if (isOpen) host.resumeReading(`flow:${number}`);
-    else host.pauseReading(`flow:${number}`, `a queue that channel ${number} publishes to`);
+    else host.pauseReading(`flow:${number}`, `${this.publisher.pauseReason} (channel ${number})`);
   }
 
   onBlocked(block: PeerBlock | null): void {

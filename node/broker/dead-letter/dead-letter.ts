@@ -3,7 +3,7 @@
  *
  * The source queue keeps a message until all targets have answered. A repetition after a failover is marked as
  * redelivered. If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
- * (`PatientLetters`). If a target has no leader, a limited number of messages are retried. A message is dropped and
+ * (`DeadLetterWriter`). If a target has no leader, a limited number of messages are retried. A message is dropped and
  * counted if it has no exchange or queue, would cycle for ever, or has no room for x-death. An exchange that cannot route it
  * counts as a target that rejects its copy.
  *
@@ -17,17 +17,16 @@ import { decodeProperties, rewriteProperties } from '../../../proto/amqp091/prop
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
-import { type PublisherSink, PublishResult } from '../front-end/session.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DeathReason, DropCause } from '../meters/drops.ts';
-import { QueueWriter, type QueueWriterContext } from '../publishing/queue-writer.ts';
+import type { QueueWriterContext } from '../publishing/queue-writer.ts';
 import { withCount } from '../queue/carried-count.ts';
-import type { DeadLetterSink, DeadLetters } from '../queue/context.ts';
+import type { DeadLetterFlow, DeadLetterSink, DeadLetters } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
+import { type DeadLetterNode, DeadLetterWriter } from './dead-letter-writer.ts';
 import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
-import { PatientLetters } from './patient-letters.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
 
@@ -59,39 +58,28 @@ interface DeadCopy {
   readonly ownCount: number;
 }
 
-interface WaitingLetter {
-  readonly queue: Queue;
-  readonly sink: DeadLetterSink;
-  readonly token: number;
-}
-
-export class DeadLetterPublisher implements DeadLetters, PublisherSink {
-  private readonly clock: QueueWriterContext['clock'];
-  private readonly peerAlarms: QueueWriterContext['peerAlarms'];
+export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
+  freeBytes: number;
+  private readonly context: QueueWriterContext;
   private readonly topology: Topology;
   private readonly router: Router;
-  private readonly writer: QueueWriter;
-  private readonly patient: PatientLetters;
-  private readonly line = new RingQueue<DeadMessage>();
-  private readonly waitingByToken = new Map<number, WaitingLetter>();
-  private isWriterOpen = true;
-  private readonly sources = new Set<DeadLetterSink>();
-  private isWorking = false;
-  private lastToken = 0;
   private readonly meters: BrokerMeters;
+  private readonly writers = new WeakMap<Queue, DeadLetterWriter>();
+  private readonly ownSinks = new WeakSet<PublishSink>();
+  private readonly line = new RingQueue<DeadMessage>();
+  private isWorking = false;
 
-  constructor(context: QueueWriterContext, topology: Topology, router: Router, meters: BrokerMeters) {
-    this.meters = meters;
-    this.clock = context.clock;
-    this.peerAlarms = context.peerAlarms;
+  /** @param bytesMax the limit for the unfinished dead letters of all queues */
+  constructor(context: QueueWriterContext, topology: Topology, router: Router, meters: BrokerMeters, bytesMax: number) {
+    this.context = context;
     this.topology = topology;
     this.router = router;
-    this.writer = new QueueWriter(context, this, 'patient');
-    this.patient = new PatientLetters(context, () => this.tellRoom());
+    this.meters = meters;
+    this.freeBytes = bytesMax;
   }
 
-  get isOpen(): boolean {
-    return this.isWriterOpen && this.patient.isOpen;
+  flowOf(queue: Queue): DeadLetterFlow | null {
+    return this.writers.get(queue) ?? null;
   }
 
   publish(
@@ -104,50 +92,31 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     deliveryCount = 0,
   ): void {
     this.line.push({ queue, message, reason, isSecond, sink, token, deliveryCount });
-    if (this.isWorking) return;
+    if (!this.isWorking) this.runAlone(null);
+  }
+
+  runAlone(work: (() => void) | null): void {
     this.isWorking = true;
-    for (let dead = this.line.shift(); dead !== null; dead = this.line.shift()) this.send(dead);
+    work?.();
+    for (let dead = this.line.shift(); dead !== null; dead = this.line.shift()) {
+      if (this.route(dead) === 'done') dead.sink?.onDeadLettered(dead.token);
+    }
     this.isWorking = false;
   }
 
-  onPublishDone(token: number, isAccepted: boolean): void {
-    const waiting = this.waitingByToken.get(token);
-    if (waiting === undefined) return;
-    this.waitingByToken.delete(token);
-    if (!isAccepted) this.lose(waiting.queue, REFUSED);
-    waiting.sink.onDeadLettered(waiting.token);
-  }
-
-  /** Passes back-pressure on to the source queues, which then keep their messages and send no more. */
-  onPublisherFlow(isOpen: boolean): void {
-    this.isWriterOpen = isOpen;
-    this.tellRoom();
-  }
-
-  onBlocked(): void {}
-
-  private tellRoom(): void {
-    if (!this.isOpen) return;
-    const sources = [...this.sources];
-    this.sources.clear();
-    for (const source of sources) source.onDeadLetterRoom();
-  }
-
-  waitForRoom(sink: DeadLetterSink): void {
-    this.sources.add(sink);
-  }
-
   isOwn(sink: PublishSink): boolean {
-    return sink === this.writer || this.patient.isOwn(sink);
+    return this.ownSinks.has(sink);
   }
 
-  private send(dead: DeadMessage): void {
-    const token = ++this.lastToken;
-    const progress = this.route(dead, token);
-    if (dead.sink === null || progress === 'patient') return;
-    const { queue, sink } = dead;
-    if (progress === 'pending') this.waitingByToken.set(token, { queue, sink, token: dead.token });
-    else sink.onDeadLettered(dead.token);
+  private writerOf(queue: Queue): DeadLetterWriter {
+    return this.writers.get(queue) ?? this.addWriter(queue);
+  }
+
+  private addWriter(queue: Queue): DeadLetterWriter {
+    const added = new DeadLetterWriter(this.context, this, () => this.lose(queue, REFUSED));
+    this.writers.set(queue, added);
+    this.ownSinks.add(added.writer);
+    return added;
   }
 
   private lose(queue: Queue, cause: DropCause): 'done' {
@@ -158,9 +127,9 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
 
   /**
    * Publishes one dead letter to its targets.
-   * @returns `pending` if a target has not answered yet; `patient` if `PatientLetters` will answer the source
+   * @returns `written` if the writer answers the source
    */
-  private route(dead: DeadMessage, token: number): 'done' | 'pending' | 'patient' {
+  private route(dead: DeadMessage): 'done' | 'written' {
     const { definition } = dead.queue;
     const settings = this.topology.queuesById.get(dead.queue.id)?.queue.settings ?? null;
     const vhost = this.topology.vhosts.get(definition.vhost);
@@ -177,8 +146,8 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     if (matches.fault !== null && settings.isDeadLetterKept && sink !== null) {
       const retry = (): void =>
         this.publish(dead.queue, dead.message, dead.reason, dead.isSecond, sink, dead.token, dead.deliveryCount);
-      this.patient.postpone({ letter: { sink, token: dead.token }, message: dead.message, retry });
-      return 'patient';
+      this.writerOf(dead.queue).postpone({ letter: dead, message: dead.message, retry });
+      return 'written';
     }
     if (matches.fault !== null) this.lose(dead.queue, NOT_ROUTED);
     const isAutomatic = dead.reason !== 'rejected';
@@ -191,17 +160,13 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       if (matches.replies.length > 0 || matches.fault !== null) return 'done';
       return this.lose(dead.queue, matches.queues.length > 0 ? CYCLE : NO_QUEUE);
     }
-    if (settings.isDeadLetterKept && sink !== null) {
-      return this.patient.send(destinations, copy.message, sink, dead.token) ? 'patient' : 'done';
-    }
     // Without a sink, no source limits the copies that would wait.
-    const free = sink === null ? destinations.filter((it) => this.peerAlarms.reasonFor(it) === null) : destinations;
+    const free =
+      sink === null ? destinations.filter((it) => this.context.peerAlarms.reasonFor(it) === null) : destinations;
     if (free.length < destinations.length) this.lose(dead.queue, BLOCKED);
     if (free.length === 0) return 'done';
-    const targets = free.map((destination) => this.writer.target(destination));
-    const result = this.writer.write(targets, copy.message, token);
-    if (result === PublishResult.rejected) return this.lose(dead.queue, REFUSED);
-    return result === PublishResult.pending ? 'pending' : 'done';
+    this.writerOf(dead.queue).send(free, copy.message, dead, settings.isDeadLetterKept && sink !== null);
+    return 'written';
   }
 
   private deadCopy(dead: DeadMessage, address: Address, keepsKeys: boolean): DeadCopy | null {
@@ -212,7 +177,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       reason: dead.reason,
       exchange: message.address.exchange,
       routingKey: message.address.routingKey,
-      timeSeconds: Math.floor(this.clock.wallMs() / 1000),
+      timeSeconds: Math.floor(this.context.clock.wallMs() / 1000),
       expiration: properties.expiration,
     };
     const former = withCount(properties.headers ?? [], dead.deliveryCount, message);

@@ -97,6 +97,10 @@ export interface PublisherSink {
   readonly isMover?: boolean;
   /** True while the client is not told the results of its publishes, and so repeats none after a close. */
   readonly ignoresResults?: boolean;
+  /** True if the publishes of one turn must be stored together. */
+  readonly isTransactional?: boolean;
+  /** False if dead letters for a queue without a leader must be rejected, because the node has too many. */
+  readonly hasRoomToWait?: boolean;
   /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */
   willRetry?(message: Message): boolean;
   /**
@@ -110,6 +114,11 @@ export interface PublisherSink {
    */
   onPublisherFlow(isOpen: boolean): void;
   /**
+   * Says whether a queue of the publisher has stopped answering. A sink with a limit of its own for pending publishes
+   * lifts it meanwhile, or its other queues would wait too. `onPublisherFlow` still limits the memory.
+   */
+  onQueueStalled?(isAny: boolean): void;
+  /**
    * If a sink has this method, its messages wait on this node while the alarm of another node blocks their queue. The
    * protocol must then stop reading publishes until it gets null. That call also follows after `Publisher.close`.
    */
@@ -120,6 +129,8 @@ export interface PublisherSink {
 export interface Publisher {
   /** Why an exchange has rejected a message as invalid. It stays set, for a protocol that then closes the publisher. */
   readonly refusal?: Refusal | null;
+  /** Names the queue for which a paused publisher waits, and its node. Builds a text for operators. */
+  readonly pauseReason: string;
   /**
    * Finds the exchange and its queues, and checks the write permission and the topic permission. This is slow, so cache
    * the route by the raw bytes of exchange and routing key. A refusal is returned, not thrown.

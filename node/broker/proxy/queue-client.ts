@@ -47,12 +47,14 @@ import {
 import { unknownStatus } from '../queue/queue-status.ts';
 import type { StreamQuestion } from '../stream/questions.ts';
 import { ParkedQuestions } from './parked-questions.ts';
+import { type FlowOwner, PublishFlow } from './publish-flow.ts';
 import { RemoteHolders } from './remote-holders.ts';
 import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RemotePublishes } from './remote-publishes.ts';
 import { countedElsewhere, downRefusal } from './remote-status.ts';
+import type { StalledQueues } from './stalled-queues.ts';
 
-export class QueueClient implements LiveQueue {
+export class QueueClient implements LiveQueue, FlowOwner {
   readonly id: number;
   definition: QueueDefinition;
   settings: QueueSettings;
@@ -71,7 +73,7 @@ export class QueueClient implements LiveQueue {
   private readonly publishes = new RemotePublishes(this);
   /** True while new publishes are kept from the local leader, because it may have been replaced. */
   private isProbing = false;
-  private readonly heldSinks = new Set<PublishSink>();
+  private readonly flow: PublishFlow;
   /** The leader has asked its publishers to stop. */
   private isLeaderFull = false;
   readonly holders: RemoteHolders;
@@ -82,6 +84,7 @@ export class QueueClient implements LiveQueue {
     policy: EffectivePolicy,
     leaderOf: LeaderOf,
     owner: QueueOwner,
+    stalled: StalledQueues,
     hasFeature: (name: FeatureName) => boolean = () => true,
   ) {
     this.id = definition.id;
@@ -91,6 +94,7 @@ export class QueueClient implements LiveQueue {
     this.leaderOf = leaderOf;
     this.owner = owner;
     this.leader = leaderOf(definition.leader);
+    this.flow = new PublishFlow(this, this.publishes, stalled);
     this.holders = new RemoteHolders(this);
   }
 
@@ -206,9 +210,33 @@ export class QueueClient implements LiveQueue {
     if (this.isUnavailable) return PublishOutcome.unavailable;
     const path = this.pathFor(message.bodyBytes);
     if (path !== null && !this.isProbing) this.probeIfUnsure();
-    const isAccepted = this.publishes.add(message, sink, token, this.isProbing ? null : path);
-    if (this.isFull(path)) this.pausePublisher(sink);
+    const isKept = this.isProbing || (!this.flow.isFlowing && this.keepsBack(path, sink));
+    const isAccepted = this.publishes.add(message, sink, token, isKept ? null : path);
+    this.flow.onAdded(message, sink, !isAccepted, this.isFullOn(path));
     return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+  }
+
+  /**
+   * Returns whether a publish to a stalled queue waits on this node. Those of a transaction must reach their queues in
+   * one turn, and those of sessions and internal queues must stay in order with settles. They take the waiting ones along.
+   */
+  private keepsBack(path: QueuePath | null, sink: PublishSink): boolean {
+    if (path === null) return true;
+    if (sink.isTransactional !== true && !isTakenOver(this.definition, null)) return !this.canSend(path);
+    this.publishes.sendUnsent(path.requests);
+    return false;
+  }
+
+  private canSend(path: QueuePath): boolean {
+    return !(this.isProbing || this.isLeaderFull || this.publishes.isWindowFull) && path.isOpen;
+  }
+
+  sendKept(): void {
+    while (this.publishes.hasUnsent) {
+      const path = this.pathFor(this.publishes.nextUnsent?.bodyBytes ?? 0);
+      if (path === null || !this.canSend(path)) return;
+      this.publishes.sendNext(path.requests);
+    }
   }
 
   /**
@@ -226,8 +254,16 @@ export class QueueClient implements LiveQueue {
   private endProbing(): void {
     const { path } = this;
     if (!this.isProbing || path === null) return;
-    this.publishes.sendUnsent(path.requests);
+    this.publishes.onContinued();
+    if (this.flow.isFlowing) this.publishes.sendUnsent(path.requests);
     this.isProbing = false;
+    this.letGo();
+  }
+
+  /** The answer to a request must include the publishes that preceded it. */
+  private sendEarlierPublishes(): void {
+    this.endProbing();
+    if (this.publishes.hasUnsent && this.path !== null) this.publishes.sendUnsent(this.path.requests);
   }
 
   /** The end of a subscription queue is no failure of its publishers, so their messages still count as routed. */
@@ -243,24 +279,23 @@ export class QueueClient implements LiveQueue {
     if (this.definition.replication !== null) this.path?.requests.onQuestion(0, this.id, QueueQuestion.hurry, 0);
   }
 
-  private isFull(path: QueuePath | null): boolean {
+  get leaderName(): string | null {
+    return this.definition.leader === NO_LEADER ? null : this.leader.name;
+  }
+
+  get isFull(): boolean {
+    return !this.isDeleted && this.isFullOn(this.path);
+  }
+
+  private isFullOn(path: QueuePath | null): boolean {
     // The limit of `publishes` protects a link. A stream has a higher one, which lets its commits overlap (appender.ts).
     const isOverLimit = this.publishes.isFull && !(this.isLed && this.definition.type === 'stream');
     return this.isLeaderFull || isOverLimit || path?.isOpen === false;
   }
 
-  private pausePublisher(sink: PublishSink): void {
-    if (this.heldSinks.has(sink)) return;
-    this.heldSinks.add(sink);
-    sink.onFlow(this, false);
-  }
-
   /** Resumes the paused publishers if there is room. */
   letGo(): void {
-    if (this.heldSinks.size === 0 || (!this.isDeleted && this.isFull(this.path))) return;
-    const sinks = [...this.heldSinks];
-    this.heldSinks.clear();
-    for (const sink of sinks) sink.onFlow(this, true);
+    this.flow.onRoom();
   }
 
   /** Handles the leader's answer to `count` publishes. */
@@ -268,8 +303,7 @@ export class QueueClient implements LiveQueue {
     // A replicated queue keeps these publishes for the next leader. A stream moves only if it becomes replicated.
     const { replication, type } = this.definition;
     if (outcome === PublishOutcome.moved && (replication !== null || type === 'stream')) return;
-    this.publishes.answer(outcome, firstSequence, count);
-    this.letGo();
+    this.flow.onRoom(this.publishes.answer(outcome, firstSequence, count));
   }
 
   onLeaderFlow(isOpen: boolean): void {
@@ -396,7 +430,7 @@ export class QueueClient implements LiveQueue {
    * `moved`.
    */
   private canAsk(sink: QueueReplySink, token: number, holder: HolderId | null, again: () => void): boolean {
-    this.endProbing(); // the answer must include earlier publishes
+    this.sendEarlierPublishes();
     if (this.path !== null) return true;
     if (this.leader.carrier !== null) this.parked.add(holder, again);
     else sink.onQueueReply(this, token, { type: 'moved' });
@@ -484,6 +518,7 @@ export class QueueClient implements LiveQueue {
   private resume({ requests }: QueuePath): void {
     this.isLeaderFull = false; // a full leader reports that again
     this.publishes.repeat(requests);
+    if (this.flow.isFlowing) this.publishes.sendUnsent(requests);
     this.holders.repeat(requests);
     this.letGo();
   }

@@ -12,7 +12,7 @@ import { isTakenOver } from '../calls/taken-over.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 
 /**
- * Publishers are paused when the unanswered publishes exceed one of these limits. The limits are low because the acks
+ * The queue is full when its unanswered publishes exceed one of these limits. The limits are low because the acks
  * of this node's consumers wait behind the publishes on the link.
  */
 const PENDING_COUNT_MAX = 16_384;
@@ -64,6 +64,8 @@ export class RemotePublishes {
   /** The publishes before this one have waited for a link or a leader. Infinity while that lasts. */
   private waitedBelow = 0;
   private bytes = 0;
+  /** The part of `bytes` from `unsentSequence` on. */
+  private unsentBytes = 0;
 
   constructor(queue: Queue) {
     this.queue = queue;
@@ -73,13 +75,41 @@ export class RemotePublishes {
     return this.bytes > PENDING_BYTES_MAX || this.span > PENDING_COUNT_MAX;
   }
 
+  /** Like `isFull`, but only the publishes that were sent count. */
+  get isWindowFull(): boolean {
+    const sentCount = this.unsentSequence - this.firstSequence;
+    return this.bytes - this.unsentBytes > PENDING_BYTES_MAX || sentCount > PENDING_COUNT_MAX;
+  }
+
+  get hasUnsent(): boolean {
+    return this.unsentSequence < this.nextSequence;
+  }
+
+  /** The message that `sendNext` sends. */
+  get nextUnsent(): Message | null {
+    return this.unanswered(this.unsentSequence);
+  }
+
+  get oldestSequence(): number {
+    return this.firstSequence;
+  }
+
+  get newestSequence(): number {
+    return this.nextSequence - 1;
+  }
+
+  /** Returns the publishers that wait for an answer. */
+  sinks(): Set<PublishSink> {
+    return new Set(this.slots.sinks.filter((sink) => sink !== null));
+  }
+
   /** Slots in use, gaps included. */
   get span(): number {
     return this.nextSequence - this.firstSequence;
   }
 
   /**
-   * Keeps and sends a publish.
+   * Keeps and sends a publish. It never overtakes an unsent one.
    * @param path null while the publish has to wait
    * @returns true if a queue of this node has accepted the message at once. The sink is not called then
    */
@@ -90,8 +120,9 @@ export class RemotePublishes {
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     const { id } = this.queue;
-    if (path === null) {
+    if (path === null || sequence > this.unsentSequence) {
       message.own();
+      this.unsentBytes += message.memoryBytes;
       return false;
     }
     this.unsentSequence = this.nextSequence;
@@ -100,34 +131,50 @@ export class RemotePublishes {
     return false;
   }
 
-  /** Passes on the leader's answer to `count` publishes, except for those that were already answered. */
-  answer(outcome: PublishOutcome, firstSequence: number, count: number): void {
+  /**
+   * Passes on the leader's answer to `count` publishes, except for those that were already answered.
+   * @returns by how many bytes the unanswered publishes have shrunk
+   */
+  answer(outcome: PublishOutcome, firstSequence: number, count: number): number {
+    const { bytes } = this;
     for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) this.tell(sequence, outcome);
+    return Math.max(0, bytes - this.bytes);
   }
 
   /** Answers all pending publishes with `outcome`. */
   endAll(outcome: PublishOutcome): void {
     while (this.span > 0) this.tell(this.firstSequence, outcome);
+    this.unsentSequence = this.nextSequence;
+    this.unsentBytes = 0;
   }
 
-  /** Called when the link or the leader is lost. `sendUnsent` ends the wait. */
+  /** Called when the link or the leader is lost. `onContinued` ends the wait. */
   onInterrupted(): void {
     this.waitedBelow = Number.POSITIVE_INFINITY;
   }
 
-  /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
+  onContinued(): void {
+    this.waitedBelow = Math.min(this.waitedBelow, this.nextSequence);
+  }
+
+  /** Sends the publishes again that a leader may have seen, in order. The leader detects duplicates by their sequence. */
   repeat(writer: QueueRequestHandler): void {
-    // If another node may have taken over the publisher's work, the leader must see that even unsent publishes are late.
-    const unsentSequence = isTakenOver(this.queue.definition, null) ? this.nextSequence : this.unsentSequence;
+    const { unsentSequence, nextSequence } = this;
     for (let sequence = this.firstSequence; sequence < unsentSequence; sequence++) this.send(writer, sequence, true);
-    this.unsentSequence = unsentSequence;
-    this.sendUnsent(writer);
+    // If another node may have taken over the publisher's work, the leader must see that even unsent publishes are late.
+    if (isTakenOver(this.queue.definition, null))
+      while (this.unsentSequence < nextSequence) this.sendNext(writer, true);
+    this.onContinued();
   }
 
   /** Sends the publishes that no leader has seen, including those that are added during this call. */
   sendUnsent(writer: QueueRequestHandler): void {
-    this.waitedBelow = Math.min(this.waitedBelow, this.nextSequence);
-    while (this.unsentSequence < this.nextSequence) this.send(writer, this.unsentSequence++, false);
+    while (this.hasUnsent) this.sendNext(writer);
+  }
+
+  sendNext(writer: QueueRequestHandler, isRepeated = false): void {
+    this.unsentBytes -= this.nextUnsent?.memoryBytes ?? 0;
+    this.send(writer, this.unsentSequence++, isRepeated);
   }
 
   private send(writer: QueueRequestHandler, sequence: number, isRepeated: boolean): void {

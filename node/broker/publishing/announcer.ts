@@ -2,7 +2,7 @@
  * Publishes messages of the broker itself, such as events and log lines, to exchanges.
  *
  * Publishing happens at the end of the turn, so any code may announce a message. The number per turn is limited. There
- * is no back-pressure: messages are dropped if too many wait or the queues do not keep up. Drops are logged.
+ * is no back-pressure: messages are dropped if too many wait, and for each queue that does not keep up. Drops are logged.
  */
 import { encodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -14,7 +14,7 @@ import type { PublisherSink } from '../front-end/session.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { Vhost } from '../topology/vhost.ts';
-import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
+import { PENDING_COUNT_MAX, QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
 /** Maximum number of announcements that wait to be published. */
@@ -48,7 +48,6 @@ export class Announcer implements PublisherSink, Flushable {
   private readonly writer: QueueWriter;
   private readonly waiting = new RingQueue<Announcement>();
   private lastToken = 0;
-  private isOpen = true;
 
   constructor(
     context: QueueWriterContext,
@@ -88,9 +87,7 @@ export class Announcer implements PublisherSink, Flushable {
 
   onPublishDone(): void {}
 
-  onPublisherFlow(isOpen: boolean): void {
-    this.isOpen = isOpen;
-  }
+  onPublisherFlow(): void {}
 
   private countDrop(exchange: string): void {
     if (++this.droppedCount < this.nextLoggedCount) return;
@@ -106,13 +103,16 @@ export class Announcer implements PublisherSink, Flushable {
   }
 
   private publish(vhost: Vhost, exchange: Exchange, { routingKey, properties, body }: AnnouncedMessage): void {
-    if (!this.isOpen || Buffer.byteLength(routingKey) > SHORT_STRING_BYTES_MAX) {
+    if (Buffer.byteLength(routingKey) > SHORT_STRING_BYTES_MAX) {
       this.countDrop(exchange.definition.name);
       return;
     }
     const message = messageOf(new Address(exchange.definition.name, routingKey), properties, body);
     const matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, message);
-    const targets = matches.queues.map((queue) => this.writer.target(queue));
+    const targets = matches.queues
+      .map((queue) => this.writer.target(queue))
+      .filter((target) => target.isFlowOpen && target.pendingCount < PENDING_COUNT_MAX);
+    if (targets.length < matches.queues.length) this.countDrop(exchange.definition.name);
     exchange.counters.publishIn++;
     exchange.counters.publishOut += targets.length;
     if (targets.length > 0) this.writer.write(targets, message, ++this.lastToken);

@@ -111,9 +111,9 @@ export class Firehose implements PublisherSink {
     this.isTracing = true;
     const copy = this.copyOf(message, routingKey, extra);
     const matches: Matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, copy);
-    // Tracing blocks no publisher, so a blocked queue gets no copy.
+    // Tracing blocks no publisher, so a blocked queue gets no copy. Nor does a stalled one that has used its share.
     const free = matches.queues.filter((queue) => this.peerAlarms.reasonFor(queue) === null);
-    const targets = free.map((queue) => this.writer.target(queue));
+    const targets = free.map((queue) => this.writer.target(queue)).filter((it) => it.isFlowOpen || !it.isStalled);
     if (targets.length > 0) this.writer.write(targets, copy, ++this.lastToken);
     this.isTracing = false;
   }

@@ -5,6 +5,7 @@
  * To keep the order after the answer `moved`, new messages are buffered too. When the old leader has answered
  * everything, the buffered messages are published again in the order of their tokens.
  */
+import { queueText } from '../../../proto/base/resource-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
@@ -26,6 +27,8 @@ export class PublishTarget {
   attempts: number;
   /** False while the queue applies back-pressure. */
   isFlowOpen: boolean;
+  /** True from the time at which the queue stops answering until it has caught up. */
+  isStalled: boolean;
   /** Why publishes are buffered during the alarm of another node; otherwise null. */
   alarm: string | null;
   /** The publishes that were buffered because of `alarm`. */
@@ -41,6 +44,7 @@ export class PublishTarget {
     this.isAway = false;
     this.attempts = 0;
     this.isFlowOpen = true;
+    this.isStalled = false;
     this.alarm = null;
     this.heldCount = 0;
     this.heldBytes = 0;
@@ -48,7 +52,26 @@ export class PublishTarget {
   }
 
   get isIdle(): boolean {
-    return this.outstanding === 0 && this.buffered.length === 0 && this.isFlowOpen;
+    return this.outstanding === 0 && this.buffered.length === 0 && this.isFlowOpen && !this.isStalled;
+  }
+
+  get pendingCount(): number {
+    return this.outstanding + this.buffered.length;
+  }
+
+  /** True if the queue takes no messages at present, rather than taking them slowly. */
+  get isStuck(): boolean {
+    return this.isStalled || this.buffered.length > 0;
+  }
+
+  /** Names the queue and its node, for operators. */
+  describe(): string {
+    const { definition, leaderName, isUnreachable } = this.destination.queue;
+    const text = queueText(definition);
+    if (this.alarm !== null) return `${text} (${this.alarm})`;
+    if (leaderName === undefined) return text;
+    if (leaderName === null) return `${text}, which has no leader`;
+    return `${text} on node '${leaderName}'${isUnreachable === true ? ', which cannot be reached' : ''}`;
   }
 
   /** Buffers a publish for the new leader. Searches from the end, where most tokens belong. */

@@ -177,6 +177,10 @@ export class BrokerPublisher implements Publisher {
     return false;
   }
 
+  get pauseReason(): string {
+    return `back-pressure from ${this.writer.slowestTarget?.describe() ?? 'a queue'}`;
+  }
+
   close(): void {
     this.writer.close();
   }

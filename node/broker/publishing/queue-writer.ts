@@ -41,11 +41,11 @@ export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * Limit on the memory of pending copies of transient messages that go to many queues. Copies take almost no room on a
  * link, so the link's back-pressure does not limit the work that they cause per turn. Persistent messages are exempt,
- * because they gain from large commits.
+ * because they gain from large commits. It does not apply while a queue is stalled, whose copies cause no work.
  */
 export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Limits of dead letters that wait for a queue without a leader. Higher limits could stall the source queue. */
+/** Limits of one queue's dead letters that wait for a queue without a leader. Higher limits could stall the source. */
 const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
 const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
 
@@ -93,6 +93,9 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private pruneAt = TARGETS_BEFORE_PRUNING;
   /** Targets that have asked for a pause. A `WindDown` counts as one. */
   private closedTargets = 0;
+  /** The last target that has asked for a pause. */
+  private pausedBy: PublishTarget | null = null;
+  private stalledTargets = 0;
   /** True once a message has had several queues. */
   private hasFanOut = false;
   private isOverLimit = false;
@@ -181,6 +184,30 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   onFlow(queue: Queue, isOpen: boolean): void {
     const target = this.targets.get(queue.id);
     if (target !== undefined) this.setTargetFlow(target, isOpen);
+  }
+
+  onStalled(queue: Queue, isStalled: boolean): void {
+    const target = this.targets.get(queue.id);
+    if (target === undefined || target.isStalled === isStalled) return;
+    target.isStalled = isStalled;
+    this.stalledTargets += isStalled ? 1 : -1;
+    this.checkLimit();
+    if (!this.isClosed) this.sink.onQueueStalled?.(this.stalledTargets > 0);
+  }
+
+  get isTransactional(): boolean {
+    return this.sink.isTransactional === true;
+  }
+
+  /** The target that has paused the publisher, or else the one with the most pending publishes. */
+  get slowestTarget(): PublishTarget | null {
+    if (this.pausedBy?.isFlowOpen === false) return this.pausedBy;
+    let slowest: PublishTarget | null = null;
+    for (const target of this.targets.values()) {
+      if (!target.isFlowOpen) return target;
+      if (target.pendingCount > (slowest?.pendingCount ?? 0)) slowest = target;
+    }
+    return slowest;
   }
 
   /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
@@ -317,7 +344,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       count -= blocked.heldCount;
       bytes -= blocked.heldBytes;
     }
-    const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX;
+    const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX && this.sink.hasRoomToWait !== false;
     return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
   }
 
@@ -413,6 +440,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private setTargetFlow(target: PublishTarget, isOpen: boolean): void {
     if (target.isFlowOpen === isOpen) return;
     target.isFlowOpen = isOpen;
+    if (!isOpen) this.pausedBy = target;
     this.closedTargets += isOpen ? -1 : 1;
     this.tellFlow();
   }
@@ -439,7 +467,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     const isOver =
       count > PENDING_COUNT_MAX * share ||
       bytes > PENDING_BYTES_MAX * share ||
-      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient');
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient' && this.stalledTargets === 0);
     if (isOver === this.isOverLimit) return;
     this.isOverLimit = isOver;
     this.tellFlow();

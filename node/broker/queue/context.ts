@@ -21,8 +21,20 @@ export interface DeadLetterSink {
   onDeadLettered(token: number): void;
   /** Returns false if the source was deleted or has another leader. */
   isWaitingFor(token: number): boolean;
-  /** Called when there is room again, after `waitForRoom`. */
+  /** Called when there is room again, after `waitForRoom`, and when a target stalls. */
   onDeadLetterRoom(): void;
+}
+
+/** The back-pressure on the dead letters of one queue. */
+export interface DeadLetterFlow {
+  /** False while too many dead letters are in flight. The source should then wait. */
+  readonly isOpen: boolean;
+  /** True while a target does not answer. Only `isOpen` should limit the dead letters in flight then. */
+  readonly hasStalledTarget: boolean;
+  /** Names a target that does not take its dead letters, for operators. */
+  readonly waitsFor: string | null;
+  /** Notifies the sink once when there is room again. */
+  waitForRoom(sink: DeadLetterSink): void;
 }
 
 export interface DeadLetters {
@@ -42,11 +54,9 @@ export interface DeadLetters {
     token: number,
     deliveryCount?: number,
   ): void;
-  /** False while too many dead letters are in flight. Sources should then wait. */
-  readonly isOpen: boolean;
-  /** Notifies the sink once when there is room again. */
-  waitForRoom(sink: DeadLetterSink): void;
-  /** Returns true if `sink` is the publisher of dead letters. */
+  /** Returns the state of a queue's dead letters, or null if it has had none. */
+  flowOf(queue: Queue): DeadLetterFlow | null;
+  /** Returns true if `sink` publishes dead letters. */
   isOwn(sink: PublishSink): boolean;
 }
 

@@ -16,7 +16,7 @@ import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-mess
 import type { DeathReason } from '../meters/drops.ts';
 import type { QueueSettings } from './arguments.ts';
 import { countAtDeath } from './carried-count.ts';
-import type { DeadLetterSink, DeadLetters } from './context.ts';
+import type { DeadLetterFlow, DeadLetterSink, DeadLetters } from './context.ts';
 import type { LookAhead } from './look-ahead.ts';
 import { type Queue, WAITING_ANNOTATIONS_BYTES_MAX } from './queue.ts';
 import { Revivals } from './revivals.ts';
@@ -64,6 +64,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   private totalBytes = 0;
   private begunCount = 0;
   private begunBytes = 0;
+  private unpublishedBytes = 0;
   private begunThisTurn = 0;
   private isBeginning = false;
 
@@ -115,9 +116,20 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return !isUncommitted(item) && this.owner.lookAhead?.includes(item) !== false;
   }
 
+  get flow(): DeadLetterFlow | null {
+    return this.deadLetters.flowOf(this.queue);
+  }
+
   private get hasRoom(): boolean {
-    if (this.begunThisTurn >= DYING_COUNT_MAX || this.begunCount >= DYING_COUNT_MAX) return false;
-    return this.begunBytes < DYING_BYTES_MAX && this.deadLetters.isOpen;
+    return this.begunThisTurn < DYING_COUNT_MAX && this.hasRoomInFlight;
+  }
+
+  /** Dead letters for a stalled target must not stop those for other targets, or the consumers behind an expired one. */
+  private get hasRoomInFlight(): boolean {
+    const { flow } = this;
+    if (flow?.isOpen === false) return false;
+    if (flow?.hasStalledTarget !== true) return this.begunCount < DYING_COUNT_MAX && this.begunBytes < DYING_BYTES_MAX;
+    return (this.unpublished?.length ?? 0) < DYING_COUNT_MAX && this.unpublishedBytes < DYING_BYTES_MAX;
   }
 
   bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
@@ -156,7 +168,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     if (item.storeState === StoreState.stored) item.message = null;
     this.reasons.set(item.position, reason);
     this.waiting.push(item);
-    if (!this.deadLetters.isOpen) this.deadLetters.waitForRoom(this);
+    if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
   }
 
   private begin(item: QueuedMessage, reason: DeathReason): void {
@@ -170,6 +182,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.reasons.set(item.position, reason);
     this.unpublished ??= new RingQueue();
     this.unpublished.push(item);
+    this.unpublishedBytes += item.bodyBytes;
     if (item.message === null) this.owner.fetchContent(item);
   }
 
@@ -184,8 +197,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     }
     for (let next = this.unpublished?.peek(); next?.message; next = this.unpublished?.peek()) {
       this.unpublished!.shift();
+      this.unpublishedBytes -= next.bodyBytes;
       this.publish(next, this.takeReason(next));
     }
+    if (this.flow?.hasStalledTarget === true) this.owner.onDyingRoom();
   }
 
   private takeReason({ position }: QueuedMessage): DeathReason {
@@ -220,8 +235,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.begunThisTurn = 0;
     this.beginWaiting();
     if (!wasFull || !this.isLeading) return;
-    if (!this.deadLetters.isOpen) this.deadLetters.waitForRoom(this);
-    else if (this.begunCount < DYING_COUNT_MAX && this.begunBytes < DYING_BYTES_MAX) this.owner.onDyingRoom();
+    if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
+    else if (this.hasRoomInFlight) this.owner.onDyingRoom();
   }
 
   /** Forgets all messages. Later confirms are ignored. */
@@ -237,6 +252,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.totalBytes = 0;
     this.begunCount = 0;
     this.begunBytes = 0;
+    this.unpublishedBytes = 0;
   }
 
   /** Starts waiting messages. A confirm inside the publish can call this again. */

@@ -268,7 +268,7 @@ export class Eviction {
   get isHeldForDeaths(): boolean {
     const { overflow, deadLetterExchange } = this.contents.settings;
     if (!this.limits.isSet || deadLetterExchange === null) return false;
-    if (overflow === 'reject-publish-dlx') return !this.deadLetters.isOpen;
+    if (overflow === 'reject-publish-dlx') return this.contents.dying.flow?.isOpen === false;
     return overflow === 'drop-head' && this.contents.dying.isFull && this.isOverLimits();
   }
 }

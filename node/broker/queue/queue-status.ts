@@ -39,6 +39,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
   const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
   const requeueLoop = contents.returner.requeueLoop(messageTimeMs);
+  const deadLettersWaitFor = contents.dying.flow?.waitsFor;
   const work = workOf(queue, wallMs - messageTimeMs);
   return {
     ready: contents.waitingCount - (work?.delayed ?? 0),
@@ -58,6 +59,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
     state: queue.isDeleted ? 'down' : work?.heldBy === 'paused' ? 'paused' : state,
     idleSinceMs: isIdle ? queue.lastActiveMs : null,
     ...(requeueLoop && { requeueLoop }),
+    ...(deadLettersWaitFor && { deadLettersWaitFor }),
     ...(work && { work }),
   };
 }

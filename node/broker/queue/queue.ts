@@ -42,6 +42,8 @@ export const PublishOutcome = { pending: 0, accepted: 1, rejected: 2, moved: 3, 
 export type PublishOutcome = (typeof PublishOutcome)[keyof typeof PublishOutcome];
 
 export interface PublishSink {
+  /** True if the publishes of one turn must be stored together. */
+  readonly isTransactional?: boolean;
   /** Receives the result of a publish that was `pending`. */
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void;
   /**
@@ -49,6 +51,8 @@ export interface PublishSink {
    * that publishes to a full queue gets false once, and true when the queue has room or is deleted.
    */
   onFlow(queue: Queue, isOpen: boolean): void;
+  /** Called when the queue stops answering, and when it has caught up. Meanwhile, `onFlow` limits the sink's memory. */
+  onStalled?(queue: Queue, isStalled: boolean): void;
 }
 
 /** Identifies a consumer, or a channel that uses basic.get. Unique on this node and never reused. */
@@ -217,6 +221,8 @@ export interface QueueStatus {
   readonly stream?: StreamStatus;
   /** Only while a message is requeued again and again, and no delivery limit ends that. */
   readonly requeueLoop?: RequeueLoop;
+  /** Only while dead letters wait for a queue that does not take them. Names that queue and its node. */
+  readonly deadLettersWaitFor?: string;
   /** Only for a queue with delayed messages, groups or a limit on its deliveries. */
   readonly work?: WorkStatus;
 }
@@ -299,6 +305,8 @@ export interface Queue {
   /** Read it with `behaviourOf`. */
   readonly settings?: { readonly behaviour: Behaviour; readonly consumerTimeoutMs?: number | null };
 
+  /** For operators. Null while the queue has no leader; absent if only this node can lead it. */
+  readonly leaderName?: string | null | undefined;
   /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 59). */
   readonly isUnreachable?: boolean;
 

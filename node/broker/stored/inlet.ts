@@ -71,6 +71,7 @@ export class Inlet extends UnusableQueue {
       relay = {
         onPublished: (_queue, token, outcome) => sink.onPublished(this, token, this.translate(outcome)),
         onFlow: (_queue, isOpen) => sink.onFlow(this, isOpen),
+        onStalled: (_queue, isStalled) => sink.onStalled?.(this, isStalled),
       };
       this.relays.set(sink, relay);
     }

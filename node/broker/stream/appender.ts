@@ -65,6 +65,7 @@ export class Appender implements PublishSink, Flushable {
   private lastBatchBytes = 0;
   private bytes = 0;
   private isLeaderFull = false;
+  private isStalled = false;
   private isSending = false;
   /**
    * The outcome of a failed batch, until its publishers know it. Later batches get the same one. If their ids were
@@ -152,6 +153,7 @@ export class Appender implements PublishSink, Flushable {
   }
 
   private isFull(share: number): boolean {
+    if (this.isStalled) return this.isLeaderFull;
     return (
       this.bytes > UNANSWERED_BYTES_MAX * share || (this.bytes > 0 && (this.isLeaderFull || this.owner.isDiskBusy))
     );
@@ -239,6 +241,11 @@ export class Appender implements PublishSink, Flushable {
 
   onFlow(_queue: Queue, isOpen: boolean): void {
     this.isLeaderFull = !isOpen;
+    this.resume();
+  }
+
+  onStalled(_queue: Queue, isStalled: boolean): void {
+    this.isStalled = isStalled;
     this.resume();
   }
 

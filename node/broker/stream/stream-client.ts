@@ -58,6 +58,10 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     return this.upstream.definition;
   }
 
+  get leaderName(): string | null | undefined {
+    return this.upstream.leaderName;
+  }
+
   get isUnreachable(): boolean {
     return this.upstream.isUnreachable === true;
   }

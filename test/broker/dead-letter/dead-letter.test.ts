@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
-import { RETRY_MS } from '../../../node/broker/dead-letter/patient-letters.ts';
+import { RETRY_MS } from '../../../node/broker/dead-letter/dead-letter-writer.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
 import { DYING_COUNT_MAX } from '../../../node/broker/queue/dying.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';

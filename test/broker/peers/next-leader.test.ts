@@ -11,7 +11,7 @@ import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeConsumer, FakeOwner, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { message as messageTo } from '../support/messages.ts';
-import { onePath } from '../support/one-path.ts';
+import { onePath, UNWATCHED } from '../support/one-path.ts';
 
 /** A fake leader that records the names of the requests. */
 class Leader implements RemoteLeader {
@@ -62,7 +62,7 @@ class Leader implements RemoteLeader {
 test('a leader that is starting gets publishes only once it serves', () => {
   const leader = new Leader();
   leader.isServing = false;
-  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader, new FakeOwner());
+  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader, new FakeOwner(), UNWATCHED);
   q.start();
   const sink = { onPublished: () => {}, onFlow: () => {} };
   q.publish(messageTo('', 'q'), sink, 1);
@@ -84,6 +84,7 @@ function setUp(): { readonly leader: Leader; readonly next: Leader; readonly q: 
     null,
     leaderOf,
     new FakeOwner(),
+    UNWATCHED,
   );
   q.start();
   return { leader, next, q };

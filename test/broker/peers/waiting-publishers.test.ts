@@ -14,7 +14,7 @@ import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeOwner } from '../../support/queues/test-bench.ts';
 import { message } from '../support/messages.ts';
-import { onePath } from '../support/one-path.ts';
+import { onePath, UNWATCHED } from '../support/one-path.ts';
 
 const nothing = (): void => {};
 
@@ -34,7 +34,7 @@ function setUp(isReplicated = true) {
     ask: (_queue: QueueClient, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
   };
   const definition = queue({ id: 1, leader: 'a', epoch: 1, replication: isReplicated ? REPLICATED_ON_A : null });
-  const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader, new FakeOwner());
+  const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader, new FakeOwner(), UNWATCHED);
   remote.start();
   const context = { turn: { markDirty: nothing }, deadlines: { set: nothing }, store: { hurry: nothing } };
   const sink = { onPublishDone: nothing, onPublisherFlow: nothing };

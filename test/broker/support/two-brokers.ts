@@ -64,7 +64,7 @@ export class TwoBrokers {
   private links = 0;
   private readonly commands: Command[] = [];
 
-  constructor(options: Pick<WorldOptions, 'windowBytesMax' | 'unsettledMax'> = {}) {
+  constructor(options: Pick<WorldOptions, 'windowBytesMax' | 'unsettledMax' | 'keptBytesMax'> = {}) {
     this.options = options;
     this.a = this.world(this.networkA);
     this.b = this.world(this.networkB);

@@ -145,6 +145,8 @@ export interface WorldOptions {
   readonly windowBytesMax?: number;
   /** The limit of the node's unsettled deliveries; none by default. */
   readonly unsettledMax?: number;
+  /** The limit for messages that wait for stalled queues; default 128 MiB. */
+  readonly keptBytesMax?: number;
 }
 
 export class World {
@@ -197,6 +199,7 @@ export class World {
       remote: options.network === undefined ? null : new RemotePeers(options.network, turn),
       limits: { windowBytesMax: options.windowBytesMax ?? 1_000_000, unwrittenBytesMax: 1_000_000 },
       unsettledMax: options.unsettledMax ?? Number.POSITIVE_INFINITY,
+      keptBytesMax: options.keptBytesMax ?? 128 * 1024 * 1024,
       random: (bytes) => Buffer.alloc(bytes, ++this.randomCalls),
       wake: (atMs) => this.wakes.push(atMs),
       onNote: (text) => this.notes.push(text),

@@ -311,14 +311,21 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader without witnesses gets no publishes of its own node (rule 22)',
     file: QUEUE,
-    from: 'this.isProbing ? null : path',
+    from: 'isKept ? null : path',
     to: 'path',
     by: { test: 'sim/waiting-publishes.test.js' },
   },
   {
+    name: 'a publish does not overtake those that were kept for a stalled queue (rule 61)',
+    file: 'node/broker/proxy/remote-publishes.js',
+    from: 'path === null || sequence > this.unsentSequence',
+    to: 'path === null',
+    by: { test: 'broker/peers/stalled-queues.test.js' },
+  },
+  {
     name: 'a question follows the publishes that were kept from the leader (rule 22)',
     file: QUEUE,
-    from: 'this.endProbing();',
+    from: 'this.sendEarlierPublishes();',
     to: '',
     by: { test: 'sim/waiting-publishes.test.js' },
   },

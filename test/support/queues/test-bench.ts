@@ -84,6 +84,8 @@ export interface Death {
 export class FakeDeadLetters implements DeadLetters {
   readonly deaths: Death[] = [];
   isLate = false;
+  readonly hasStalledTarget = false;
+  readonly waitsFor = null;
   private isRoomy = true;
   private readonly waiting: DeadLetterSink[] = [];
 
@@ -101,6 +103,10 @@ export class FakeDeadLetters implements DeadLetters {
 
   answerAll(): void {
     for (const { sink, token } of this.deaths) sink?.onDeadLettered(token);
+  }
+
+  flowOf(): this {
+    return this;
   }
 
   get isOpen(): boolean {

@@ -86,7 +86,7 @@ function since(ms: number | null): string {
 }
 
 function adviceFor(heldBy: string): string {
-  if (heldBy.includes('a queue'))
+  if (heldBy.includes('a queue') || heldBy.includes('back-pressure'))
     return 'The queue takes messages more slowly than they are published. Use explain queue for it.';
   if (heldBy.includes('does not read')) return 'Check whether the application is stopped or busy, and its network.';
   if (heldBy.includes('unconfirmed')) return 'Use explain queue for the queues that it publishes to.';

@@ -13,7 +13,7 @@ import { originOf, type QueueState } from './queue-state.ts';
 const FULL = 1;
 
 export function explainLimits(queue: QueueState): (Finding | null)[] {
-  return [length(queue), messageTtl(queue), expiry(queue), ...deadLettering(queue)];
+  return [length(queue), messageTtl(queue), expiry(queue), heldDeadLetters(queue), ...deadLettering(queue)];
 }
 
 function length(queue: QueueState): Finding | null {
@@ -82,6 +82,12 @@ function expiry(queue: QueueState): Finding | null {
   return isUnused
     ? warning('expires', text, evidence, 'Start a consumer if the queue is still needed.')
     : note('expires', text, evidence);
+}
+
+function heldDeadLetters({ numbers }: QueueState): Finding | null {
+  if (numbers?.deadLettersWaitFor === undefined) return null;
+  const text = `Dead letters wait for ${numbers.deadLettersWaitFor}.`;
+  return warning('dead-letters-held', text, ['they count as unacknowledged'], 'Use explain queue for that queue.');
 }
 
 function deadLettering(queue: QueueState): (Finding | null)[] {

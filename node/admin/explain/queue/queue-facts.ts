@@ -42,6 +42,7 @@ export const numberColumns = [
   'disk_bytes',
   'requeue_loop',
   'work',
+  'dead_letters_wait_for',
 ] as const;
 
 export const consumerStateColumns = [
@@ -139,7 +140,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
   const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
   const [acknowledged, expired, deadLettered, deadLettersLost, recovered = 0] = rest.map(numberOf);
   const drops = cells[numberColumns.indexOf('drops')];
-  const [firstOffset, diskBytes, loop, work] = cells.slice(numberColumns.indexOf('first_offset'));
+  const [firstOffset, diskBytes, loop, work, deadLettersWaitFor] = cells.slice(numberColumns.indexOf('first_offset'));
   const totals = {
     published: numberOf(published),
     acknowledged: acknowledged ?? 0,
@@ -156,6 +157,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
     ...(typeof firstOffset === 'number' && { stream: { firstOffset, diskBytes: numberOf(diskBytes) } }),
     ...(isObject(loop) && { requeueLoop: loop as RequeueLoop }), // the leader has read it from `QueueStatus`
     ...(isObject(work) && { work: work as WorkStatus }), // the same
+    ...(typeof deadLettersWaitFor === 'string' && { deadLettersWaitFor }),
     state: String(state),
     totals: typeof published === 'number' ? totals : null,
   };

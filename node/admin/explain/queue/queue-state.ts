@@ -39,6 +39,7 @@ export interface QueueNumbers {
   readonly oldestReadyMs?: number;
   readonly stream?: { readonly firstOffset: number; readonly diskBytes: number };
   readonly requeueLoop?: RequeueLoop;
+  readonly deadLettersWaitFor?: string;
   readonly work?: WorkStatus;
   /** running, flow, paused, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;

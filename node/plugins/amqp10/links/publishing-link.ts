@@ -78,7 +78,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
 
   onPublisherFlow(isOpen: boolean): void {
     const sinceMs = this.client.context.node.broker.clock.wallMs();
-    this.backPressure = isOpen ? null : { what: 'back-pressure from a queue', sinceMs };
+    this.backPressure = isOpen ? null : { what: this.publisher.pauseReason, sinceMs };
     this.onPauseChanged();
   }
 

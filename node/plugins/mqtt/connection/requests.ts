@@ -125,7 +125,7 @@ export class Requests implements Flushable, AlarmListener {
     const { publishing, connection } = this.client;
     const isBlocked = this.alarms.reason !== null || !publishing.hasRoom;
     if (isBlocked && connection.input.endCause === null) {
-      this.hold.begin(this.alarms.reason ?? 'back-pressure from a queue');
+      this.hold.begin(this.alarms.reason ?? publishing.publisher.pauseReason);
       return false;
     }
     try {

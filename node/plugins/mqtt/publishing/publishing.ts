@@ -31,6 +31,8 @@ import { TopicRoutes } from './topic-routes.ts';
  * Memory limit for unanswered publishes. Above it, new publishes wait. Clients before MQTT 5 have no receive maximum.
  */
 const PENDING_BYTES_MAX = 4 * 1024 * 1024;
+/** The limit while a queue is stalled. Answers are sent in order, so it also counts the messages for other queues. */
+const STALLED_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublishing {
   readonly publisher: Publisher;
@@ -46,6 +48,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
   private pendingBytes = 0;
   private lastToken = 0;
   private isFlowOpen = true;
+  private hasStalledQueue = false;
   private isExactlyOnceOpen = true;
 
   constructor(client: MqttClient) {
@@ -65,9 +68,8 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
 
   /** False during back-pressure, and while a message waits for another node. */
   get hasRoom(): boolean {
-    return (
-      this.peerBlock === null && this.isFlowOpen && this.isExactlyOnceOpen && this.pendingBytes < PENDING_BYTES_MAX
-    );
+    const bytesMax = this.hasStalledQueue ? STALLED_BYTES_MAX : PENDING_BYTES_MAX;
+    return this.peerBlock === null && this.isFlowOpen && this.isExactlyOnceOpen && this.pendingBytes < bytesMax;
   }
 
   get unconfirmedCount(): number {
@@ -158,6 +160,11 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
   onPublisherFlow(isOpen: boolean): void {
     this.isFlowOpen = isOpen;
     if (isOpen) this.client.requests.proceed();
+  }
+
+  onQueueStalled(isAny: boolean): void {
+    this.hasStalledQueue = isAny;
+    if (isAny) this.client.requests.proceed();
   }
 
   onBlocked(block: PeerBlock | null): void {

@@ -91,7 +91,7 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
       this.client.session.checkRoom('message');
       return null;
     }
-    return this.hold.wait(alarms.reason ?? 'back-pressure from a queue');
+    return this.hold.wait(alarms.reason ?? this.publisher.pauseReason);
   }
 
   probe(): void {

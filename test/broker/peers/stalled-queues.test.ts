@@ -1,0 +1,210 @@
+/**
+ * A queue that does not answer stops no messages for other queues, and the memory for it is limited (rule 61). The
+ * clients are on node B. Node A leads the queues whose names begin with `far`, and falls silent.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
+import type { Publisher } from '../../../node/broker/front-end/session.ts';
+import { CHECK_INTERVAL_MS } from '../../../node/broker/proxy/stalled-queues.ts';
+import { tableOf } from '../../support/queues/test-bench.ts';
+import { Client } from '../support/client.ts';
+import { message } from '../support/messages.ts';
+import { NODE_A, TwoBrokers } from '../support/two-brokers.ts';
+import { queueRequest, RecordingSink } from '../support/world.ts';
+
+const MIB = 1024 * 1024;
+const BODY_BYTES = 2048;
+
+/** A publisher that obeys back-pressure. Its messages are numbered. */
+class Sender extends RecordingSink {
+  isTransactional = false;
+  count = 0;
+  readonly publisher: Publisher;
+
+  constructor(two: TwoBrokers) {
+    super();
+    this.publisher = two.b.session().createPublisher(this, 1);
+  }
+
+  /** Returns how many of the messages were published before a pause. */
+  send(count: number, key: string, exchange = ''): number {
+    const route = this.publisher.route(exchange, key);
+    if (route instanceof Refusal) throw route;
+    const before = this.count;
+    while (this.count - before < count && this.flow.at(-1) !== false) {
+      const body = `${++this.count}`.padEnd(BODY_BYTES);
+      this.publisher.publish(route, message(exchange, key, { deliveryMode: 1, body }), this.count);
+    }
+    return this.count - before;
+  }
+}
+
+async function scene(keptBytesMax = 32 * MIB) {
+  const two = new TwoBrokers({ keptBytesMax, windowBytesMax: 100 * MIB });
+  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
+  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
+  const worldOf = (name: string) => (name.startsWith('far') ? two.a : two.b);
+  const declare = (name: string, table = {}) =>
+    worldOf(name)
+      .session()
+      .declareQueue(queueRequest(name, { isDurable: true, arguments: tableOf(table) }));
+  const bind = (destination: string, source: string, routingKey = '') =>
+    two.b.session().bind({ source, destination, destinationKind: 'queue', routingKey, arguments: [] });
+  await declare('far');
+  await declare('near');
+  two.settle();
+  two.cut();
+  /** Lets enough time pass for a queue to count as stalled. */
+  const wait = (): void => {
+    two.settle();
+    for (let i = 0; i < 4; i++) two.pass(CHECK_INTERVAL_MS);
+  };
+  return {
+    ...{ two, declare, bind, wait },
+    status: (name: string) => worldOf(name).broker.topology.vhosts.get('/')!.queues.get(name)!.queue.status(),
+    /** Returns a publisher with `count` messages for the stalled queue, or fewer if it was paused. */
+    stall(count: number, key = 'far', exchange = ''): Sender {
+      const sender = new Sender(two);
+      sender.send(count, key, exchange);
+      wait();
+      sender.send(count - sender.count, key, exchange);
+      return sender;
+    },
+  };
+}
+
+for (const listeners of [1, 40]) {
+  test(`a fanout continues although ${listeners} of its queues are silent`, async () => {
+    const { two, declare, bind, stall, status } = await scene();
+    for (const name of ['near', ...Array.from({ length: listeners }, (_, i) => `far-${i}`)]) {
+      await declare(name);
+      await bind(name, 'amq.fanout');
+    }
+    stall(2000, '', 'amq.fanout');
+    two.settle();
+    assert.equal(status('near').ready, 2000);
+  });
+}
+
+test('a fast publisher is paused at half of the limit, names the queue, and leaves room for others', async () => {
+  const { two, stall } = await scene(8 * MIB);
+  const fast = stall(Infinity);
+  const bytes = fast.count * BODY_BYTES;
+  assert.ok(bytes > 4 * MIB && bytes < 5 * MIB, `${bytes} bytes`);
+  assert.equal(
+    fast.publisher.pauseReason,
+    "back-pressure from queue 'far' in vhost '/' on node 'rabbit@node-a', which cannot be reached",
+  );
+  assert.equal(new Sender(two).send(500, 'far'), 500);
+});
+
+for (const ending of ['returns', 'has ended'] as const) {
+  test(`all publishers together stay within the limit, which is free again when the node ${ending}`, async () => {
+    const { two, stall, wait } = await scene(4 * MIB);
+    const fill = (): number[] => Array.from({ length: 20 }, () => stall(Infinity).count);
+    const counts = fill();
+    assert.ok(counts.reduce((sum, count) => sum + count) * BODY_BYTES < 5 * MIB);
+    const events = ending === 'returns' ? [] : (['node-down', 'end-life', 'node-up'] as const);
+    for (const type of events) two.apply({ type, nodeId: NODE_A, incarnation: 1 });
+    two.connect();
+    wait();
+    two.cut();
+    assert.deepEqual(fill(), counts);
+  });
+}
+
+test('the queue catches up in small steps and in order, while its publisher continues', async () => {
+  const { two, stall, status } = await scene();
+  const sender = stall(4000);
+  two.connect();
+  let [largestStep, addedEarly] = [0, 0];
+  for (let round = 0; round < 30; round++) {
+    const { ready } = status('far');
+    while (two.networkB.step() || two.networkA.step());
+    if (ready > 0) {
+      const added = sender.send(Infinity, 'far');
+      if (ready < 4000) addedEarly += added;
+    }
+    two.turns();
+    largestStep = Math.max(largestStep, status('far').ready - ready);
+  }
+  two.settle();
+  assert.ok(largestStep * BODY_BYTES <= MIB && addedEarly > 1000, `${largestStep}, ${addedEarly}`);
+  const reader = new Client(two.a);
+  reader.subscribe({ isAutoAck: true }, reader.queue('far'));
+  two.settle();
+  const numbers = Array.from({ length: sender.count }, (_, i) => i + 1);
+  assert.deepEqual(reader.bodies.map(Number), numbers);
+  assert.deepEqual(
+    sender.done,
+    numbers.map((token) => [token, true]),
+  );
+  assert.ok(!reader.deliveries.some(({ isRedelivered }) => isRedelivered));
+  assert.ok(sender.send(Infinity, 'far') * BODY_BYTES <= MIB, 'the usual limit applies again');
+});
+
+for (const request of ['count', 'transaction'] as const) {
+  test(`a ${request} takes the kept publishes along`, async () => {
+    const { two, stall, status } = await scene();
+    const sender = stall(2000);
+    const client = new Client(two.b);
+    two.connect();
+    while (status('far').ready === 0) {
+      two.turns();
+      while (two.networkB.step() || two.networkA.step());
+    }
+    sender.isTransactional = true;
+    if (request === 'count') client.queue('far').counts(client, 1);
+    else sender.send(1, 'far');
+    two.b.endTurns();
+    while (two.networkB.step());
+    assert.equal(status('far').ready, sender.count);
+  });
+}
+
+const expiringTo = (key: string) => ({
+  'x-message-ttl': 1,
+  'x-dead-letter-exchange': '',
+  'x-dead-letter-routing-key': key,
+});
+
+test('a queue whose dead letters have used their share stops no other queue, and loses none', async () => {
+  const { two, declare, stall, status, wait } = await scene(4 * MIB);
+  await declare('failing', expiringTo('far'));
+  await declare('retry', expiringTo('near'));
+  stall(3000, 'failing');
+  stall(100, 'retry');
+  assert.equal(status('near').ready, 100);
+  assert.ok(status('failing').unsettledBytes < 4 * MIB);
+  assert.match(status('failing').deadLettersWaitFor!, /^queue 'far' in vhost '\/' on node 'rabbit@node-a'/);
+  assert.equal(status('retry').deadLettersWaitFor, undefined);
+  two.connect();
+  wait();
+  assert.deepEqual([status('far').ready, status('failing').deadLettersWaitFor], [3000, undefined]);
+});
+
+test('the dead letters of one queue reach a healthy target while another target is silent', async () => {
+  const { declare, bind, stall, status } = await scene();
+  await declare('retry', { 'x-message-ttl': 1, 'x-dead-letter-exchange': '' });
+  await bind('retry', 'amq.fanout');
+  stall(3000, 'far', 'amq.fanout');
+  stall(100, 'near', 'amq.fanout');
+  assert.deepEqual([status('near').ready, status('retry').unsettled], [100, 3000]);
+});
+
+test('events reach a healthy queue although a silent one has used its share', async () => {
+  const { two, bind, status, wait } = await scene(MIB);
+  for (const name of ['far', 'near']) await bind(name, 'amq.fanout');
+  const announcer = two.b.broker.createAnnouncer();
+  const messages = () => [{ routingKey: '', properties: {}, body: Buffer.alloc(100_000) }];
+  for (let i = 0; i < 50; i++) {
+    announcer.announce({ vhost: '/', exchange: 'amq.fanout', messages });
+    wait();
+  }
+  two.connect();
+  wait();
+  assert.equal(status('near').ready, 50);
+  assert.ok(status('far').readyBytes < 2 * MIB);
+});
