@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ConfirmChannel, connect, type Options } from 'amqplib';
+import { findingsOf } from '../admin/explain/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster, type LocalNode } from './support/local-cluster.ts';
@@ -132,4 +133,33 @@ test('a pause of a node causes no loss, nack, cancel or error', async (context) 
       name,
     );
   }
+});
+
+test('a queue on a paused node stops no other queue of a fanout, and explain names it', async (context) => {
+  const [healthy, paused] = (await new LocalCluster(context).start()) as readonly [LocalNode, LocalNode, LocalNode];
+  const api = new ApiClient(healthy.ports.management);
+  const sentences = async (subject: string): Promise<string> =>
+    (await findingsOf(api, subject)).map(({ sentence }) => sentence).join('\n');
+  const { channel } = await clientOf(context, healthy);
+  await (await clientOf(context, paused)).channel.assertQueue('far');
+  await channel.assertQueue('near');
+  await channel.assertQueue('source', { messageTtl: 0, deadLetterExchange: '', deadLetterRoutingKey: 'far' });
+  for (const name of ['far', 'near']) await channel.bindQueue(name, 'amq.fanout', '');
+
+  process.kill(paused.pid, 'SIGSTOP');
+  try {
+    channel.sendToQueue('source', Buffer.alloc(1));
+    for (let i = 0; i < 3000; i++) channel.publish('amq.fanout', '', Buffer.alloc(2000));
+    assert.equal((await channel.checkQueue('near')).messageCount, 3000);
+    const far = `queue 'far' in vhost '/' on node '${paused.name}'`;
+    await eventually(true, async () => (await sentences('queue/%2F/source')).includes(`Dead letters wait for ${far}`));
+    for (let i = 0; i < 70; i++) channel.sendToQueue('far', Buffer.alloc(1_000_000));
+    const connections: { name: string; node: string }[] = await api.ok('GET', '/api/connections');
+    const name = encodeURIComponent(connections.find(({ node }) => node === healthy.name)!.name);
+    await eventually(true, async () => (await sentences(`connection/${name}`)).includes(`back-pressure from ${far}`));
+  } finally {
+    process.kill(paused.pid, 'SIGCONT');
+  }
+  await channel.waitForConfirms();
+  assert.equal((await channel.checkQueue('far')).messageCount, 3071);
 });
