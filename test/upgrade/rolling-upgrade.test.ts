@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
-import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
+import { FEATURE_LEVEL, levelOf } from '../../cluster/metadata/features.ts';
 import { Load, POLICIES } from '../chaos/load.ts';
 import { faultTimesIn } from '../chaos/unplanned-faults.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
@@ -57,17 +57,15 @@ async function upgradeTwice(context: TestContext, release: Release): Promise<voi
     await restart(node, () => node.start(null, HOLD));
     if (node !== last) await enable(first, /warren3@localhost runs Warren 0\./);
   }
-  assert.deepEqual(await mirrorsOfBacklogs(last), [0, 0]);
+  if (!mirrorsBacklogs(first)) assert.deepEqual(await mirrorsOfBacklogs(last), [0, 0]);
   await enable(first, /^$/);
   await eventually([FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL], async () => nodes.map(formatOf));
 
-  // Queues that are not durable get their mirrors without a new declaration, and then survive their leader.
-  await eventually([2, 1], () => mirrorsOfBacklogs(last));
   const startAgain = async (): Promise<void> => {
     await assert.rejects(last.start(old), /was written by a newer version/);
     await last.start(null);
   };
-  await restart(last, startAgain, { keepsBacklogs: true });
+  await restart(last, startAgain);
   await finish();
 }
 
@@ -77,8 +75,8 @@ longTest('a cluster is upgraded from the first release: every queue serves, and 
   await finish();
 });
 
-test('a leader of the previous release is listed and read, and a retry of its messages names the remedy', async (context) => {
-  const [old, upgraded] = await startOldCluster(context, 2, oldRelease(PREVIOUS_RELEASE));
+longTest('a leader of 0.12.0 is listed and read, and a retry of its messages names the remedy', async (context) => {
+  const [old, upgraded] = await startOldCluster(context, 2, oldRelease('level12'));
   assert.ok(old !== undefined && upgraded !== undefined);
   await upgraded.stop();
   await upgraded.start(null);
@@ -130,6 +128,10 @@ longTest(
   },
 );
 
+function mirrorsBacklogs(node: UpgradedNode): boolean {
+  return formatOf(node) >= levelOf('mirrored_transient_queues');
+}
+
 async function underLoad(context: TestContext, release: Release) {
   const nodes = await startOldCluster(context, 3, oldRelease(release));
   for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
@@ -161,7 +163,10 @@ async function underLoad(context: TestContext, release: Release) {
     assert.ok(pauseMs < restartMs + PAUSE_MS, `${book.pausedQueue} stood still for ${pauseMs} ms`);
     await declareOnAll(nodes, `restart ${++restarts}`);
   };
-  const restart = async (node: UpgradedNode, start: () => Promise<void>, { keepsBacklogs = false } = {}) => {
+  const restart = async (node: UpgradedNode, start: () => Promise<void>) => {
+    // Queues that are not durable get their mirrors without a new declaration, and then survive their leader.
+    const keepsBacklogs = hasBacklogs && mirrorsBacklogs(node);
+    if (keepsBacklogs) for (const each of nodes) await eventually([2, 1], () => mirrorsOfBacklogs(each));
     const [leader, other] = [1, 2].map((step) => nodes[(nodes.indexOf(node) + step) % nodes.length]!);
     await withUnacknowledged(leader!, other!, () => restartUnderLoad(node, start));
     if (!hasBacklogs) return;

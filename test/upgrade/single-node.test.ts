@@ -20,7 +20,7 @@ const PORTS = { 'mqtt.listeners.tcp.default': '127.0.0.1:0', 'distribution.port'
 
 for (const [release, feature] of [
   ['level8', 'compact_commits'],
-  [PREVIOUS_RELEASE, 'mirrored_transient_queues'],
+  [PREVIOUS_RELEASE, 'shared_prefetch'],
 ] as const) {
   test(`a single node is rolled back to ${release} after a crash, and enables its features on request`, (context) =>
     rollBack(context, release, feature));
