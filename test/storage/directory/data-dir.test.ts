@@ -9,7 +9,7 @@ import { isSealed } from '../../../storage/database/checksum.ts';
 import { DamageError, WriteBatch } from '../../../storage/database/key-value.ts';
 import { DatabaseLocked } from '../../../storage/database/level-database.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
-import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
+import { DATA_DIR_DEFAULTS, DATA_VERSION, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { PARTS } from '../../../storage/directory/data-layout.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 
@@ -170,7 +170,11 @@ test('parts that do not belong together are refused, and the error names the exp
   const path = join(base, 'data');
   await close(await openDataDir(path, OPTIONS));
   const cases = [
-    { name: 'version', text: '16\n', error: /newer version \(format 16\); this one reads up to 15/ },
+    {
+      name: 'version',
+      text: `${DATA_VERSION + 1}\n`,
+      error: new RegExp(`newer version \\(format ${DATA_VERSION + 1}\\); this one reads up to ${DATA_VERSION}`),
+    },
     { name: 'version', text: 'x\n', error: /not a number/ },
     { name: 'disk-id', text: `${'0'.repeat(32)}\n`, error: /belongs to disk [0-9a-f]{32}, the directory says 0{32}/ },
     { name: 'disk-id', text: 'zz\n', error: DamageError },
