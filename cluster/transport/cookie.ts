@@ -4,19 +4,21 @@
  * The first of these that is set is used: an explicitly named file, the environment variable
  * RABBITMQ_ERLANG_COOKIE, and `.erlang.cookie` in the data directory. That file is created at the first
  * start. It has 32 random bytes as text, and only its owner can read it. A file that others can read is
- * refused, not repaired, because other users may know the secret already.
+ * refused, not repaired, because other users may know the secret already. `repairMode` has the one exception.
  *
  * Source: RabbitMQ's CLI and clustering guides (cookie, mode, 255 characters).
  */
 
 import { randomBytes } from 'node:crypto';
-import { open, readFile, stat } from 'node:fs/promises';
+import { chmod, lstat, open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorText } from '../../proto/base/error-text.ts';
 
 export const COOKIE_FILE_NAME = '.erlang.cookie';
 const COOKIE_CHARS_MAX = 255;
 const COOKIE_RANDOM_BYTES = 32;
+/** The form of the cookies that a node creates. */
+const CREATED_COOKIE = /^[\w-]{43}$/;
 
 export interface CookieOptions {
   readonly dataDir: string;
@@ -43,6 +45,7 @@ export async function loadCookie(options: CookieOptions): Promise<Cookie> {
   }
   const file = join(options.dataDir, COOKIE_FILE_NAME);
   await createCookieFile(file);
+  await repairMode(file);
   return { text: await readCookieFile(file), file };
 }
 
@@ -87,6 +90,20 @@ async function createCookieFile(file: string): Promise<void> {
     await handle.sync();
   } finally {
     await handle.close();
+  }
+}
+
+/**
+ * Makes a cookie that the node has created private again. With `fsGroup`, Kubernetes lets the pod's group read and write
+ * all files of a volume whenever it mounts the volume.
+ */
+async function repairMode(file: string): Promise<void> {
+  try {
+    const { mode, uid } = await lstat(file);
+    if ((mode & 0o777) !== 0o660 || uid !== process.getuid?.()) return;
+    if (CREATED_COOKIE.test(await readFile(file, 'utf8'))) await chmod(file, 0o600);
+  } catch {
+    // a fault, which `readCookieFile` will report
   }
 }
 

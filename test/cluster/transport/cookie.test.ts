@@ -46,6 +46,18 @@ test('a cookie that others can read is refused, and the error says what to do', 
   assert.equal((await loadCookie({ dataDir, file: null, environment: null })).text, 'secret');
 });
 
+test('a cookie that the node has created is made private again after fsGroup, but not if everyone could read it', async () => {
+  const options = { dataDir: temporaryFolder('cookie'), file: null, environment: null };
+  const created = await loadCookie(options);
+  const file = join(options.dataDir, COOKIE_FILE_NAME);
+  await chmod(file, 0o660);
+  await assert.rejects(loadCookie({ ...options, file }), /has mode 0660/);
+  assert.deepEqual(await loadCookie(options), created);
+  assert.equal((await stat(file)).mode & 0o777, 0o600);
+  await chmod(file, 0o664);
+  await assert.rejects(loadCookie(options), /has mode 0664/);
+});
+
 test('empty, long and missing cookies are refused', async () => {
   const dataDir = temporaryFolder('cookie');
   const file = join(dataDir, 'mine');
