@@ -1,6 +1,7 @@
 /** Reads all sources of the configuration of a `warren` process: rabbitmq-env.conf, environment, files and flags. */
 
-import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from './config.ts';
+import { isWithin } from '../base/paths.ts';
+import { entriesOfEnvironment, type ResolvedConfig, resolveConfig, settings } from './config.ts';
 import { missingPassword, requireDefaultLogin } from './environment/default-login.ts';
 import { withEnvFile } from './environment/env-file.ts';
 import { readErlangArguments } from './environment/erlang-arguments.ts';
@@ -29,7 +30,7 @@ export function loadConfig(
   const files = loadConfigFiles(plugins, line.configFile, environment);
   const secrets = readSecretFiles(environment);
   const sources = [
-    readZone(environment),
+    readDefaults(environment),
     files,
     ...readErlangArguments(plugins, environment),
     { ...secrets, problems: [] },
@@ -40,10 +41,10 @@ export function loadConfig(
     ...line.entries,
   ];
   const tls = entriesOfTlsVariables(environment, entries);
-  const unused = unusedVariableWarnings(
-    environment,
-    tls.map(({ origin }) => origin),
-  );
+  const unused = unusedVariableWarnings(environment, [
+    ...tls.map(({ origin }) => origin),
+    ...variablesOfDataDir(environment, entries),
+  ]);
   const config = resolveConfig(
     plugins,
     [...tls, ...entries],
@@ -56,8 +57,21 @@ export function loadConfig(
   return { config: tolerateLoginProblems(config, loginProblems), files: files.files, environment };
 }
 
-/** Reads the default of `node_tags.az`. It counts as the first file, so that it does not replace the other tags. */
-function readZone({ WARREN_ZONE: text }: Environment): Source {
-  const entries = text ? [{ key: 'node_tags.az', text, layer: Layer.file, origin: 'WARREN_ZONE' }] : [];
+/** Reads the variables that set defaults. They count as the first file, so a zone does not replace the other tags. */
+function readDefaults(environment: Environment): Source {
+  const keys = { WARREN_ZONE: 'node_tags.az', WARREN_LOG_STDIO: settings.consoleLogStream.key };
+  const entries = Object.entries(keys).flatMap(([origin, key]) => {
+    const text = environment[origin];
+    return text ? { key, text, layer: Layer.file, origin } : [];
+  });
   return { entries, problems: [], warnings: [] };
+}
+
+/** Returns the variables whose folders contain the data directory. The container image chooses it by them. */
+function variablesOfDataDir(environment: Environment, entries: readonly Entry[]): readonly string[] {
+  const dataDir = entries.findLast(({ key }) => settings.dataDir.matches(key));
+  return ['RABBITMQ_MNESIA_BASE', 'RABBITMQ_MNESIA_DIR'].filter((name) => {
+    const folder = environment[name];
+    return dataDir !== undefined && folder !== undefined && isWithin(dataDir.text, folder);
+  });
 }

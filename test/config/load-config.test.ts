@@ -196,6 +196,11 @@ test('WARREN_ZONE is the default of the tag az, and keeps the other tags', () =>
   }
 });
 
+test('WARREN_LOG_STDIO is the default stream of the console log', () => {
+  const streamOf = (content: string) => load(content, { WARREN_LOG_STDIO: 'stdout' }).values.consoleLogStream;
+  assert.deepEqual(['', 'log.console.stdio = stderr'].map(streamOf), ['stdout', 'stderr']);
+});
+
 test('a listener key that one file repeats opens each of its ports once', () => {
   const { values } = load(['1', '2', '127.0.0.1:2'].map((text) => `listeners.tcp.default = ${text}`).join('\n'));
   assert.deepEqual(

@@ -177,7 +177,8 @@ for (const { name, environment, files = {}, texts, commands = [], url, httpPort 
       return ended;
     });
     let log = '';
-    for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (part) => void (log += part));
+    child.stdout!.on('data', (part) => void (log += part)); // some modules read only this stream
+    child.stderr!.pipe(process.stderr);
 
     await waitFor(() => child.exitCode !== null || texts.every((text) => log.includes(text)));
     assert.equal(child.exitCode, null, log);

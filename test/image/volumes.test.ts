@@ -1,0 +1,12 @@
+/** Runs the tests of the data volumes on the real image. */
+import { testVolumes } from '../deploy/support/volume-tests.ts';
+import { Container } from './container.ts';
+
+testVolumes((script, options) => {
+  const cleanUps: (() => void)[] = [];
+  try {
+    return new Container({ after: (cleanUp) => cleanUps.push(cleanUp) }).run(script, options);
+  } finally {
+    for (const cleanUp of cleanUps) cleanUp();
+  }
+}, true);
