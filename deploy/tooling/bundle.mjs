@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { build } from 'esbuild';
 
 const entryPoints = {
+  'image-data-dir': 'dist/node/host/image-data-dir.js',
   index: 'dist/node/index.js',
   main: 'dist/node/main.js',
   plugin: 'dist/node/plugin-api/index.js',

@@ -9,6 +9,7 @@ export const sampledTests = [
   'admin/backup/round-trip',
   'crash/kill',
   'crash/plug',
+  'deploy/entry-point',
   'fuzz/parsers',
   'fuzz/sessions',
   'sim/jobs',
