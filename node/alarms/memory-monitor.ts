@@ -6,6 +6,9 @@
  * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
  * forces collections while the limit is exceeded, for at most a twentieth of the time.
  *
+ * Caches must not raise an alarm either. They are emptied before each of these collections, and stay empty until memory
+ * is below the limit and another collection is allowed.
+ *
  * Memory is `critical` if it keeps growing although publishers are blocked, for example because clients create queues
  * or channels. New objects are then refused.
  *
@@ -13,6 +16,7 @@
  * the clients are refused.
  */
 
+import { CACHE_BYTES_MAX, type CacheBudget } from '../../proto/base/cache-budget.ts';
 import type { Repeater } from '../base/repeaters.ts';
 import type { Watermark } from '../config/settings/limits.ts';
 import type { Log } from '../plugin-api/log.ts';
@@ -42,6 +46,8 @@ export const STUCK_CHECKS_MAX = 16;
 const PROGRESS_BYTES = 1024 * 1024;
 /** Memory per counted byte of unfinished work, at most. Its buffers have room to grow. */
 const UNFINISHED_FACTOR = 2;
+/** The budget of the caches, as a fraction of the watermark or of the heap limit, whichever is lower. */
+const CACHE_SHARE = 0.05;
 
 /** Open transactions and partly received messages. */
 export interface UnfinishedWork {
@@ -76,6 +82,7 @@ export class MemoryMonitor {
   private readonly alarms: AlarmSetter;
   private readonly log: Log;
   private readonly unfinished: UnfinishedWork;
+  private readonly caches: CacheBudget;
   private level: Level = 'normal';
   private stuckChecks = 0;
   /** The memory in use at the first of these checks. */
@@ -89,8 +96,10 @@ export class MemoryMonitor {
     repeater: Repeater,
     alarms: AlarmSetter,
     unfinished: UnfinishedWork,
+    caches: CacheBudget,
     log: Log,
   ) {
+    this.caches = caches;
     this.unfinished = unfinished;
     this.limits = limits;
     this.readers = readers;
@@ -126,8 +135,13 @@ export class MemoryMonitor {
     this.checksToCollect--;
     if (level !== 'normal' && this.checksToCollect <= 0) this.collect();
     else this.change(level, reading);
+    if (level === 'normal' && this.checksToCollect <= 0) this.allowCaches(reading);
     if (this.level === 'normal' || !this.isHeldByUnfinished(reading)) this.stuckChecks = 0;
     else this.countStuck(reading);
+  }
+
+  private allowCaches({ heapLimitBytes }: MemoryReading): void {
+    this.caches.setLimit(Math.min(CACHE_BYTES_MAX, CACHE_SHARE * Math.min(this.limits.limitBytes, heapLimitBytes)));
   }
 
   /** Returns whether unfinished work is a substantial part of the memory, and the alarm would end without it. */
@@ -153,6 +167,7 @@ export class MemoryMonitor {
 
   /** Collects garbage. Buffers are freed a moment later, so only the next check sees the result. */
   private collect(): void {
+    this.caches.setLimit(0);
     const tookMs = this.readers.collect();
     const pauseChecks = Math.ceil((tookMs * COLLECT_PAUSE_FACTOR) / CHECK_INTERVAL_MS);
     this.checksToCollect = Math.max(CHECKS_BETWEEN_COLLECTS_MIN, pauseChecks);

@@ -3,6 +3,7 @@
  * about alarms.
  */
 
+import type { CacheBudget } from '../../proto/base/cache-budget.ts';
 import { systemRepeater } from '../base/repeaters.ts';
 import type { BrokerAlarmBoard } from '../broker/alarms/alarm-board.ts';
 import type { Basics } from '../config/basics.ts';
@@ -40,6 +41,7 @@ export class NodeAlarms {
     stores: NodeStores,
     board: BrokerAlarmBoard,
     unfinished: UnfinishedWork,
+    caches: CacheBudget,
   ): Promise<NodeAlarms> {
     const { config, log } = options;
     const total = totalMemoryBytes();
@@ -49,7 +51,7 @@ export class NodeAlarms {
     };
     const limits = memoryLimits(config.values.memoryWatermark, total);
     const readers = new SystemMemoryReaders(databaseBytesMax(stores));
-    const memory = new MemoryMonitor(limits, readers, systemRepeater, setter, unfinished, log);
+    const memory = new MemoryMonitor(limits, readers, systemRepeater, setter, unfinished, caches, log);
     let disk: DiskMonitor | null = null;
     if (stores.dataDir !== null) {
       const isSet = config.isSet.has('diskFreeLimit');

@@ -13,6 +13,7 @@ import { membersOf } from '../../cluster/metadata/members.ts';
 import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
+import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
@@ -127,6 +128,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
   readonly peerAlarms: PeerAlarms;
+  readonly caches = new CacheBudget();
   readonly churn = new Churn();
   readonly meters = new BrokerMeters();
   readonly events = new ClientEvents();
@@ -223,6 +225,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeLimits: parts.nodeLimits ?? NO_NODE_LIMITS,
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,
+      caches: this.caches,
       churn: this.churn,
       meters: this.meters,
       events: this.events,

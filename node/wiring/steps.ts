@@ -128,7 +128,7 @@ export async function startGuards(node: Loaded, backends: BackendRegistry, stops
   const unfinished = new UnfinishedContents((bytes) =>
     unfinishedLimits(unfinishedContentBytes, bytes, maxMessageBytes),
   );
-  const alarms = stops.own(await NodeAlarms.start(node, stores, broker.alarms, unfinished));
+  const alarms = stops.own(await NodeAlarms.start(node, stores, broker.alarms, unfinished, broker.caches));
   const scrubber = await Scrubber.open({
     dataDir: stores.dataDir,
     databases: stores.databases,

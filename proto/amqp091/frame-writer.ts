@@ -8,7 +8,7 @@
  * Source: AMQP 0-9-1 spec §4.2.3 to §4.2.7; behaviours 35, 36.
  */
 import { ByteWriter } from '../base/byte-writer.ts';
-import { copyBytes } from '../base/copy-bytes.ts';
+import { copyBytes, ownBytes } from '../base/copy-bytes.ts';
 import type { Message } from '../entry/message.ts';
 import { FRAME_END_OCTET, FRAME_HEADER_BYTES, FRAME_OVERHEAD_BYTES, FrameType } from './frame-parser.ts';
 import { type Method, writeMethod } from './methods.generated.ts';
@@ -126,7 +126,7 @@ export class DeliverTemplate {
     writer.u64(0);
     writer.u8(0);
     writer.reserve(addressBytesMax + 1);
-    this.bytes = writer.finish();
+    this.bytes = ownBytes(writer.finish());
   }
 
   /** Changes the address. @param addressBytes exchange and routing key as two short strings: `Address.bytes`. */

@@ -10,3 +10,10 @@ export function copyBytes(into: Buffer, at: number, from: Buffer, start: number,
   else for (let i = 0; i < count; i++) into[at + i] = from[start + i]!;
   return at + count;
 }
+
+/** Returns a copy of a short range that shares its memory with no other buffer, for bytes that are kept for long. */
+export function ownBytes(from: Buffer, start = 0, end = from.length): Buffer {
+  const own = Buffer.alloc(end - start);
+  for (let i = start; i < end; i++) own[i - start] = from[i]!;
+  return own;
+}

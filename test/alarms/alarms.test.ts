@@ -11,6 +11,7 @@ import { totalMemoryBytes } from '../../node/alarms/total-memory.ts';
 import type { Repeater } from '../../node/base/repeaters.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import { UnfinishedContents, UnfinishedShare } from '../../node/network/input/unfinished-contents.ts';
+import { CacheBudget, CacheMap } from '../../proto/base/cache-budget.ts';
 
 class ManualRepeater implements Repeater {
   private run: (() => void) | null = null;
@@ -42,14 +43,15 @@ function recorder() {
 }
 
 /** Returns a monitor with a watermark of 10,000 bytes and a heap limit of 1000. Garbage counts until collected. */
-function memoryWorld() {
+function memoryWorld(heapLimitBytes = 1000) {
   const readings = { residentBytes: 0, inUseBytes: 0, heapUsedBytes: 0, garbageBytes: 0, collections: 0, collectMs: 1 };
+  const caches = new CacheBudget();
   const readers = {
     read: () => ({
       residentBytes: readings.residentBytes,
-      inUseBytes: readings.inUseBytes + readings.garbageBytes,
+      inUseBytes: readings.inUseBytes + readings.garbageBytes + caches.bytes,
       heapUsedBytes: readings.heapUsedBytes,
-      heapLimitBytes: 1000,
+      heapLimitBytes,
     }),
     collect: () => {
       readings.collections++;
@@ -61,11 +63,11 @@ function memoryWorld() {
   const alarms = recorder();
   const limits = { limitBytes: 10_000, ceilingBytes: 20_000 };
   const unfinished = new UnfinishedContents((bytes) => ({ bytesMax: bytes, transactionBytesMax: bytes }));
-  const monitor = new MemoryMonitor(limits, readers, repeater, alarms, unfinished, silentLog);
+  const monitor = new MemoryMonitor(limits, readers, repeater, alarms, unfinished, caches, silentLog);
   /** Adds unfinished work of one client. Its refusal is recorded as an event. */
   const hold = (bytes: number): void =>
     new UnfinishedShare(unfinished, { onUnfinishedOverflow: () => alarms.events.push(`refused ${bytes}`) }).add(bytes);
-  return { readings, repeater, alarms, monitor, hold };
+  return { readings, repeater, alarms, monitor, hold, caches };
 }
 
 const MB = 1_000_000;
@@ -88,6 +90,21 @@ for (const [name, limitBytes, held, fallBytes, refused] of [
     assert.deepEqual(alarms.events, ['memory true', ...refused.map((megabytes) => `refused ${megabytes * MB}`)]);
   });
 }
+
+test('caches that are filled again and again never raise the memory alarm', async () => {
+  const { readings, repeater, alarms, monitor, caches } = memoryWorld(MB);
+  const cache = new CacheMap<number, number>(caches, 1000);
+  monitor.start();
+  await repeater.tick();
+  readings.inUseBytes = 9900;
+  const sizes: number[] = [];
+  for (let check = 0; check < 7; check++) {
+    for (let key = 0; cache.reserve(100); key++) cache.set(key, key);
+    sizes.push(caches.bytes);
+    await repeater.tick();
+  }
+  assert.deepEqual([sizes, alarms.events], [[500, 0, 0, 0, 0, 500, 0], []]);
+});
 
 test('the limit for unfinished work follows a new watermark', () => {
   const { alarms, monitor, hold } = memoryWorld();

@@ -7,7 +7,7 @@ import { Address } from '../../proto/entry/address.ts';
 import { type Message, plainMessage } from '../../proto/entry/message.ts';
 
 const address = new Address('', 'q');
-const route = { generation: 1, address };
+const route = { generation: 1, address, queueCount: 1 };
 const PROPERTIES = Buffer.from([0, 0]);
 
 /** Returns a message in the middle of a large chunk. */

@@ -7,7 +7,6 @@ import type { Timers } from '../../base/timers.ts';
 import type { Session } from '../../broker/front-end/session.ts';
 import type { HolderId } from '../../broker/queue/queue.ts';
 import type { FrontEndContext, FrontEndSettings } from '../../network/front-end-context.ts';
-import type { RouteBudget } from '../../network/input/route-cache.ts';
 import type { UnfinishedShare } from '../../network/input/unfinished-contents.ts';
 import type { Outbox } from '../../network/output/outbox.ts';
 import type { AlarmBlocker } from '../connection/alarm-blocker.ts';
@@ -28,7 +27,6 @@ export interface ChannelHost {
   readonly timers: Timers;
   readonly frameMax: number;
   readonly capabilities: ClientCapabilities;
-  readonly routeBudget: RouteBudget;
   readonly keptBudget: KeptBudget;
   readonly unfinished: UnfinishedShare;
   readonly context: Pick<FrontEndContext, 'unfinished' | 'broker' | 'timers'>;

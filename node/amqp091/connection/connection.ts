@@ -51,7 +51,6 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   readonly outbox: Outbox;
   readonly channelSet: Channels;
   readonly counters = new ConnectionCounters();
-  readonly routeBudget = { routes: 0 };
   readonly keptBudget = { bytes: 0 };
   readonly unfinished: UnfinishedShare;
   readonly connectedAtMs: number;

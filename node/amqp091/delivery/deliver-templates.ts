@@ -2,30 +2,29 @@
  * Caches the encoded basic.deliver methods of one consumer by address. Addresses are compared by identity: all
  * messages of a cached route share one Address.
  *
- * When the cache is full, further addresses share one template that is rewritten each time. Evicting instead would
- * give no hits for routing keys that are used in rotation.
+ * When the cache is full, further addresses share one template that is rewritten each time.
  */
 import { DeliverTemplate } from '../../../proto/amqp091/frame-writer.ts';
-import { LazyMap } from '../../../proto/base/lazy-map.ts';
+import { type CacheBudget, CacheMap } from '../../../proto/base/cache-budget.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 
-/** Maximum number of templates, about 64 KiB per consumer. */
+/** Maximum number of templates of one consumer. */
 const TEMPLATES_MAX = 256;
-/** A full cache is emptied after this many misses, because other addresses are evidently in use. */
-const STRANGERS_MAX = 16 * TEMPLATES_MAX;
+/** The size of a template and its Address, without the names. */
+const TEMPLATE_BYTES = 650;
 /** Maximum size of an address: two short strings. */
 const ADDRESS_BYTES_MAX = 512;
 
 export class DeliverTemplates {
   private readonly channelNumber: number;
   private readonly consumerTag: string;
-  private readonly byAddress = new LazyMap<Address, DeliverTemplate>();
+  private readonly byAddress: CacheMap<Address, DeliverTemplate>;
   private lastAddress: Address | null = null;
   private last: DeliverTemplate | null = null;
   private reused: DeliverTemplate | null = null;
-  private strangers = 0;
 
-  constructor(channelNumber: number, consumerTag: string) {
+  constructor(budget: CacheBudget, channelNumber: number, consumerTag: string) {
+    this.byAddress = new CacheMap(budget, TEMPLATES_MAX);
     this.channelNumber = channelNumber;
     this.consumerTag = consumerTag;
   }
@@ -39,18 +38,17 @@ export class DeliverTemplates {
     return template;
   }
 
+  clear(): void {
+    this.byAddress.clear();
+  }
+
   private make(address: Address): DeliverTemplate {
-    if (this.byAddress.size >= TEMPLATES_MAX) {
-      if (++this.strangers < STRANGERS_MAX) return this.reuse(address);
-      this.byAddress.clear();
-    }
-    this.strangers = 0;
+    const isFirst = this.last === null; // most consumers see only one address, which needs no table
+    const bytes = TEMPLATE_BYTES + this.consumerTag.length + 3 * address.bytes.length;
+    if (!isFirst && !this.byAddress.reserve(bytes)) return this.reuse(address);
     const template = new DeliverTemplate(this.channelNumber, this.consumerTag, address.bytes.length);
     template.readdress(address.bytes);
-    const { last, lastAddress } = this;
-    if (last === null) return template; // most consumers see only one address, which needs no table
-    if (this.byAddress.size === 0 && last !== this.reused) this.byAddress.set(lastAddress!, last);
-    this.byAddress.set(address, template);
+    if (!isFirst) this.byAddress.set(address, template);
     return template;
   }
 

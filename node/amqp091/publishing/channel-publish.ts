@@ -11,6 +11,7 @@
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
+import { ownBytes } from '../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { Undecided } from '../../access/access.ts';
@@ -61,12 +62,12 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   private unfinishedBytes = 0;
 
   constructor(channel: Channel) {
-    const { session, routeBudget } = channel.host;
+    const { session } = channel.host;
     this.channel = channel;
     this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
     this.isMover = channel.host.settings.isForMovers === true;
     this.publisher = session.createPublisher(this, channel.number);
-    this.routes = new RouteCache(routeBudget);
+    this.routes = new RouteCache(session.caches);
   }
 
   get ignoresResults(): boolean {
@@ -211,11 +212,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     if (method.immediate) throw connectionError(ReplyCode.notImplemented, 'immediate=true', MethodId.basicPublish);
     const route = this.publisher.route(method.exchange, method.routingKey);
     if (route instanceof Refusal) throw refusalError(route, MethodId.basicPublish);
-    if (cached !== null) {
-      cached.route = route;
-      return cached;
-    }
-    const key = Buffer.from(bytes.subarray(argsStart + TICKET_BYTES, argsEnd));
+    const key = cached?.key ?? ownBytes(bytes, argsStart + TICKET_BYTES, argsEnd);
     const added = new CachedRoute(key, route, method.mandatory);
     this.routes.add(added);
     return added;

@@ -10,6 +10,7 @@
  * a call changes nothing, and the caller repeats it after the backend has answered (`whenDecided` in access.ts).
  */
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Rights } from '../../access/access.ts';
@@ -69,6 +70,8 @@ export interface Route {
   readonly generation: number;
   /** Shared by all messages of this route. */
   readonly address: Address;
+  /** The number of queues that the route lists, for an estimate of its size. */
+  readonly queueCount: number;
 }
 
 /** The immediate result of a publish. Only `pending` is followed by a call of the sink. */
@@ -217,6 +220,8 @@ export interface Session {
    * @throws Refusal unavailable if memory is critically low
    */
   checkRoom(what: string): void;
+  /** The budget of the node, for every cache of this connection and its channels and consumers. */
+  readonly caches: CacheBudget;
   /** The message interceptors, for `MessageValidator`. Null if none is configured. */
   readonly stamp: MessageStamp | null;
   /** The protocol reports its channels and consumers here, for the event exchange. */

@@ -64,6 +64,10 @@ class PublisherRoute implements Route {
     this.isPerMessage = isPerMessage;
     this.topic = topic;
   }
+
+  get queueCount(): number {
+    return this.targets.length;
+  }
 }
 
 export class BrokerPublisher implements Publisher {

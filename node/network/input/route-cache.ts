@@ -8,20 +8,17 @@
  * Callers must check `Publisher.isCurrent(route)`.
  */
 import { randomInt } from 'node:crypto';
+import { type CacheBudget, CacheMap } from '../../../proto/base/cache-budget.ts';
 import { equalsRange } from '../../../proto/base/equals-range.ts';
-import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Route } from '../../broker/front-end/session.ts';
 
-/**
- * Routes that all channels of a connection cache together: at most about 12 MB. Further routes are not cached,
- * because evicting would give no hits for keys that are used in rotation. With half this limit, publishing to ten
- * thousand queues in rotation costs 10 % more.
- */
-export const ROUTES_PER_CONNECTION_MAX = 16_384;
-/** Routes that each channel may cache regardless of the connection's limit. */
-const ROUTES_PER_CHANNEL_MIN = 16;
-/** Number of misses after which a full cache is emptied. So many misses show that its routes are no longer in use. */
-const STRANGERS_MAX = 4 * ROUTES_PER_CONNECTION_MAX;
+/** Routes of one publisher. With half this limit, publishing to ten thousand queues in rotation costs 10 % more. */
+export const ROUTES_MAX = 16_384;
+/** The size of a cached route without its names and queues. */
+const ROUTE_BYTES = 750;
+/** An entry has its names several times, as text and as bytes. */
+const NAME_COPIES = 4;
+const POINTER_BYTES = 8;
 /** Number of consecutive hashes under which an entry may be stored. */
 const PROBES = 3;
 const SEED = randomInt(2 ** 30);
@@ -29,8 +26,7 @@ const SEED = randomInt(2 ** 30);
 export class CachedRoute {
   /** A copy of the short strings exchange and routing key, and of the flags octet. */
   readonly key: Buffer;
-  /** Replaced when it is no longer current. */
-  route: Route;
+  readonly route: Route;
   readonly isMandatory: boolean;
 
   constructor(key: Buffer, route: Route, isMandatory: boolean) {
@@ -40,19 +36,35 @@ export class CachedRoute {
   }
 }
 
-/** Shared by the route caches of one connection. */
-export interface RouteBudget {
-  routes: number;
+/**
+ * The routes of one publisher, by any key. They are all of one generation: stale routes would keep deleted queues in
+ * memory, which the budget does not count.
+ */
+export class RouteMap<Key extends number | string, Entry> extends CacheMap<Key, Entry> {
+  private generation = -1;
+
+  constructor(budget: CacheBudget) {
+    super(budget, ROUTES_MAX);
+  }
+
+  /** Caches an entry if there is room. Returns false if the key has another current entry. */
+  add(key: Key, entry: Entry, route: Route): boolean {
+    if (route.generation !== this.generation) this.clear();
+    this.generation = route.generation;
+    if (this.get(key) !== undefined) return false;
+    const nameBytes = Math.max(route.address.bytes.length, typeof key === 'string' ? key.length : 0);
+    if (this.reserve(ROUTE_BYTES + NAME_COPIES * nameBytes + POINTER_BYTES * route.queueCount)) this.set(key, entry);
+    return true;
+  }
 }
 
-export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
-  private readonly budget: RouteBudget;
-  private readonly byHash = new LazyMap<number, Entry>();
+export class RouteCache<Entry extends { readonly key: Buffer; readonly route: Route } = CachedRoute> {
+  private readonly byHash: RouteMap<number, Entry>;
+  /** Kept also if the budget has no room. */
   private last: Entry | null = null;
-  private strangers = 0;
 
-  constructor(budget: RouteBudget) {
-    this.budget = budget;
+  constructor(budget: CacheBudget) {
+    this.byHash = new RouteMap(budget);
   }
 
   find(bytes: Buffer, start: number, end: number): Entry | null {
@@ -67,28 +79,16 @@ export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
     return null;
   }
 
+  /** Adds a current route, after `find` has returned none or a stale one. */
   add(cached: Entry): void {
-    if (this.isFull && ++this.strangers >= STRANGERS_MAX) this.clear();
     this.last = cached;
-    if (this.isFull) return;
     const hash = hashOf(cached.key, 0, cached.key.length);
-    for (let probe = 0; probe < PROBES; probe++) {
-      if (this.byHash.has(hash + probe)) continue;
-      this.byHash.set(hash + probe, cached);
-      this.budget.routes++;
-      return;
-    }
+    for (let probe = 0; probe < PROBES; probe++) if (this.byHash.add(hash + probe, cached, cached.route)) return;
   }
 
-  private get isFull(): boolean {
-    return this.budget.routes >= ROUTES_PER_CONNECTION_MAX && this.byHash.size >= ROUTES_PER_CHANNEL_MIN;
-  }
-
-  /** Empties the cache. Also call it when the channel closes, to return its part of the connection's budget. */
+  /** Call it when the publisher closes, to return its part of the budget. */
   clear(): void {
-    this.budget.routes -= this.byHash.size;
     this.byHash.clear();
-    this.strangers = 0;
     this.last = null;
   }
 }

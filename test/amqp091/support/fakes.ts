@@ -20,6 +20,7 @@ import {
 } from '../../../node/broker/front-end/session.ts';
 import type { HolderId, Queue } from '../../../node/broker/queue/queue.ts';
 import type { ClientSocket, SocketListener } from '../../../node/network/client-socket.ts';
+import { CacheBudget } from '../../../proto/base/cache-budget.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -151,7 +152,7 @@ export class FakePublisher implements Publisher {
   route(exchange: string, routingKey: string): Route | Refusal {
     this.routed++;
     if (exchange === 'missing') return new Refusal('not-found', "no exchange 'missing' in vhost '/'");
-    return { generation: this.generation, address: new Address(exchange, routingKey) };
+    return { generation: this.generation, address: new Address(exchange, routingKey), queueCount: 1 };
   }
 
   isCurrent(route: Route): boolean {
@@ -192,6 +193,7 @@ export class FakeSession implements Session {
   readonly binds: string[] = [];
   /** Metadata operations wait for this promise. Replace it to delay them. */
   gate: Promise<void> = Promise.resolve();
+  readonly caches = new CacheBudget();
   readonly stamp = null;
   readonly events = new ClientEvents();
   openChannels = 0;

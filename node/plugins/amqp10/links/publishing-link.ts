@@ -12,7 +12,6 @@ import { TRANSFER_HEAD_BYTES_MIN, type Transfer } from '../../../../proto/amqp10
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { Descriptor } from '../../../../proto/amqp10/values.ts';
-import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
@@ -21,6 +20,7 @@ import type { IncomingLinkStatus } from '../../../broker/front-end/front-end.ts'
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/front-end/session.ts';
 import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
 import type { HoldReason } from '../../../network/input/reading-gate.ts';
+import { RouteMap } from '../../../network/input/route-cache.ts';
 import { expectedError } from '../conditions.ts';
 import { routeOfAddress } from '../nodes/addresses.ts';
 import { checkRoute, type openTarget } from '../nodes/termini.ts';
@@ -28,8 +28,6 @@ import type { Amqp10Session } from '../session/session.ts';
 import { IncomingLink, SETTLED } from './incoming-link.ts';
 import type { Attach } from './link.ts';
 
-/** Routes that one link caches if its messages name their own. A full cache is emptied. */
-const ROUTES_MAX = 1024;
 const KEY_BYTES_MAX = 255;
 
 type Target = Omit<Awaited<ReturnType<typeof openTarget>>, 'terminus'>;
@@ -42,12 +40,15 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
   private readonly target: Target;
   private readonly publisher: Publisher;
   /** By `to` or by routing key. */
-  private readonly routes = new LazyMap<string, Route>();
+  private readonly routes: RouteMap<string, Route>;
+  /** The latest new route. It is kept also if the cache has no room. */
+  private last: { readonly key: string; readonly route: Route } | null = null;
   private backPressure: HoldReason | null = null;
 
   constructor(session: Amqp10Session, attach: Attach, target: Target) {
     super(session, attach);
     this.target = target;
+    this.routes = new RouteMap(this.client.broker.caches);
     this.messageBytesMax = this.client.context.node.settings.maxMessageBytes;
     this.publisher = this.client.broker.createPublisher(this, session.number);
   }
@@ -124,6 +125,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
   protected override close(): void {
     super.close();
     this.publisher.close();
+    this.routes.clear();
     this.target.close();
     if (this.pause !== null) this.client.surplus.relieve();
   }
@@ -161,7 +163,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     const key = exchange === null ? incoming.to() : (routingKey ?? incoming.subject() ?? '');
     if (key === null)
       throw new Amqp10Error('precondition-failed', "anonymous terminus requires 'to' address to be set");
-    const known = this.routes.get(key);
+    const known = this.routes.get(key) ?? (this.last?.key === key ? this.last.route : undefined);
     if (known !== undefined && this.publisher.isCurrent(known)) return known;
     const names = exchange === null ? routeOfAddress(key) : { exchange, routingKey: key };
     const keyBytes = Buffer.byteLength(names.routingKey);
@@ -173,8 +175,8 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     }
     const route = this.publisher.route(names.exchange, names.routingKey);
     if (route instanceof Refusal) throw route;
-    if (this.routes.size >= ROUTES_MAX) this.routes.clear();
-    this.routes.set(key, route);
+    this.routes.add(key, route, route);
+    this.last = { key, route };
     return route;
   }
 

@@ -2,7 +2,9 @@
  * Decides how a message is presented to a subscriber: its topic, QoS, retain flag and properties. The messages of
  * a topic usually have the same properties, so the last envelope of each routing key is cached.
  */
-import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+
+import { type CacheBudget, CacheMap } from '../../../../proto/base/cache-budget.ts';
+import { ownBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { subscriptionIdProperties } from '../../../../proto/mqtt/packet-writer.ts';
@@ -12,9 +14,11 @@ import type { MessageSource, SubscriptionMatch, SubscriptionRequest } from '../i
 import { type Publication, plainQosOf, publicationOf } from '../mapping/from-message.ts';
 import { Header } from '../mapping/headers.ts';
 
-/** Routing keys that one consumer caches, about 400 bytes each. A full cache is emptied. */
+/** Routing keys that one consumer caches. */
 const CACHED_MAX = 1024;
 const CACHED_PROPERTY_BYTES_MAX = 256;
+/** The size of an entry and its Address, without the topic and the properties. */
+const CACHED_BYTES = 750;
 
 export interface Envelope {
   readonly topic: string;
@@ -40,11 +44,12 @@ export class Envelopes {
   private readonly context: MqttContext;
   private readonly source: MessageSource;
   private readonly clientId: string;
-  private readonly byKey = new LazyMap<string, Cached>();
+  private readonly byKey: CacheMap<string, Cached>;
   private last: Cached | null = null;
   private generation: number;
 
-  constructor(context: MqttContext, source: MessageSource, clientId: string) {
+  constructor(context: MqttContext, budget: CacheBudget, source: MessageSource, clientId: string) {
+    this.byKey = new CacheMap(budget, CACHED_MAX);
     this.context = context;
     this.source = source;
     this.clientId = clientId;
@@ -69,9 +74,12 @@ export class Envelopes {
     const raw = plainQos === -1 ? message.properties() : NO_BYTES;
     // The remaining expiry interval changes with time.
     if (raw.length > CACHED_PROPERTY_BYTES_MAX || raw.includes(Header.expiresAt)) return envelope;
-    if (this.byKey.size >= CACHED_MAX) this.clear();
-    this.last = { address: message.address, plainQos, rawProperties: raw.toString('latin1'), envelope };
-    this.byKey.set(message.address.routingKey, this.last);
+    const { address } = message;
+    const bytes = CACHED_BYTES + 4 * address.bytes.length + raw.length + (envelope?.properties.length ?? 0);
+    const hasRoom = this.byKey.get(address.routingKey) !== undefined || this.byKey.reserve(bytes);
+    const kept = hasRoom && envelope !== null ? withOwnBytes(envelope) : envelope;
+    this.last = { address, plainQos, rawProperties: raw.toString('latin1'), envelope: kept };
+    if (hasRoom) this.byKey.set(address.routingKey, this.last);
     return envelope;
   }
 
@@ -84,11 +92,16 @@ export class Envelopes {
     return match === null ? null : envelopeOf(context, routingKey, publication, match);
   }
 
-  private clear(): void {
+  clear(): void {
     this.byKey.clear();
     this.last = null;
     this.generation = this.source.generation;
   }
+}
+
+function withOwnBytes(envelope: Envelope): Envelope {
+  const properties = envelope.properties.length === 0 ? NO_BYTES : ownBytes(envelope.properties);
+  return { ...envelope, topicBytes: ownBytes(envelope.topicBytes), properties };
 }
 
 function isSame(cached: Cached, message: Message, plainQos: number): boolean {

@@ -2,6 +2,8 @@
  * Writes PUBLISH packets to the outbox of one client. Large bodies are not copied. If the client accepts topic aliases,
  * the first topics get one each for the rest of the connection.
  */
+
+import { ownBytes } from '../../../../proto/base/copy-bytes.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { publishFlags, publishHeadBytes, writePublishHead } from '../../../../proto/mqtt/packet-writer.ts';
@@ -36,7 +38,7 @@ export class PublishWriter {
     const topicBytes = known === undefined ? envelope.topicBytes : NO_BYTES;
     const properties = joinProperties(envelope.properties, alias);
     if (!this.writePacket(message, { ...envelope, topicBytes, properties }, packetId, flags)) return false;
-    if (known === undefined) this.aliases.set(envelope.topic, alias);
+    if (known === undefined) this.aliases.set(envelope.topic, ownBytes(alias));
     return true;
   }
 

@@ -31,7 +31,7 @@ export class QueueConsumer extends QueueSubscription {
     });
     this.client = client;
     this.source = source;
-    this.envelopes = new Envelopes(context, source, terms.clientId);
+    this.envelopes = new Envelopes(context, client.broker.caches, source, terms.clientId);
     this.lagGuard = source.kind === 'qos0' && context.settings.mailboxSoftLimit > 0 ? new LagGuard(client, this) : null;
   }
 
@@ -70,6 +70,7 @@ export class QueueConsumer extends QueueSubscription {
 
   protected override end(state: 'cancelled' | 'released'): void {
     this.lagGuard?.setPaused(false);
+    this.envelopes.clear();
     super.end(state);
   }
 }

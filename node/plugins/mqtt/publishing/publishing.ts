@@ -55,7 +55,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
     this.client = client;
     this.counters = client.channel.counters;
     this.publisher = client.broker.createPublisher(this, CHANNEL_NUMBER);
-    this.routes = new TopicRoutes(client.context, this.publisher);
+    this.routes = new TopicRoutes(client.context, client.broker.caches, this.publisher);
   }
 
   /**
@@ -120,6 +120,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
 
   close(): void {
     this.publisher.close();
+    this.routes.close();
   }
 
   // Calls of the QoS 2 state.

@@ -2,6 +2,9 @@
  * Finds the route for the topic of a PUBLISH, which includes the permission checks. Routes are cached by the bytes of
  * the topic and by topic alias (MQTT 5, section 3.3.2.3.4).
  */
+
+import type { CacheBudget } from '../../../../proto/base/cache-budget.ts';
+import { ownBytes } from '../../../../proto/base/copy-bytes.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
@@ -26,11 +29,12 @@ export interface TopicRoute {
 export class TopicRoutes {
   private readonly context: MqttContext;
   private readonly publisher: Publisher;
-  private readonly cache = new RouteCache<TopicRoute>({ routes: 0 });
+  private readonly cache: RouteCache<TopicRoute>;
   private readonly aliases = new LazyMap<number, TopicRoute>();
   private last: Route | null = null;
 
-  constructor(context: MqttContext, publisher: Publisher) {
+  constructor(context: MqttContext, budget: CacheBudget, publisher: Publisher) {
+    this.cache = new RouteCache(budget);
     this.context = context;
     this.publisher = publisher;
   }
@@ -38,8 +42,10 @@ export class TopicRoutes {
   /** Hot path. @throws MqttError, Refusal, Undecided */
   ofPublish(view: PublishView): TopicRoute {
     const found = view.topicAlias === 0 ? this.byBytes(view) : this.byAlias(view);
-    if (!this.publisher.isCurrent(found.route))
+    if (!this.publisher.isCurrent(found.route)) {
       found.route = this.checkedRoute(found.route.address.routingKey, found.routedTopic);
+      this.cache.add(found);
+    }
     this.last = found.route;
     return found;
   }
@@ -54,7 +60,7 @@ export class TopicRoutes {
     }
     const routedTopic = topics.routedTopicOf(topic);
     return {
-      key,
+      key: ownBytes(key),
       exactTopic: topics.exactTopicOf(topic),
       routedTopic,
       route: this.checkedRoute(routingKey, routedTopic),
@@ -72,6 +78,10 @@ export class TopicRoutes {
     const isInvalid = address.routingKey === '' || address.routingKey.includes('#');
     const topic = exactTopic ?? (isInvalid ? null : topics.topicOf(address.routingKey));
     return publisher.routeAgain(address.exchange, address.routingKey, topic);
+  }
+
+  close(): void {
+    this.cache.clear();
   }
 
   private byBytes({ bytes, topicStart, topicEnd }: PublishView): TopicRoute {

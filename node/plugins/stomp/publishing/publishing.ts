@@ -5,7 +5,7 @@
  * queue of its `reply-to`. It has no effect until then, and is executed again from the start.
  */
 
-import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { LazySet } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
 import type { AlarmListener } from '../../../broker/alarms/alarm-board.ts';
@@ -15,6 +15,7 @@ import { type Publisher, type PublisherSink, PublishResult, type Route } from '.
 import { MessageValidator } from '../../../broker/publishing/message-validator.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
+import { RouteMap } from '../../../network/input/route-cache.ts';
 import type { StompClient } from '../connection/client.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
@@ -22,11 +23,13 @@ import { type Headers, shortHeader } from '../mapping/header-values.ts';
 import { propertiesOf } from '../mapping/properties.ts';
 import { hasQueueHeaders, queueOfSend } from '../mapping/queue-declaration.ts';
 
-/** Destinations that one client caches, about 1 KB each. A full cache is emptied. */
-const TARGETS_MAX = 4096;
+/** Queues of which one client remembers that it has sent to them. A full set is emptied. */
+const USED_QUEUES_MAX = 4096;
 
 /** A destination that the client has used. */
 interface Target {
+  /** The value of the header `destination`. */
+  readonly key: string;
   readonly destination: Destination;
   route: Route | null;
   /** For `/queue`: true after the declaration, until the next message was published. */
@@ -41,7 +44,9 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
   peerBlock: PeerBlock | null = null;
   private readonly client: StompClient;
   private readonly validator: MessageValidator;
-  private readonly targets = new LazyMap<string, Target>();
+  private readonly targets: RouteMap<string, Target>;
+  /** Only the first SEND to a queue declares it with its headers. That must not depend on the cache. */
+  private readonly usedQueues = new LazySet<string>();
   /** The head of the previous SEND, with its destination and its encoded properties. */
   private last: { readonly head: FrameHead; readonly target: Target; readonly properties: Buffer } | null = null;
   private isFlowOpen = true;
@@ -49,6 +54,7 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
   constructor(client: StompClient) {
     const { session } = client;
     this.client = client;
+    this.targets = new RouteMap(session.caches);
     this.hold = new PublishHold(client.context.node, this, this);
     this.publisher = session.createPublisher(this, CHANNEL_NUMBER);
     this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
@@ -102,6 +108,7 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
 
   close(): void {
     this.publisher.close();
+    this.targets.clear();
     this.hold.end();
   }
 
@@ -156,9 +163,11 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
     }
     const message = this.validator.admitParts(route.address, properties, bytes, start, end);
     if (target.destination.kind === 'queue' && target.checkedRoute !== route) {
-      const isDescribed = target.checkedRoute === null && hasQueueHeaders(headers);
+      const isDescribed = !this.usedQueues.has(target.key) && hasQueueHeaders(headers);
       const isDue = !target.isJustDeclared && (isDescribed || !this.publisher.wouldRoute(route, message));
       if (isDue) return this.declare(target, headers);
+      if (this.usedQueues.size >= USED_QUEUES_MAX) this.usedQueues.clear();
+      this.usedQueues.add(target.key);
       target.checkedRoute = route;
       target.isJustDeclared = false;
     }
@@ -180,13 +189,11 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
   private targetOf(text: string | undefined): Target {
     const known = text === undefined ? undefined : this.targets.get(text);
     if (known !== undefined) return known;
+    if (this.last !== null && this.last.target.key === text) return this.last.target;
     // Copy the text, because a substring would keep the whole head in memory.
     const key = text === undefined ? text : Buffer.from(text).toString();
     const destination = parseDestination('SEND', key, this.client.context.settings.topicExchange);
-    const target = { destination, route: null, isJustDeclared: false, checkedRoute: null };
-    if (this.targets.size >= TARGETS_MAX) this.targets.clear();
-    this.targets.set(key!, target);
-    return target;
+    return { key: key!, destination, route: null, isJustDeclared: false, checkedRoute: null };
   }
 
   private routeOf(target: Target): Route {
@@ -194,6 +201,7 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
     const route = this.publisher.route(target.destination.exchange, target.destination.key);
     if (route instanceof Refusal) throw route;
     target.route = route;
+    this.targets.add(target.key, target, route);
     return route;
   }
 }
