@@ -233,7 +233,11 @@ function consumeReplies(channel: Channel, method: BasicConsume): void {
   if (consuming.replySubscription !== null) {
     throw preconditionFailed('reply consumer already set', MethodId.basicConsume);
   }
-  const subscription = new ReplySubscription(consuming, newConsumerTag(channel, method.consumerTag));
+  const subscription = new ReplySubscription(
+    channel.host.session,
+    consuming,
+    newConsumerTag(channel, method.consumerTag),
+  );
   subscription.attach(host.session.createReplyConsumer(subscription, host.nextHolderId()));
   consuming.replySubscription = subscription;
   publishing.validator.replyAddress = subscription.address;

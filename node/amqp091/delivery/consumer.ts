@@ -51,7 +51,7 @@ export class Consumer extends QueueSubscription implements Holding {
     this.isAutoAck = request.isAutoAck;
     this.isLimited = !request.isAutoAck;
     this.showsDeliveryCount = queue.definition.type === 'quorum';
-    this.templates = new DeliverTemplates(owner.number, request.consumerTag);
+    this.templates = new DeliverTemplates(session.caches, owner.number, request.consumerTag);
   }
 
   onDelivery(
@@ -79,6 +79,11 @@ export class Consumer extends QueueSubscription implements Holding {
     this.end('cancelled');
   }
 
+  protected override end(state: 'cancelled' | 'released'): void {
+    this.templates.clear();
+    super.end(state);
+  }
+
   protected onLost(): void {
     this.markCancelled();
     this.owner.onConsumerCancelled(this);
@@ -96,10 +101,10 @@ export class ReplySubscription implements ConsumerSink {
   private readonly owner: ReplyOwner;
   private replyConsumer: ReplyConsumer | null = null;
 
-  constructor(owner: ReplyOwner, consumerTag: string) {
+  constructor(session: Session, owner: ReplyOwner, consumerTag: string) {
     this.owner = owner;
     this.consumerTag = consumerTag;
-    this.templates = new DeliverTemplates(owner.number, consumerTag);
+    this.templates = new DeliverTemplates(session.caches, owner.number, consumerTag);
   }
 
   attach(replyConsumer: ReplyConsumer): void {
@@ -127,6 +132,7 @@ export class ReplySubscription implements ConsumerSink {
   }
 
   close(): void {
+    this.templates.clear();
     this.replyConsumer?.close();
     this.replyConsumer = null;
   }

@@ -2,6 +2,8 @@
  * Implements `Session` for one client connection. Most calls are delegated to `declare/` and publish.ts. This class
  * tracks the number of open channels, and whether the connection may own exclusive queues.
  */
+
+import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { whenDecided } from '../../access/access.ts';
 import { notFound } from '../base/names.ts';
@@ -101,6 +103,10 @@ export class BrokerSession implements Session {
 
   createPublisher(sink: PublisherSink, channelNumber: number): Publisher {
     return new BrokerPublisher(this.context, this.identity, this.context.nextPublisherId(), channelNumber, sink);
+  }
+
+  get caches(): CacheBudget {
+    return this.context.caches;
   }
 
   get stamp(): MessageStamp | null {

@@ -4,6 +4,7 @@
 import type { Command, CommandReply, Placement } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
+import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
 import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { ClientEvents } from '../front-end/front-end.ts';
@@ -38,6 +39,7 @@ export interface SessionContext extends PublisherContext {
   readonly churn: Churn;
   readonly events: ClientEvents;
   readonly stamp: MessageStamp | null;
+  readonly caches: CacheBudget;
   readonly random: (bytes: number) => Buffer;
   nextPublisherId(): number;
 }
