@@ -7,6 +7,7 @@ import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { entryBytes, writeEntry } from '../../proto/entry/entry-codec.ts';
 import { PART_LANE, partEntryCount } from '../../proto/entry/part-entry.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
+import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import { LaneReading } from './lane-reading.ts';
 
@@ -38,7 +39,7 @@ export function settleOrphans(leader: LeaderLog): void {
   if (parts.isEmpty) return;
   const first = parts.first(parts.rangeCount - 1);
   const end = parts.last(parts.rangeCount - 1) + 1;
-  const isWhole = log.lanes().some(({ lane }) => lane !== PART_LANE && log.live(end, lane).has(end));
+  const isWhole = log.lanes().some(({ lane }) => lane !== PART_LANE && log.live(end, lane, end).has(end));
   if (!isWhole) leader.settle(true, [first, end - 1]);
 }
 
@@ -52,22 +53,31 @@ export function firstPositionOf({ startLast, replica }: LeaderLog, { position, b
   return startWithParts(replica.log.live(position, PART_LANE), position);
 }
 
-/** Returns the ranges that settle the messages of a lane from `first` to `last`, except those in `kept`. */
-export function purgedRanges(
-  leader: LeaderLog,
-  lane: number,
-  first: number,
-  last: number,
-  kept: PositionSet,
-): number[] {
-  const { log } = leader.replica;
+/** The messages of one lane from `first` to `last`. */
+export interface LaneSpan {
+  readonly lane: number;
+  readonly first: number;
+  readonly last: number;
+}
+
+/**
+ * Returns the ranges that settle the messages of the spans, except those in `kept`. The lanes of a purge must be given
+ * together: then only a message that stays divides a range. One lane alone needs a range for each of its messages.
+ */
+export function purgedRanges(log: ReplicaLog, spans: readonly LaneSpan[], kept: PositionSet): number[] {
+  const ranges = PositionSet.of(spans.flatMap(({ first, last }) => [first, last]));
+  const last = ranges.last(ranges.rangeCount - 1);
   const parts = log.live(last, PART_LANE);
-  const ranges = PositionSet.of([startWithParts(parts, first), last]);
-  for (const other of log.lanes()) {
-    if (other.lane === lane || other.lane === PART_LANE || other.count === 0) continue;
-    removeWithParts(ranges, log.live(last, other.lane), parts);
+  for (const { first } of spans) ranges.add(startWithParts(parts, first), first);
+  const staying = [kept.cursor()];
+  for (const { lane, count } of log.lanes()) {
+    if (lane === PART_LANE || count === 0) continue;
+    const purged = PositionSet.of(spans.flatMap((span) => (span.lane === lane ? [span.first, span.last] : [])));
+    for (const gap = purged.gapCursor(0, last); gap.hasRange; gap.next()) {
+      staying.push(log.live(gap.last, lane, gap.first).cursor());
+    }
   }
-  removeWithParts(ranges, kept, parts);
+  removeWithParts(ranges, PositionSet.union(staying), parts);
   return ranges.toRanges();
 }
 

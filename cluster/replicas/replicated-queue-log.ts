@@ -39,7 +39,15 @@ import { DeferredPublishes, type DeferredTarget, hasPublisher, type WaitingPubli
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
 import { LogBarriers } from './log-barriers.ts';
-import { entryOf, findMessages, firstPositionOf, type Inspect, purgedRanges, settleOrphans } from './log-entries.ts';
+import {
+  entryOf,
+  findMessages,
+  firstPositionOf,
+  type Inspect,
+  type LaneSpan,
+  purgedRanges,
+  settleOrphans,
+} from './log-entries.ts';
 import { UncommittedReturns } from './uncommitted-returns.ts';
 
 /** Bytes to read per wanted message: the mean size of a body and this much, up to a maximum. The excess is dropped. */
@@ -82,7 +90,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private hasPublished = false;
   private isSettlingPersistent = false;
   /** Purged ranges that are not in the log yet, as pairs of first and last position. */
-  private purging: number[] = [];
+  private purging: LaneSpan[] = [];
   private readonly barriers = new LogBarriers();
   /** True if a client waits for a barrier that has no position yet. */
   private isBarrierAwaited = false;
@@ -335,7 +343,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   settleRange(lane: number, first: number, last: number, count: number): void {
     if (count === 0 || this.isEnded) return;
     this.endDeferring();
-    for (const number of purgedRanges(this.leader, lane, first, last, this.claimed)) this.purging.push(number);
+    this.purging.push({ lane, first, last });
     this.turn.markDirty(this);
   }
 
@@ -429,8 +437,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   private appendPurges(): void {
     if (this.purging.length === 0) return;
-    for (let i = 0; i < this.purging.length; i += 2 * OPERATION_PAIRS_MAX) {
-      this.leader.purge(true, this.purging.slice(i, i + 2 * OPERATION_PAIRS_MAX));
+    const ranges = purgedRanges(this.leader.replica.log, this.purging, this.claimed);
+    for (let i = 0; i < ranges.length; i += 2 * OPERATION_PAIRS_MAX) {
+      this.leader.purge(true, ranges.slice(i, i + 2 * OPERATION_PAIRS_MAX));
     }
     this.purging = [];
   }

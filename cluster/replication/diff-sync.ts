@@ -9,7 +9,7 @@
  *
  * `Replica.startSync` is the follower's side of a diff sync.
  */
-import type { PositionSet } from '../../proto/base/position-set.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import { encodeFrame, type JoinFrame, LIST_ITEMS_MAX, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { EpochHistory } from './epoch-history.ts';
 import { PUBLISHERS_MAX } from './publisher-table.ts';
@@ -78,14 +78,13 @@ export function answerJoin(replica: Replica, join: JoinFrame, isUncompared: bool
 function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
   const position = replica.watermark;
   const live = liveAt(replica, position);
-  const ranges = live.toRanges();
   const publishers = replica.publishers.all(position);
   const counts = replica.log.counts(position);
   const { queueId, epoch, feedId } = join;
   const pairsMax = 2 * LIST_ITEMS_MAX;
   const parts = Math.max(
     1,
-    Math.ceil(ranges.length / pairsMax),
+    Math.ceil(live.rangeCount / LIST_ITEMS_MAX),
     Math.ceil(counts.length / pairsMax),
     Math.ceil(publishers.length / PUBLISHERS_MAX),
   );
@@ -102,7 +101,7 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
         cut,
         position,
         history,
-        live: ranges.slice(part * pairsMax, (part + 1) * pairsMax),
+        live: live.toRanges(part * LIST_ITEMS_MAX, (part + 1) * LIST_ITEMS_MAX),
         publishers: publishers.slice(part * PUBLISHERS_MAX, (part + 1) * PUBLISHERS_MAX),
         counts: counts.slice(part * pairsMax, (part + 1) * pairsMax),
       }),
@@ -114,7 +113,6 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
 /** Returns the live positions up to `position`. Holes count as live until their settle is committed (rule 31). */
 function liveAt(replica: Replica, position: number): PositionSet {
   const live = replica.log.live(position);
-  const { holes } = replica;
-  for (let i = 0; i < holes.rangeCount; i++) live.add(holes.first(i), Math.min(holes.last(i), position));
+  live.addAll(PositionSet.union([replica.holes.cursor(0, position)]));
   return live;
 }

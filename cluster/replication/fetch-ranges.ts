@@ -17,8 +17,7 @@ type Log = Pick<ReplicaLog, 'isLive'>;
 export function fetchRanges(missing: PositionSet, log: Log, after: number, positionsMax: number): number[] {
   const ranges: number[] = [];
   let left = Math.max(1, positionsMax);
-  for (let i = 0; i < missing.rangeCount && ranges.length < 2 * RANGES_MAX && left > 0; i++) {
-    if (missing.last(i) <= after) continue;
+  for (let i = missing.indexOf(after + 1); i < missing.rangeCount && ranges.length < 2 * RANGES_MAX && left > 0; i++) {
     const first = Math.max(missing.first(i), after + 1);
     const last = Math.min(missing.last(i), first + left - 1);
     if (ranges.length > 0 && isShortAndEmpty(log, ranges.at(-1)! + 1, first - 1)) ranges[ranges.length - 1] = last;

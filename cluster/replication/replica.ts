@@ -33,6 +33,7 @@ import type {
   StoredEntry,
 } from '../../storage/replicas/replica-store.ts';
 import { EpochHistory } from './epoch-history.ts';
+import { LiveDiff } from './live-diff.ts';
 import { PublisherTable } from './publisher-table.ts';
 import { Tail, TailBatch } from './tail.ts';
 
@@ -57,6 +58,8 @@ export interface SyncAnswer {
   readonly position: number;
   readonly history: readonly EpochStart[];
   readonly live: PositionSet;
+  /** The comparison of `live` with this replica, if it has begun. */
+  readonly diff?: LiveDiff;
   readonly publishers: readonly PublisherRow[];
   readonly counts: readonly number[];
 }
@@ -82,6 +85,8 @@ export class Replica implements ReplicaLogListener {
   owner: ReplicaOwner | null = null;
   /** Begins a repair and returns true, if that is possible. */
   onDamaged: (text: string) => boolean = () => false;
+  /** How often damaged records were deleted. */
+  repairCount = 0;
   /** True while the store reads, possibly for a former role. */
   isReading = false;
   /** Settles, purges and requeues that have not taken effect. */
@@ -269,17 +274,17 @@ export class Replica implements ReplicaLogListener {
    * already here are kept (rule 25).
    */
   startSync(answer: SyncAnswer): void {
-    const { cut, position: until, live } = answer;
+    const { cut, position: until, live, diff = new LiveDiff() } = answer;
     if (cut < this.last) this.truncate(cut);
-    const wanted = live.copy();
-    this.removePresent(wanted, Math.min(until, this.last));
+    diff.advance(this, live, until, this.last);
+    const { wanted, plan } = diff;
     this.adoptHistory(answer.history, until);
     this.publishers.replace(answer.publishers);
     for (const operation of this.tail.operationsAbove(until)) this.publishers.append(operation);
     for (let op = this.pending.peek(); op !== null && op.position <= until; op = this.pending.peek()) {
       this.pending.shift();
     }
-    this.holes.remove(0, until);
+    this.holes.removeAll(PositionSet.of([0, until]));
     if (this.last <= until) this.tail.reset(until + 1);
     this.last = Math.max(this.last, until);
     this.watermark = until;
@@ -287,24 +292,14 @@ export class Replica implements ReplicaLogListener {
     this.wanted = wanted;
     this.stored = UNKNOWN;
     const { publishers, counts } = answer;
-    this.log.startSync({ position: until, history: this.history.all, publishers, live, wanted, counts });
-  }
-
-  /**
-   * Removes from `wanted` the messages that this replica already has. After the truncation, a position up to `until`
-   * has the same message in both logs.
-   */
-  private removePresent(wanted: PositionSet, until: number): void {
-    const present = this.present(until);
-    for (let i = 0; i < present.rangeCount; i++) wanted.remove(present.first(i), present.last(i));
+    this.log.startSync({ position: until, history: this.history.all, publishers, live, wanted, plan, counts });
   }
 
   /** Returns the live messages up to `until` that this replica has. */
   present(until: number): PositionSet {
     const present = this.log.live(until);
-    for (let i = 0; i < this.holes.rangeCount; i++) present.remove(this.holes.first(i), this.holes.last(i));
-    const missing = this.wanted;
-    for (let i = 0; missing !== null && i < missing.rangeCount; i++) present.remove(missing.first(i), missing.last(i));
+    present.removeAll(this.holes);
+    if (this.wanted !== null) present.removeAll(this.wanted);
     return present;
   }
 
@@ -379,6 +374,7 @@ export class Replica implements ReplicaLogListener {
     this.log.dropDamaged?.({
       isWanted: () => request.isWanted(),
       onDropped: (lost) => {
+        this.repairCount++;
         for (let i = 0; i < lost.rangeCount; i++) this.holes.add(lost.first(i), lost.last(i));
         if (!lost.isEmpty) {
           this.wanted ??= new PositionSet();

@@ -6,6 +6,10 @@
  * Pure. Ranges are (first, last), both inclusive.
  */
 import { RangeList } from './range-list.ts';
+import { intersect, RangeCursor, unite } from './range-passes.ts';
+
+/** Adding one range costs about as much as a pass over this many. */
+const ADD_COST = 16;
 
 export class PositionSet extends RangeList {
   /** @param ranges first, last, first, last ... in any order */
@@ -15,6 +19,28 @@ export class PositionSet extends RangeList {
     return set;
   }
 
+  static union(cursors: readonly RangeCursor[]): PositionSet {
+    return new PositionSet().setPages(unite(cursors));
+  }
+
+  static difference(cursor: RangeCursor, removed: PositionSet): PositionSet {
+    return new PositionSet().setPages(intersect(cursor, removed.gapCursor(0, cursor.until)));
+  }
+
+  static intersection(cursor: RangeCursor, set: PositionSet): PositionSet {
+    return new PositionSet().setPages(intersect(cursor, set.cursor()));
+  }
+
+  /** Reads the part of the set that is in [first, last]. */
+  cursor(first = 0, last = Number.MAX_SAFE_INTEGER): RangeCursor {
+    return new RangeCursor(this.pages, 'ranges', first, last);
+  }
+
+  /** Reads the parts of [first, last] that are not in the set. */
+  gapCursor(first: number, last: number): RangeCursor {
+    return new RangeCursor(this.pages, 'gaps', first, last);
+  }
+
   get isEmpty(): boolean {
     return this.rangeCount === 0;
   }
@@ -22,7 +48,7 @@ export class PositionSet extends RangeList {
   /** Number of positions. */
   get size(): number {
     let size = 0;
-    for (let i = 0; i < this.rangeCount; i++) size += this.last(i) - this.first(i) + 1;
+    for (const page of this.pages) for (let at = 0; at < page.length; at += 2) size += page[at + 1]! - page[at]! + 1;
     return size;
   }
 
@@ -40,6 +66,29 @@ export class PositionSet extends RangeList {
   /** Adds [first, last]. An empty range (first above last) changes nothing. */
   add(first: number, last: number): void {
     if (first <= last) this.join(first, last);
+  }
+
+  addAll(set: PositionSet): void {
+    if (set.rangeCount * ADD_COST <= this.rangeCount) {
+      for (let i = 0; i < set.rangeCount; i++) this.join(set.first(i), set.last(i));
+    } else this.replaceAll(this.isEmpty ? set.copyPages() : unite([this.cursor(), set.cursor()]));
+  }
+
+  /** Like `addAll`, but empties `set`. If its many ranges follow those of this set, they are moved without a copy. */
+  takeAll(set: PositionSet): void {
+    if (set.pages.length === 1 || this.indexOf(set.first(0)) < this.rangeCount) this.addAll(set);
+    else {
+      this.join(set.first(0), set.last(0)); // it may touch the last range
+      set.remove(set.first(0), set.last(0));
+      const from = this.rangeCount;
+      this.setPages([...this.pages, ...set.pages]);
+      this.changedBetween(from, this.rangeCount);
+    }
+    set.clear();
+  }
+
+  removeAll(set: PositionSet): void {
+    if (!set.isEmpty) this.replaceAll([...PositionSet.difference(this.cursor(), set).pages]);
   }
 
   remove(first: number, last: number): void {
@@ -78,20 +127,20 @@ export class PositionSet extends RangeList {
   }
 
   clear(): void {
-    for (let i = 0; i < this.rangeCount; i++) this.changed(this.first(i));
-    this.delete(0, this.rangeCount);
+    if (!this.isEmpty) this.replaceAll([[]]);
   }
 
   copy(): PositionSet {
-    const set = new PositionSet();
-    for (let i = 0; i < this.rangeCount; i++) set.insert(i, this.first(i), this.last(i));
-    return set;
+    return new PositionSet().setPages(this.copyPages());
   }
 
-  /** Returns first, last, first, last ... */
-  toRanges(): number[] {
-    const ranges: number[] = [];
-    for (let i = 0; i < this.rangeCount; i++) ranges.push(this.first(i), this.last(i));
-    return ranges;
+  private replaceAll(pages: number[][]): void {
+    this.changedBetween(0, this.rangeCount);
+    this.setPages(pages);
+    this.changedBetween(0, this.rangeCount);
+  }
+
+  private copyPages(): number[][] {
+    return this.pages.map((page) => page.slice());
   }
 }

@@ -34,29 +34,36 @@ export class RangePages extends PositionSet {
     return gaps;
   }
 
-  addAll(set: PositionSet): void {
-    for (let i = 0; i < set.rangeCount; i++) this.add(set.first(i), set.last(i));
-  }
-
   /** Marks every page as changed. */
   changeAll(): void {
-    for (let i = 0; i < this.rangeCount; i++) this.changed(this.first(i));
+    this.changedBetween(0, this.rangeCount);
+  }
+
+  protected override changedBetween(from: number, until: number): void {
+    for (let index = from; index < until; ) {
+      const page = Math.floor(this.first(index) / PAGE_POSITIONS);
+      this.changedPages.add(page);
+      index = index + 1 === until ? until : this.indexOfPage(page + 1);
+    }
+  }
+
+  /** Returns the index of the first range that begins in this page or after it. */
+  private indexOfPage(page: number): number {
+    const index = this.indexOf(page * PAGE_POSITIONS);
+    return index < this.rangeCount && this.first(index) < page * PAGE_POSITIONS ? index + 1 : index;
   }
 
   /** Writes a page into `writer`, which it resets first. @returns false if no range begins in the page */
   writePage(writer: VarintWriter, page: number): boolean {
     const start = page * PAGE_POSITIONS;
-    let index = this.indexOf(start);
-    if (index < this.rangeCount && this.first(index) < start) index++;
+    const numbers = this.toRanges(this.indexOfPage(page), this.indexOfPage(page + 1));
     writer.start();
     let before = start;
-    let count = 0;
-    for (; index < this.rangeCount && this.first(index) < start + PAGE_POSITIONS; index++, count++) {
-      writer.number(this.first(index) - before);
-      writer.number(this.last(index) - this.first(index));
-      before = this.last(index);
+    for (let i = 0; i < numbers.length; i++) {
+      writer.number(numbers[i]! - before);
+      before = numbers[i]!;
     }
-    return count > 0;
+    return numbers.length > 0;
   }
 
   /**

@@ -61,10 +61,14 @@ export class SettledSet extends RangeList {
     if (this.isPaged) this.changedPages.add(Math.floor(first / PAGE_POSITIONS));
   }
 
+  protected override changedBetween(from: number, until: number): void {
+    for (let i = from; i < until; i++) this.changed(this.first(i));
+  }
+
   /** Starts to store the ranges in pages. All pages count as changed. */
   startPaging(): void {
     this.isPaged = true;
-    for (let i = 0; i < this.rangeCount; i++) this.changed(this.first(i));
+    this.changedBetween(0, this.rangeCount);
   }
 
   stopPaging(): void {

@@ -27,6 +27,7 @@ import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
 import type { LazyLog, LazyWriter } from './lazy-writer.ts';
+import { LevelSyncPlan } from './level-sync-plan.ts';
 import { newChain, type ReplicaChain } from './replica-chain.ts';
 import { ReplicaReadQueue } from './replica-read-queue.ts';
 import { versionOf } from './replica-reads.ts';
@@ -264,18 +265,21 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.changed(true);
   }
 
+  /** Null during a survey, which changes the settled positions. */
+  planSync(): LevelSyncPlan | null {
+    return this.chains.every((chain) => chain.isSurveyed) ? new LevelSyncPlan(this.chains) : null;
+  }
+
   startSync(sync: SyncStart): void {
     const { position: until, live, wanted, counts } = sync;
-    const kept = live.copy();
-    for (let i = 0; i < wanted.rangeCount; i++) kept.remove(wanted.first(i), wanted.last(i));
-    let from = 0;
-    for (let i = 0; i < kept.rangeCount; i++) {
-      this.settleAll(from, Math.min(kept.first(i) - 1, until));
-      from = kept.last(i) + 1;
-    }
-    this.settleAll(from, until);
-    this.lossy.remove(0, until);
-    for (const chain of this.chains) if (!chain.isPersistent) this.addLive(this.lossy, chain, until);
+    const plan = sync.plan ?? new LevelSyncPlan(this.chains);
+    plan.advance(live, until);
+    plan.apply();
+    for (const chain of this.chains) chain.settleAll(PositionSet.intersection(chain.live(0, until), wanted));
+    const transient = this.chains.filter((chain) => !chain.isPersistent).map((chain) => chain.live(0, until));
+    const lossy = PositionSet.union([...transient, this.lossy.cursor(until + 1)]);
+    this.lossy.clear();
+    this.lossy.takeAll(lossy);
     this.tables.returns?.drop(0, until);
     if (counts.length > 0) this.tables.openReturns().putAll(counts);
     this.history = [...sync.history];
@@ -292,15 +296,6 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.isAnswering = false; // the running commit began before the sync, so it must not report a position
     this.isStateChanged = true;
     this.changed(true);
-  }
-
-  private settleAll(first: number, last: number): void {
-    for (const chain of this.chains) chain.settle(first, last);
-  }
-
-  private addLive(target: { add(first: number, last: number): void }, chain: ReplicaChain, until: number): void {
-    const live = chain.settled.gaps(0, Math.min(until, chain.last));
-    for (let i = 0; i < live.length; i += 2) target.add(live[i]!, live[i + 1]!);
   }
 
   insert({ position, isPersistent, entry }: ReplicaEntry): void {
@@ -357,14 +352,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     return this.lossy.has(position) || this.wanted.has(position);
   }
 
-  live(until: number, lane: number | null = null): PositionSet {
-    const set = new PositionSet();
-    for (const chain of this.chains) if (lane === null || chain.lane === lane) this.addLive(set, chain, until);
-    if (lane !== null) return set;
-    for (const ranges of [this.lossy, this.wanted]) {
-      for (let i = 0; i < ranges.rangeCount; i++) set.add(ranges.first(i), Math.min(ranges.last(i), until));
-    }
-    return set;
+  live(until: number, lane: number | null = null, from = 0): PositionSet {
+    const cursors = lane === null ? [this.lossy.cursor(from, until), this.wanted.cursor(from, until)] : [];
+    for (const chain of this.chains) if (lane === null || chain.lane === lane) cursors.push(chain.live(from, until));
+    return PositionSet.union(cursors);
   }
 
   lanes(): readonly ReplicaLane[] {

@@ -5,7 +5,7 @@
  * its places are empty. So it costs the same to settle messages at the ends and in the middle.
  */
 
-import type { PositionSet } from '../../proto/base/position-set.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import { NO_PARTS } from '../../proto/entry/message.ts';
 import type { ReturnTable } from '../messages/return-table.ts';
@@ -95,11 +95,14 @@ export class MemoryReplicaLane {
     this.gaps = 0;
   }
 
-  addLive(set: PositionSet, until: number): void {
-    for (const { position, entry } of this.places) {
-      if (position > until) return;
+  live(from: number, until: number): PositionSet {
+    const set = new PositionSet();
+    for (let i = this.indexOf(from); i < this.places.length; i++) {
+      const { position, entry } = this.places[i]!;
+      if (position > until) break;
       if (entry.length > 0) set.add(position, position);
     }
+    return set;
   }
 
   /**

@@ -195,14 +195,11 @@ class MemoryReplicaLog implements ReplicaLog {
   }
 
   startSync({ position: until, live, wanted, counts }: SyncStart): void {
-    const kept = live.copy();
-    for (let i = 0; i < wanted.rangeCount; i++) kept.remove(wanted.first(i), wanted.last(i));
-    let from = 0;
-    for (let i = 0; i < kept.rangeCount && from <= until; i++) {
-      for (const list of this.lists) list.settle(from, Math.min(kept.first(i) - 1, until));
-      from = kept.last(i) + 1;
+    const kept = PositionSet.difference(live.cursor(), wanted);
+    for (const list of this.lists) {
+      const settled = PositionSet.difference(list.live(0, until).cursor(), kept);
+      for (let i = 0; i < settled.rangeCount; i++) list.settle(settled.first(i), settled.last(i));
     }
-    for (const list of this.lists) list.settle(from, until);
     this.holes.remove(0, until);
     this.returns.drop(0, until);
     this.returns.putAll(counts);
@@ -237,15 +234,10 @@ class MemoryReplicaLog implements ReplicaLog {
     return this.holes.has(position) || (this.wanted?.has(position) ?? false);
   }
 
-  live(until: number, lane: number | null = null): PositionSet {
-    const set = new PositionSet();
-    for (const list of this.lists) if (lane === null || list.lane === lane) list.addLive(set, until);
-    for (const ranges of lane === null ? [this.holes, this.wanted] : []) {
-      for (let i = 0; ranges !== null && i < ranges.rangeCount && ranges.first(i) <= until; i++) {
-        set.add(ranges.first(i), Math.min(ranges.last(i), until));
-      }
-    }
-    return set;
+  live(until: number, lane: number | null = null, from = 0): PositionSet {
+    const sets = lane === null ? [this.holes, this.wanted ?? new PositionSet()] : [];
+    for (const list of this.lists) if (lane === null || list.lane === lane) sets.push(list.live(from, until));
+    return PositionSet.union(sets.map((set) => set.cursor(from, until)));
   }
 
   lanes(): readonly ReplicaLane[] {

@@ -15,6 +15,7 @@
 
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
+import type { RangeCursor } from '../../proto/base/range-passes.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import type { KeyValue, WriteBatch } from '../database/key-value.ts';
 import { KeySpace, POSITION_MAX, Prefix } from '../database/message-keys.ts';
@@ -29,6 +30,8 @@ import { lastOf, putRecords } from './replica-records.ts';
 
 /** When a record has been read, it is rewritten if at least this share of its messages is no longer live. */
 const REWRITE_DEAD_SHARE = 0.5;
+/** A settle of this many positions is applied in one pass, instead of range by range. */
+const WIDE_POSITIONS_MIN = 16_384;
 
 export type ChainStore = Pick<LogStore, 'generation' | 'recent'>;
 
@@ -172,6 +175,11 @@ export class ReplicaChain {
     return position <= this.last && !this.settled.has(position);
   }
 
+  /** Reads the positions of the live messages in [first, last]. */
+  live(first: number, last: number): RangeCursor {
+    return this.settled.gapCursor(first, Math.min(last, this.last));
+  }
+
   /** Adds an entry above all earlier positions. */
   add(entry: ChainEntry): void {
     invariant(entry.position > this.last, 'positions of a chain rise');
@@ -208,6 +216,41 @@ export class ReplicaChain {
   settle(first: number, last: number): boolean {
     last = Math.min(last, this.last);
     if (first === last && first >= this.recent.first && first <= this.writtenLast) return this.settleOne(first);
+    if (last - first < WIDE_POSITIONS_MIN) return this.settleRange(first, last);
+    const messages = PositionSet.union([this.live(first, last)]);
+    if (messages.isEmpty) return false;
+    this.release(messages);
+    this.settled.add(first, last);
+    return true;
+  }
+
+  settleAll(positions: PositionSet): void {
+    for (let i = 0; i < positions.rangeCount; i++) this.settle(positions.first(i), positions.last(i));
+  }
+
+  /** Settles live messages, and empties both sets. @param settled all settled positions afterwards */
+  settlePlanned(messages: PositionSet, settled: PositionSet): void {
+    this.release(messages);
+    this.settled.clear();
+    this.settled.takeAll(settled);
+  }
+
+  /** Takes live messages out of the counts, and empties the set. The caller then adds them to `settled`. */
+  private release(messages: PositionSet): void {
+    // Messages from this position on may be in memory, where each one needs its own work.
+    const unwritten = Math.min(this.inserts[0]?.position ?? Infinity, this.pending[0]?.position ?? Infinity);
+    const inMemory = Math.min(this.writtenLast + 1, this.cutAt + 1, this.recent.first, unwritten);
+    for (const rest = messages.cursor(inMemory); rest.hasRange; rest.next()) this.settleRange(rest.first, rest.last);
+    messages.remove(inMemory, POSITION_MAX);
+    const { size, rangeCount } = messages;
+    this.uncollected.takeAll(messages);
+    this.uncollectedCount += size;
+    this.count -= size;
+    if (!this.isSurveyed) this.roughen(size > rangeCount);
+    this.isChanged = true;
+  }
+
+  private settleRange(first: number, last: number): boolean {
     const live = this.settled.gaps(first, last);
     if (live.length === 0) return false;
     const onDisk = Math.min(this.writtenLast, this.cutAt);
@@ -328,8 +371,7 @@ export class ReplicaChain {
    * @param storedBytes size of the bodies in intact records that `countsStored` accepts
    */
   dropMissing(found: PositionSet, storedBytes: number): PositionSet {
-    const missing = PositionSet.of(this.settled.gaps(0, this.last));
-    for (let i = 0; i < found.rangeCount; i++) missing.remove(found.first(i), found.last(i));
+    const missing = PositionSet.difference(this.live(0, this.last), found);
     this.bodyBytes = storedBytes;
     for (const { position, bodyBytes } of [...this.pending, ...this.inserts]) {
       missing.remove(position, position);

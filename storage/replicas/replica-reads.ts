@@ -24,6 +24,8 @@ const SLICE = { countMax: 64, bytesMax: SLICE_BYTES };
 const LONG_SLICE = { countMax: 1024, bytesMax: SLICE_BYTES };
 /** A long read ends after a record if it has this share of its limit. Filling the rest would take another slice. */
 const NEARLY_FULL = 0.75;
+/** Ranges of settled messages that one read collects at most. Each read copies them. */
+const COLLECTED_RANGES_MAX = 4096;
 
 function readRecords(
   db: Reads,
@@ -105,7 +107,7 @@ export async function readWindows(db: Reads, chain: ReplicaChain): Promise<void>
 /** Reads some of the records that have settled messages. */
 export async function readCollectable(db: Reads, chain: ReplicaChain): Promise<void> {
   const { uncollected, writtenLast } = chain;
-  const last = uncollected.last(uncollected.rangeCount - 1);
+  const last = uncollected.last(Math.min(uncollected.rangeCount, COLLECTED_RANGES_MAX) - 1);
   const wanted = uncollected.within(0, last);
   const pairs: KeyValue[] = [];
   let seen = -1;

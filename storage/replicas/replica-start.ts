@@ -7,7 +7,7 @@ import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import { Operation, type PublisherRow } from '../../proto/entry/operation.ts';
 import { isSealed } from '../database/checksum.ts';
 import { DamageError, type KeyValueDatabase } from '../database/key-value.ts';
-import { POSITION_MAX, rowNumber } from '../database/message-keys.ts';
+import { rowNumber } from '../database/message-keys.ts';
 import { lastKey, readAll } from '../database/read-all.ts';
 import { entryOf, GAP_AT } from '../messages/chain-entry.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
@@ -80,8 +80,8 @@ export async function startOf(
     if (!operations.has(at)) operations.set(at, Operation.absent(epochOf(history, at), at));
   }
   const all = [...operations.values()].sort((a, b) => a.position - b.position);
-  const sync = syncPosition < 0 ? null : { position: syncPosition, wanted: wanted.within(0, POSITION_MAX) };
-  const holes = lossy.within(0, POSITION_MAX);
+  const sync = syncPosition < 0 ? null : { position: syncPosition, wanted: wanted.copy() };
+  const holes = lossy.copy();
   const recovered = { last, history, watermark, operations: all, publishers: publishersOf(rows), holes, sync };
   return { recovered, chains, lossy, wanted, operations: stored, headRows, isOnDisk: true, isAdopted: false };
 }

@@ -80,6 +80,8 @@ export interface SyncStart {
   readonly publishers: readonly PublisherRow[];
   /** The live messages of the leader up to P. All others up to P are deleted. */
   readonly live: PositionSet;
+  /** From `planSync` of this log. */
+  readonly plan?: SyncPlan | null;
   /**
    * The messages of `live` that must be fetched. If this replica has one of these positions from another epoch, that
    * message is deleted.
@@ -190,13 +192,15 @@ export interface ReplicaLog {
    */
   isLive(position: number): boolean;
   /**
-   * Returns all live messages at or below `until`, including holes and wanted messages. May include positions
+   * Returns all live messages from `from` (0) to `until`, including holes and wanted messages. May include positions
    * without a message.
    *
    * @param lane limits the result to stored messages of this lane. Holes are then left out, because their lane is
    * unknown
    */
-  live(until: number, lane?: number | null): PositionSet;
+  live(until: number, lane?: number | null, from?: number): PositionSet;
+  /** Begins to prepare `startSync` in parts. Null if the log cannot do that at present. */
+  planSync?(): SyncPlan | null;
   /**
    * Returns the lanes with live messages that are here, after all earlier calls. The size of the bodies may
    * include messages that were settled by position.
@@ -235,4 +239,12 @@ export interface ReplicaStore {
   open(queueId: number, listener: ReplicaLogListener): ReplicaLog;
   /** Removes the logs of all queues that are not in `queueIds`: this node has no replicas of them any more. */
   keepOnly(queueIds: ReadonlySet<number>): void;
+}
+
+/** Prepares the deletions of a diff sync, without changing the log. The planned positions must not change meanwhile. */
+export interface SyncPlan {
+  /** @param live the leader's live positions, complete up to `until`, which must not fall from call to call */
+  advance(live: PositionSet, until: number): void;
+  /** Only the log calls it, in `startSync`. */
+  apply(): void;
 }

@@ -210,13 +210,13 @@ export class SegmentLog implements StreamLog {
     return extents.at(position) !== null || holes.has(position) || sync?.wanted.has(position) === true;
   }
 
-  live(until: number, lane: number | null = null): PositionSet {
+  live(until: number, lane: number | null = null, from = 0): PositionSet {
     const { extents, holes, sync } = this.state;
     const live = new PositionSet();
     for (const { first, last } of lane === null || lane === 0 ? extents.all : []) live.add(first, last);
     if (lane === null) addAll(live, holes);
     if (lane === null && sync !== null) addAll(live, sync.wanted);
-    return live.within(0, until);
+    return live.within(from, until);
   }
 
   lanes(): readonly ReplicaLane[] {

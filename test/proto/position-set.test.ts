@@ -70,6 +70,61 @@ test('positions that are settled in any order end in the watermark', () => {
   assert.equal(settled.rangeCount, 0);
 });
 
+test('unions, differences and gaps have the same members as plain Sets, and can be changed afterwards', () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = new Random(seed);
+    const end = seed <= 10 ? MANY : positionsMax;
+    const randomSet = (): PositionSet => {
+      const set = new PositionSet();
+      for (let count = random.below(end / 4); count > 0; count--) {
+        const first = random.below(end);
+        set.add(first, Math.min(end, first + random.below(random.chance(0.001) ? 3000 : 2)));
+      }
+      return set;
+    };
+    const check = (set: PositionSet, has: (at: number) => boolean): void =>
+      compare(set, new Set(Array.from({ length: end + 1 }, (_, at) => at).filter(has)), end);
+    const sets = Array.from({ length: seed % 5 }, randomSet);
+    const [other, from, until] = [randomSet(), random.below(end / 2), end - random.below(end / 2)];
+    const isUnited = (at: number): boolean => at >= from && at <= until && sets.some((set) => set.has(at));
+    const union = PositionSet.union(sets.map((set) => set.cursor(from, until)));
+    check(union, isUnited);
+    const gaps = PositionSet.difference(other.gapCursor(from, until), union);
+    check(gaps, (at) => at >= from && at <= until && !other.has(at) && !isUnited(at));
+    union.addAll(other);
+    check(union, (at) => isUnited(at) || other.has(at));
+    const rest = union.within(from, end);
+    union.remove(from, end);
+    union.takeAll(rest);
+    assert.ok(rest.isEmpty);
+    union.removeAll(other);
+    for (let at = 0; at <= end; at += 3) union.add(at, at);
+    check(union, (at) => at % 3 === 0 || (isUnited(at) && !other.has(at)));
+  }
+});
+
+test('a union is exact for large positions that are far apart', () => {
+  const lists = [
+    [0, 2 ** 31],
+    [2 ** 31 + 1, 2 ** 32, 2 ** 47, 2 ** 47],
+    [2 ** 47 + 2, 2 ** 48],
+  ];
+  const union = PositionSet.union(lists.map((ranges) => PositionSet.of(ranges).cursor()));
+  assert.deepEqual(union.toRanges(), [0, 2 ** 32, 2 ** 47, 2 ** 47, 2 ** 47 + 2, 2 ** 48]);
+});
+
+test('insertions in the order of their positions do not renumber all later pages each time', () => {
+  const set = new PositionSet();
+  for (let i = 0; i < MANY; i++) set.add(4 * i, 4 * i);
+  const paged: { starts: number[] } = Reflect.get(set, 'paged');
+  let writes = 0;
+  paged.starts = new Proxy(paged.starts, {
+    set: (starts, key, value) => ++writes > 0 && Reflect.set(starts, key, value),
+  });
+  for (let i = 0; i < MANY; i++) set.add(4 * i + 2, 4 * i + 2);
+  assert.ok(writes < MANY, `${writes} writes`);
+});
+
 function compare(ranges: PositionSet, plain: ReadonlySet<number>, last = positionsMax + 10): void {
   const expected: number[] = [];
   for (let at = 0; at <= last; at++) {

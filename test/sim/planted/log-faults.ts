@@ -196,7 +196,7 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'they are fetched before the follower acknowledges anything (rule 30)',
     file: FOLLOWER,
-    from: 'lacked.add(holes.first(i), holes.last(i));',
+    from: 'lacked.addAll(holes);',
     to: ';',
     by: { walks: 'transient-sync' },
   },
@@ -210,8 +210,8 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'until that settle is committed, the message counts as live (rule 31)',
     file: DIFF_SYNC,
-    from: 'live.add(holes.first(i), Math.min(holes.last(i), position));',
-    to: 'live.remove(holes.first(i), holes.last(i));',
+    from: 'live.addAll(PositionSet.union([replica.holes.cursor(0, position)]));',
+    to: 'live.removeAll(replica.holes);',
     by: { test: 'cluster/replication/log-stories.test.js' },
   },
   {

@@ -342,7 +342,8 @@ export class SimReplicaLog implements ReplicaLog {
     return sums.lanes;
   }
 
-  live(until: number, lane: number | null = null): PositionSet {
+  live(until: number, lane: number | null = null, from = 0): PositionSet {
+    if (from > 0) return this.live(until, lane).within(from, until);
     const set = new PositionSet();
     if (lane !== null) {
       for (const [position, { entry }] of this.state.messages) {

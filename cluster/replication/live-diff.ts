@@ -1,0 +1,45 @@
+/**
+ * Compares the leader's live positions with a follower's log, for a diff sync (rule 25). A scattered backlog needs many
+ * frames, and each is compared when it arrives, so that the last one does not stop the node for long.
+ *
+ * It changes nothing in the log. While a follower joins, its messages change only if damaged ones become holes. The
+ * comparison then begins again.
+ */
+import { PositionSet } from '../../proto/base/position-set.ts';
+import type { ReplicaLog, SyncPlan } from '../../storage/replicas/replica-store.ts';
+
+interface Compared {
+  readonly log: Pick<ReplicaLog, 'live' | 'planSync'>;
+  readonly holes: PositionSet;
+  readonly wanted: PositionSet | null;
+  readonly repairCount: number;
+}
+
+export class LiveDiff {
+  /** Live messages that the follower lacks. */
+  readonly wanted = new PositionSet();
+  plan: SyncPlan | null = null;
+  /** The first position that was not compared yet. */
+  private from = 0;
+  private repairCount = -1;
+
+  /**
+   * Compares the next positions.
+   * @param live complete up to `until`
+   * @param cut up to here, a position has the same message in both logs
+   */
+  advance(replica: Compared, live: PositionSet, until: number, cut: number): void {
+    if (this.repairCount !== replica.repairCount) {
+      this.repairCount = replica.repairCount;
+      this.from = 0;
+      this.wanted.clear();
+      this.plan = replica.log.planSync?.() ?? null;
+    }
+    this.plan?.advance(live, Math.min(until, cut));
+    const own = replica.log.live(Math.min(until, cut), null, this.from);
+    own.removeAll(replica.holes);
+    if (replica.wanted !== null) own.removeAll(replica.wanted);
+    this.wanted.takeAll(PositionSet.difference(live.cursor(this.from, until), own));
+    this.from = until + 1;
+  }
+}
