@@ -151,7 +151,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private lastHolder = 0;
   private lastConnection = 0;
   private lastPublisher = 0;
-  private readonly hasFeature = (name: FeatureName): boolean => hasFeature(this.parts.metadata.view, name);
+  readonly hasFeature = (name: FeatureName): boolean => hasFeature(this.parts.metadata.view, name);
 
   constructor(parts: BrokerParts) {
     const { clock, turn, metadata, nodeId, incarnation, random } = parts;

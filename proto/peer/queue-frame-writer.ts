@@ -11,6 +11,7 @@ import { QueueFramePacker } from './queue-frame-packer.ts';
 import {
   AnswerType,
   type CreditQuestion,
+  CreditQuestionKind,
   DELIVERY_TIME_MS_MAX,
   type FrameSink,
   HELD_MAX,
@@ -151,7 +152,7 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
     out.u64(holder);
     out.u64(limit);
     out.u64(question?.token ?? 0);
-    if (question !== null) out.u8(question.isDrain ? 1 : 0);
+    if (question !== null) out.u8(CreditQuestionKind[question.until ?? (question.isDrain ? 'drain' : 'echo')]);
   }
 
   onCheckpoint(holder: number, checkpoint: number): void {

@@ -94,12 +94,21 @@ export interface HeldMessage {
   readonly position: number;
 }
 
+/** The byte that follows the token of a `CreditQuestion`. */
+export const CreditQuestionKind = { echo: 0, drain: 1, busy: 2, idle: 3 } as const;
+
 /** Asks a queue for an answer after the deliveries that it can make now. */
 export interface CreditQuestion {
   /** Returned in the answer. At least 1. */
   readonly token: number;
   /** The queue first delivers all that it has for the consumer, and then withdraws the remaining credit. */
   readonly isDrain: boolean;
+  /**
+   * Delays the answer, and excludes a drain. Needs the feature `shared_prefetch`.
+   * - busy: until messages wait that the consumer would get with more credit. The answer is 1
+   * - idle: until the consumer has credit, but the queue has nothing for it. The answer is 0
+   */
+  readonly until?: 'busy' | 'idle';
 }
 
 /**

@@ -23,6 +23,7 @@ import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
 import { SimPublisher } from './support/sim-publisher.ts';
 import { SimReceiver } from './support/sim-receiver.ts';
+import { SimSharer } from './support/sim-sharer.ts';
 import { SimStreams } from './support/sim-streams.ts';
 import { SimTemporary } from './support/sim-temporary.ts';
 
@@ -214,6 +215,7 @@ interface Clients {
   readonly publishers: readonly SimPublisher[];
   readonly takers: readonly (SimConsumer | SimGetter)[];
   readonly receivers: readonly SimReceiver[];
+  readonly sharers: readonly SimSharer[];
   readonly operators: readonly (SimOperator | SimTemporary)[];
 }
 
@@ -237,8 +239,9 @@ function startClients(world: BrokerWorld, random: Random, largeOneIn: number, ha
   const receivers = (hasCredit ? [...world.plans, ...world.plans] : []).map(
     (plan) => new SimReceiver(world, seeded(), plan),
   );
-  for (const client of [...publishers, ...takers, ...receivers, ...operators]) client.start();
-  return { publishers, takers, receivers, operators };
+  const sharers = Array.from({ length: hasCredit ? 2 : 0 }, () => new SimSharer(world, seeded(), world.plans));
+  for (const client of [...publishers, ...takers, ...receivers, ...sharers, ...operators]) client.start();
+  return { publishers, takers, receivers, sharers, operators };
 }
 
 export function fault(
@@ -396,7 +399,7 @@ export async function repair(world: BrokerWorld, nodes: readonly SimNode[]): Pro
 async function settle(
   world: BrokerWorld,
   nodes: readonly SimNode[],
-  { publishers, takers, receivers, operators }: Clients,
+  { publishers, takers, receivers, sharers, operators }: Clients,
 ): Promise<void> {
   await repair(world, nodes);
   for (const client of [...publishers, ...operators]) client.stop();
@@ -409,7 +412,11 @@ async function settle(
     if (question !== null)
       await world.liveUntil(() => receiver.awaited !== question, 6000, 'the answer to a drain or echo');
   }
-  for (const taker of [...takers, ...receivers]) taker.stop();
+  for (const sharer of sharers) {
+    for (const wait of sharer.returning)
+      await world.liveUntil(() => !sharer.returning.includes(wait), 6000, 'the end of a surplus');
+  }
+  for (const taker of [...takers, ...receivers, ...sharers]) taker.stop();
   await world.live(1300); // deliveries that no client claims return after GATHER_MS
   await declareMissing(world); // the last command of an operator may have arrived late
   world.isResting = true;
@@ -475,7 +482,7 @@ export function isolation(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasIsolation: true });
 }
 
-/** Each queue also has consumers with credit. In every second life, leaderships move many times a second. */
+/** Each queue also has consumers with credit or a global prefetch. In every second life, leaderships move often. */
 export function credits(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasCredit: true, hasMoves: seed % 2 === 0 });
 }

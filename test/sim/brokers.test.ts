@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { caseCount } from '../support/case-count.ts';
 import { adoption, brokers, cancels, credits, damage, departures, isolation, moves } from './broker-scenario.ts';
-import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
+import { ADOPTION_SEEDS, BROKER_SEEDS, CREDIT_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
 const LIVES = caseCount({ short: 10, long: 40 });
@@ -100,6 +100,7 @@ test('a leader that is cut off or paused for long stops delivering when it is re
 });
 
 test('consumers get exactly their credit, and their drains are answered, whatever fails', async () => {
-  const counts = await live(credits, fromOne(LIVES_WITH_CREDIT));
-  for (const what of ['credit drained', 'delivery beyond a lowered credit']) assert.ok(counts.has(what), what);
+  const counts = await live(credits, [...fromOne(LIVES_WITH_CREDIT), ...CREDIT_SEEDS.map(({ seed }) => seed)]);
+  for (const what of ['credit drained', 'delivery beyond a lowered credit', 'surplus of a global prefetch'])
+    assert.ok(counts.has(what), what);
 });

@@ -190,6 +190,7 @@ function subscribeRequest(channel: Channel, method: BasicConsume, asked: Consume
     isCancelledOnFailover: asked.isCancelledOnFailover,
     priority: asked.priority,
     prefetch: consuming.prefetch,
+    hasCredit: consuming.isSharing && !method.noAck,
     ackTimeoutMs: host.settings.consumerTimeoutMs,
     description: { connectionName, channelNumber: number, user, arguments: plainTable(method.arguments) },
   };

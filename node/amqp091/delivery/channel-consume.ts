@@ -4,8 +4,9 @@
  *   queue -> Consumer -> deliver: global limit? -> delivery tag -> outbox
  *   basic.ack -> settle: tag -> (holding, epoch, position) -> queue
  *
- * The queue enforces the prefetch of each consumer. This class enforces the channel's global prefetch, for every queue
- * type. At that limit, it pauses all consumers and buffers late deliveries in order (behaviours 120, 139).
+ * The queue enforces the prefetch of each consumer. `SharedPrefetch` enforces the channel's global prefetch, for every
+ * queue type (behaviours 120, 139). A channel without it pauses all consumers at its limit, and buffers late deliveries
+ * in order. That applies to the broker's own limit, and to a global prefetch before the feature `shared_prefetch`.
  */
 
 import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
@@ -35,6 +36,7 @@ import { Consumer, type ConsumerOwner, type ReplyOwner, type ReplySubscription }
 import { writeCountedMessage, writeDeliverMethod, writeDelivery } from './content-writer.ts';
 import { GetHolding } from './get-holding.ts';
 import type { Holding } from './holding.ts';
+import { SharedPrefetch, type Slots } from './shared-prefetch.ts';
 
 type HeldDelivery = Parameters<ConsumerOwner['deliver']>;
 
@@ -42,7 +44,7 @@ const TWO_TO_32 = 4_294_967_296;
 /** Time after which a timeout of basic.get is tried again, if the channel was waiting for an answer. */
 const BUSY_CHECK_MS = 10;
 
-export class ChannelConsume implements ConsumerOwner, ReplyOwner {
+export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
   /** The prefetch of consumers that start from now on; 0 for no limit. */
   prefetch: number;
   /** The prefetch of the whole channel; 0 for no limit. */
@@ -57,9 +59,11 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   private readonly held = new RingQueue<HeldDelivery>();
   private deferredCancels: Consumer[] = [];
   /** Unsettled deliveries that count against the limit. */
-  private limitedCount = 0;
+  limitedCount = 0;
   /** The lower of the client's global prefetch and the broker's own limit. */
-  private limit = UNSETTLED_MAX;
+  limit = UNSETTLED_MAX;
+  /** Has all consumers that acknowledge. It stays if the global prefetch is removed while they run. */
+  private shared: SharedPrefetch | null = null;
   /** While true, consumers are paused until deliveries are settled. */
   private isAtLimit = false;
   /** The consumer whose delivery reached the limit. The other consumers are served first afterwards. */
@@ -86,6 +90,11 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     return this.unsettled.count;
   }
 
+  /** True if a new consumer that acknowledges must subscribe with credit. */
+  get isSharing(): boolean {
+    return this.shared !== null;
+  }
+
   hasConsumer(consumerTag: string): boolean {
     return this.consumersByTag.has(consumerTag) || this.replySubscription?.consumerTag === consumerTag;
   }
@@ -101,6 +110,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Called when the queue has answered `subscribed`. */
   addConsumer(consumer: Consumer): void {
     this.consumersByTag.set(consumer.consumerTag, consumer);
+    if (consumer.isLimited) this.shared?.add(consumer);
     consumer.onSubscribed();
   }
 
@@ -108,6 +118,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   removeConsumer(consumer: Consumer): void {
     consumer.markCancelled();
     this.consumersByTag.delete(consumer.consumerTag);
+    this.shared?.remove(consumer);
     this.giveBackHeld(consumer);
     if (consumer.unsettledCount > 0) this.lingering.add(consumer);
     else consumer.release('closed');
@@ -125,8 +136,9 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     failedCount: number,
   ): void {
     if (this.isClosed) return;
-    if (consumer.isEnded) {
-      consumer.settle(epoch, position, SettleOutcome.unsent); // the client does not know this consumer
+    const { share } = consumer;
+    if (consumer.isEnded || share?.prefetch.admits(share) === false) {
+      consumer.settle(epoch, position, SettleOutcome.unsent);
       return;
     }
     if (!consumer.isAutoAck && this.limitedCount >= this.limit) {
@@ -158,7 +170,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     } else {
       writeDelivery(outbox, number, frameMax, template, tag, isRedelivered, content);
     }
-    if (this.limitedCount === this.limit && !consumer.isAutoAck) this.stopAtLimit(consumer);
+    if (share !== null) share.prefetch.onDelivered(share);
+    else if (this.limitedCount === this.limit && !consumer.isAutoAck) this.stopAtLimit(consumer);
   }
 
   deliverReply(subscription: ReplySubscription, message: Message): void {
@@ -282,6 +295,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   setGlobalPrefetch(count: number): void {
     this.globalPrefetch = count;
+    if (count === 0 && this.consumersByTag.size === 0) this.shared = null;
     this.updateLimit();
   }
 
@@ -306,12 +320,25 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     throw preconditionFailed(text, MethodId.basicGet);
   }
 
-  /** Sends the deliveries that were held back, then resumes the consumers. Called after settles. */
+  /** Uses the free slots, first for the deliveries that were held back. Called after settles. */
   refill(): void {
-    if (!this.isAtLimit) return;
+    if (this.shared !== null) this.shared.update();
+    else if (this.isAtLimit) this.resume();
+  }
+
+  private resume(): void {
     while (this.held.length > 0 && this.limitedCount < this.limit) this.deliver(...this.held.shift()!);
     this.isAtLimit = this.limitedCount >= this.limit;
+    if (this.globalPrefetch > 0 && this.held.length === 0) this.beginSharing();
     this.updateFlow();
+  }
+
+  private beginSharing(): void {
+    const { context, timers } = this.channel.host;
+    if (this.isClosed || !context.broker.hasFeature('shared_prefetch')) return;
+    this.shared = new SharedPrefetch(this, timers);
+    for (const consumer of this.consumersByTag.values()) if (consumer.isLimited) this.shared.add(consumer);
+    this.shared.update();
   }
 
   updateFlow(): void {
@@ -331,7 +358,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   isFlowOpenFor(consumer: Consumer): boolean {
     if (this.isClosed || !this.channel.host.outbox.isFlowOpen) return false;
-    return consumer.isAutoAck || this.limitedCount < this.limit;
+    return consumer.isAutoAck || this.shared !== null || this.limitedCount < this.limit;
   }
 
   // Calls from consumers.
@@ -410,6 +437,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Called when the connection has ended. Later deliveries are not sent; they are requeued on release. */
   end(): void {
     this.isClosed = true;
+    this.shared?.close();
   }
 
   /** Pauses the consumers, so that their queues choose other consumers. Call it after `end`. */
@@ -432,7 +460,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   /** Releases all consumers. The queues requeue their unsettled messages in order. */
   close(cause: ReleaseCause): void {
-    this.isClosed = true;
+    this.end();
     // Release the auto-ack consumers first. Otherwise, they would receive and lose the messages that the others
     // requeue.
     for (const consumer of this.consumersByTag.values()) if (consumer.isAutoAck) this.releaseConsumer(consumer, cause);

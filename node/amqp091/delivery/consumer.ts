@@ -14,6 +14,7 @@ import {
 } from '../../network/consuming/queue-subscription.ts';
 import { DeliverTemplates } from './deliver-templates.ts';
 import type { Holding } from './holding.ts';
+import type { Share } from './shared-prefetch.ts';
 
 /** What a consumer needs of its channel. */
 export interface ConsumerOwner {
@@ -43,6 +44,9 @@ export class Consumer extends QueueSubscription implements Holding {
   /** True if first deliveries have the header x-delivery-count too. */
   readonly showsDeliveryCount: boolean;
   unsettledCount = 0;
+  /** Counted without a share too, because the channel can get a global prefetch at any time. */
+  arrivedCount = 0;
+  share: Share | null = null;
 
   constructor(node: SubscriptionContext, session: Session, owner: ConsumerOwner, queue: Queue, request: OwnRequest) {
     super(node, session, queue, request);
@@ -63,7 +67,31 @@ export class Consumer extends QueueSubscription implements Holding {
     deliveryCount: number,
     failedCount = 0,
   ): void {
+    this.arrivedCount++;
     this.owner.deliver(this, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+  }
+
+  onAbsorbed(): void {
+    this.arrivedCount++;
+    this.share?.prefetch.renew(this.share);
+  }
+
+  onCreditAnswer(_holder: HolderId, token: number, available: number): void {
+    this.share?.prefetch.onAnswer(this.share, token, available);
+  }
+
+  onResubscribing(): void {
+    this.arrivedCount = 0;
+  }
+
+  onResubscribed(): void {
+    this.share?.prefetch.renew(this.share);
+  }
+
+  protected override activate(): void {
+    this.onResubscribing();
+    super.activate();
+    this.onResubscribed();
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {

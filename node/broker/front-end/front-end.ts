@@ -2,6 +2,7 @@
  * The interfaces between the broker and the protocols (front-ends). `Broker` implements `BrokerForFrontEnds`. Each
  * protocol implements `ClientConnection`, through which operators list and close its connections.
  */
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { AlarmBoard } from '../alarms/alarm-board.ts';
@@ -22,6 +23,7 @@ export interface BrokerForFrontEnds {
    *   Unavailable during a migration.
    */
   openSession(identity: Identity): Session;
+  hasFeature(name: FeatureName): boolean;
   nextHolderId(): HolderId;
   /** Returns a new `Identity.connectionId`. */
   nextConnectionId(): string;

@@ -143,10 +143,12 @@ export class RemoteHolders {
     const { epoch, position } = item;
     const isHeld = holder.held.get(position) === epoch;
     if (!isHeld && this.accepted?.get(position) !== epoch) return false;
-    // The leader has used up credit for the delivery, so a consumer with credit must see it.
-    if (request.hasCredit === true || isTakenOver(this.queue.definition, request.description.user)) return false;
+    // The leader has used up credit for the delivery, so a consumer with credit must learn of it.
+    if (request.hasCredit === true && holder.sink?.onAbsorbed === undefined) return false;
+    if (isTakenOver(this.queue.definition, request.description.user)) return false;
     if (isHeld) holder.hold(epoch, position, item.deliveryCount);
     else this.send(id, epoch, position, SettleOutcome.accept);
+    holder.sink?.onAbsorbed?.(id);
     return true;
   }
 

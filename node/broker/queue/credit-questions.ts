@@ -4,6 +4,9 @@
  * A drain is answered when the consumer has used its credit, or when the queue may deliver no message to it now.
  * It waits for messages on disk, and for earlier publishes and requeues that are about to become ready.
  *
+ * A question with `until` watches a consumer that shares a global prefetch. Its channel reserves slots while the
+ * consumer is busy. So a queue that waits for its disk or for other nodes does not answer `busy`.
+ *
  * Source: AMQP 1.0, section 2.6.7 (flow control); replication rule 47.
  */
 import type { DispatchedQueue, Dispatcher } from './dispatcher.ts';
@@ -23,6 +26,8 @@ export class CreditQuestions {
   private readonly dispatcher: Dispatcher;
   private readonly upkeep: Upkeep;
   private readonly byHolder = new Map<HolderId, Waiting>();
+  /** The consumers that have a `watch`. */
+  private readonly watchers: QueueConsumer[] = [];
 
   constructor(queue: DispatchedQueue, dispatcher: Dispatcher, upkeep: Upkeep) {
     this.queue = queue;
@@ -30,14 +35,20 @@ export class CreditQuestions {
     this.upkeep = upkeep;
   }
 
-  /** Replaces the question of a holder. */
-  set(holder: HolderId, question: CreditQuestion | null): void {
-    if (question === null) this.byHolder.delete(holder);
+  /** Replaces the question of a consumer. */
+  set(consumer: QueueConsumer, question: CreditQuestion | null): void {
+    const { holder } = consumer.request;
+    consumer.isWatching = question?.until !== undefined;
+    if (question === null || consumer.isWatching) this.byHolder.delete(holder);
     else this.byHolder.set(holder, { question, commit: null });
+    if (!consumer.isWatching) return;
+    if (consumer.watch === null) this.watchers.push(consumer);
+    consumer.watch = question;
   }
 
   /** Answers the questions that need not wait. Call it after the deliveries of a turn. */
   answer(nowMs: number): void {
+    if (this.watchers.length > 0) this.answerWatchers();
     if (this.byHolder.size === 0) return;
     const { scheduler } = this.queue;
     // The keys are copied, because a sink may ask again.
@@ -54,6 +65,36 @@ export class CreditQuestions {
       const available = consumer !== null && scheduler.isActive(consumer) ? this.queue.readyCount : 0;
       consumer?.sink.onCreditAnswer?.(holder, waiting.question.token, available);
     }
+  }
+
+  /** Also forgets the consumers that have ended. */
+  private answerWatchers(): void {
+    const { watchers, dispatcher } = this;
+    const { expectsReady } = this.queue.contents.eviction;
+    const canDeliver = expectsReady && !this.isStalled();
+    let keptCount = 0;
+    for (let i = 0; i < watchers.length; i++) {
+      const consumer = watchers[i]!;
+      if (consumer.watch === null) continue;
+      watchers[keptCount++] = consumer;
+      if (!consumer.isWatching) continue;
+      const { until, token } = consumer.watch;
+      const isDue =
+        until === 'busy'
+          ? canDeliver && dispatcher.wouldServe(consumer)
+          : consumer.credit !== 0 && !(expectsReady && dispatcher.wouldServe(consumer));
+      if (!isDue) continue;
+      consumer.isWatching = false;
+      consumer.sink.onCreditAnswer?.(consumer.request.holder, token, until === 'busy' ? 1 : 0);
+    }
+    watchers.length = keptCount;
+  }
+
+  /** Returns whether the next delivery waits for other nodes or for a read. The end of that wait wakes the queue. */
+  private isStalled(): boolean {
+    const { lookAhead, lanes } = this.queue.contents;
+    if (lookAhead !== null && (lookAhead.isHoldingBack || !lookAhead.isLeading)) return true;
+    return lanes.peek() === null && lanes.all().some((lane) => lane.isReading);
   }
 
   private expectsDelivery(consumer: QueueConsumer, waiting: Waiting, nowMs: number): boolean {

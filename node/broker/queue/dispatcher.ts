@@ -94,6 +94,13 @@ export class Dispatcher implements BudgetWaiter {
     return this.gate === null || this.gate.allows(isAutoAck);
   }
 
+  /** Returns whether a consumer would get a ready message now, apart from its credit and its flow. */
+  wouldServe(consumer: QueueConsumer): boolean {
+    if (!this.scheduler.isActive(consumer) || consumer.unsettledCount >= consumer.unsettledMax) return false;
+    if (this.waitsForOtherHolders() || !this.isOpenFor(false)) return false;
+    return this.suspects?.admits(consumer.request.description.connectionName) !== false;
+  }
+
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
     const { lookAhead } = this.contents;
     if (this.queue.returning.isBusy || lookAhead?.isLeading === false) return false;
@@ -217,7 +224,7 @@ export class Dispatcher implements BudgetWaiter {
   onDeliveryRoom(): void {
     for (const consumer of this.scheduler.all()) {
       consumer.unsettledMax = consumer.prefetchMax;
-      if (this.scheduler.update(consumer)) this.queue.wake();
+      if (this.scheduler.update(consumer) || consumer.isWatching) this.queue.wake();
     }
   }
 

@@ -281,7 +281,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const consumer = this.scheduler.get(holder);
     if (consumer === null) return;
     if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.upkeep);
-    this.creditQuestions?.set(holder, question);
+    if (question?.until !== undefined) consumer.limitImplicitly(this.returns.implicitPrefetch);
+    this.creditQuestions?.set(consumer, question);
     if (consumer.credit && limit <= consumer.deliveredCount) consumer.hadCreditAtMs = this.context.clock.monotonicMs();
     if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();
   }

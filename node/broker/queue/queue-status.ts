@@ -129,6 +129,8 @@ export function consumersOf(queue: QueueParts, nowMs: number): readonly Consumer
     const { holder, consumerTag, isAutoAck, isExclusive, priority, prefetch, description } = consumer.request;
     const held = queue.unsettled.holder(holder);
     const heldSinceMs = held === null ? 0 : held.heldSinceMs;
+    const credit = consumer.watch === null ? consumer.credit : null;
+    const isChannelFull = consumer.watch !== null && consumer.credit === 0;
     statuses.push({
       holder,
       consumerTag,
@@ -137,12 +139,12 @@ export function consumersOf(queue: QueueParts, nowMs: number): readonly Consumer
       isActive: queue.scheduler.isActive(consumer),
       priority,
       prefetch: consumer.unsettledCount >= consumer.unsettledMax ? consumer.unsettledMax : prefetch,
-      credit: consumer.credit,
-      noCreditMs: consumer.credit === 0 ? Math.max(0, Math.round(nowMs - consumer.hadCreditAtMs)) : null,
+      credit,
+      noCreditMs: credit === 0 ? Math.max(0, Math.round(nowMs - consumer.hadCreditAtMs)) : null,
       unsettled: consumer.unsettledCount,
       oldestUnsettledMs: heldSinceMs === 0 ? null : Math.max(0, Math.round(nowMs - heldSinceMs)),
       ackTimeoutMs: held?.timeoutMs ?? 0,
-      isOpen: consumer.isOpen,
+      isOpen: consumer.isOpen && !isChannelFull,
       description,
     });
   }

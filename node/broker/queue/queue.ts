@@ -70,8 +70,11 @@ export interface SubscribeRequest {
   readonly priority: number;
   /** Maximum number of unsettled deliveries, 0 to leave the limit to the queue. Ignored with `isAutoAck`. */
   readonly prefetch: number;
-  /** The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. */
-  readonly hasCredit?: boolean;
+  /**
+   * The consumer gets only the deliveries that `setCredit` allows. Needs the feature `amqp_1_0`. With the feature
+   * `shared_prefetch`, it may be set during the subscription, and then applies from the first `setCredit`.
+   */
+  hasCredit?: boolean;
   /** The consumer had deliveries from the previous leader. A single active consumer then keeps its role (rule 59). */
   readonly wasActive?: boolean;
   /** Longest time that a delivery may stay unsettled, 0 for no limit. See `ackTimeoutOf` and `onAckTimeout`. */
@@ -118,6 +121,8 @@ export interface ConsumerSink {
   onResubscribing?(holder: HolderId): void;
   /** Called when the leader has accepted the repeated subscription. */
   onResubscribed?(holder: HolderId): void;
+  /** Replaces `onDelivery` for a message that a client already has (rule 59). The delivery has used up credit. */
+  onAbsorbed?(holder: HolderId): void;
   /** Answers the question of `setCredit`. @param available ready messages; 0 unless the consumer is active */
   onCreditAnswer?(holder: HolderId, token: number, available: number): void;
 }
@@ -281,7 +286,7 @@ export interface ConsumerStatus {
   readonly priority: number;
   /** That of the request, or a lower limit of the broker while that stops the consumer. */
   readonly prefetch: number;
-  /** The remaining credit; null if the consumer does not use credit. */
+  /** The remaining credit; null if the client does not use credit. */
   readonly credit: number | null;
   /** For how long `credit` has been 0; otherwise null. */
   readonly noCreditMs: number | null;

@@ -9,7 +9,7 @@
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
-import type { ConsumerSink, SubscribeRequest } from './queue.ts';
+import type { ConsumerSink, CreditQuestion, SubscribeRequest } from './queue.ts';
 
 export class QueueConsumer {
   readonly request: SubscribeRequest;
@@ -22,17 +22,21 @@ export class QueueConsumer {
   next: QueueConsumer | null = null;
   previous: QueueConsumer | null = null;
   /** The limit of unsettled deliveries that follows from the request and the type of the queue. */
-  readonly prefetchMax: number;
+  prefetchMax: number;
   /** Lower than `prefetchMax` while the node's `DeliveryBudget` limits this consumer. */
   unsettledMax: number;
   /** The remaining credit; null if the consumer does not use credit. */
   credit: number | null;
   /** When the consumer subscribed or last had credit (monotonic clock). Valid while `credit` is 0. */
   hadCreditAtMs = 0;
-  /** The number of deliveries so far. Counted only for a consumer with credit. */
+  /** The number of deliveries so far. */
   deliveredCount = 0;
   /** Whether the consumer could take a message at the last `update`. */
   isFree = false;
+  /** The last question with `until`. Null unless the credit is a share of a global prefetch. */
+  watch: CreditQuestion | null = null;
+  /** True until that question is answered or replaced. */
+  isWatching = false;
 
   /** @param implicitPrefetch applies if the request has neither a prefetch nor credit; 0 for no limit */
   constructor(request: SubscribeRequest, sink: ConsumerSink, implicitPrefetch = 0) {
@@ -42,6 +46,13 @@ export class QueueConsumer {
     const prefetch = request.prefetch === 0 && this.credit === null ? implicitPrefetch : request.prefetch;
     this.prefetchMax = request.isAutoAck || prefetch === 0 ? Number.POSITIVE_INFINITY : prefetch;
     this.unsettledMax = this.prefetchMax;
+  }
+
+  /** Applies the implicit prefetch although the consumer has credit, because its client has not given that credit. */
+  limitImplicitly(implicitPrefetch: number): void {
+    if (this.request.prefetch !== 0 || implicitPrefetch === 0) return;
+    this.prefetchMax = implicitPrefetch;
+    this.unsettledMax = Math.min(this.unsettledMax, implicitPrefetch);
   }
 
   get canTake(): boolean {
@@ -171,6 +182,7 @@ export class Scheduler {
     const consumer = this.consumers.get(holder);
     if (consumer === undefined) return null;
     this.consumers.delete(holder);
+    consumer.watch = null;
     if (consumer.next !== null) this.levelOf(consumer.request.priority).remove(consumer);
     if (consumer.isFree) this.freeCount--;
     if (this.exclusive === consumer) this.exclusive = null;
@@ -218,10 +230,8 @@ export class Scheduler {
   onDelivered(consumer: QueueConsumer): void {
     const level = this.levels[this.top]!;
     if (level.first === consumer) level.first = consumer.next;
-    if (consumer.credit !== null) {
-      consumer.credit--;
-      consumer.deliveredCount++;
-    }
+    if (consumer.credit !== null) consumer.credit--;
+    consumer.deliveredCount++;
     if (!consumer.canTake) this.update(consumer);
   }
 

@@ -96,9 +96,9 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   }
 
   /** Withdraws the credit of a repeated subscription. Deliveries may have been lost, so both nodes count from 0. */
-  resetCredit(): void {
+  resetCredit(hasCredit: boolean): void {
     this.creditBase = this.deliveredCount;
-    this.setCredit(0, null);
+    if (hasCredit) this.setCredit(0, null);
   }
 
   setCredit(limit: number, question: CreditQuestion | null): void {

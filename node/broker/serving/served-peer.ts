@@ -250,7 +250,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     holder.window.release(); // checkpoints may have been lost with a link
     this.compareHeld(holder, fields.held, fields.isComplete);
     if (holder.isSubscribed) {
-      if (fields.hasCredit) holder.resetCredit();
+      holder.resetCredit(fields.hasCredit);
       holder.updateFlow();
       this.reply(fields.queueId, fields.request, { type: 'subscribed' });
       return;

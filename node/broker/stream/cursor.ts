@@ -137,6 +137,11 @@ export class Cursor implements ChunkReader, ConsumerSink, DeadlineItem, Borrower
     return chunk;
   }
 
+  /** True if `next` would return a chunk, or begin to fetch a large one. */
+  get hasMore(): boolean {
+    return this.chunks.length > 0 || (this.largeBytes > 0 && this.lent?.isTaken !== false);
+  }
+
   peek(): Chunk | null {
     return this.chunks.peek();
   }

@@ -49,6 +49,8 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
   private hasSkipped = false;
   /** A question about credit. A drain is answered when everything below `until` was delivered. */
   private asked: { readonly question: CreditQuestion; until: number } | null = null;
+  /** The unanswered question of a consumer that shares a global prefetch. */
+  private watch: CreditQuestion | null = null;
 
   constructor(stream: Stream, calls: LeaderCalls, request: SubscribeRequest, sink: ConsumerSink) {
     this.stream = stream;
@@ -105,7 +107,8 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
   setCredit(limit: number, question: CreditQuestion | null): void {
     this.limit = limit;
     this.wake();
-    if (question?.token === this.asked?.question.token) return;
+    this.watch = question?.until === undefined ? null : question;
+    if (this.watch !== null || question?.token === this.asked?.question.token) return;
     const asked = question && { question, until: question.isDrain ? Infinity : 0 };
     this.asked = asked;
     if (asked === null || !asked.question.isDrain) return;
@@ -162,6 +165,7 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
     }
     this.cursor.touch();
     if (this.asked !== null) this.answer(this.asked);
+    if (this.watch !== null && !this.isClosed) this.answerWatch(this.watch);
   }
 
   private currentWalk(): ChunkWalk | null {
@@ -205,6 +209,15 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
     if (question.isDrain) this.limit = 0;
     const available = this.cursor.offset + this.cursor.lag - this.reached;
     this.sink.onCreditAnswer?.(this.request.holder, question.token, available);
+  }
+
+  private answerWatch({ until, token }: CreditQuestion): void {
+    const { prefetch, holder } = this.request;
+    const hasMore = this.walk?.hasMore === true || this.cursor.hasMore;
+    const isBusy = hasMore && (prefetch === 0 || this.unsettledCount < prefetch);
+    if (until === 'busy' ? !isBusy : isBusy || this.deliveredCount >= this.limit) return;
+    this.watch = null;
+    this.sink.onCreditAnswer?.(holder, token, isBusy ? 1 : 0);
   }
 
   private progress(): Questions['report'] {

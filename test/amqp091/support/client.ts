@@ -67,7 +67,8 @@ export class TestClient {
   private readonly parser: FrameParser;
   private seen: Seen[] = [];
 
-  constructor(settings: Partial<FrontEndSettings> = {}) {
+  /** @param real replaces fakes of the context */
+  constructor(settings: Partial<FrontEndSettings> = {}, real: Partial<FrontEndContext> = {}) {
     this.context = {
       broker: this.broker,
       access: fakeAccess,
@@ -86,6 +87,7 @@ export class TestClient {
       relay: { current: null },
       inputTurn: new InputTurn(this.turns.turn, this.broker.clock),
       unfinished: new UnfinishedContents(() => unfinishedLimits(UNFINISHED_BYTES_MAX, 0, 0)),
+      ...real,
     };
     const { seen } = this;
     this.parser = new FrameParser(

@@ -326,6 +326,11 @@ export class FakeBroker implements BrokerForFrontEnds {
     return this.session;
   }
 
+  /** The fake queues know no credit. */
+  hasFeature(name: string): boolean {
+    return name !== 'shared_prefetch';
+  }
+
   nextHolderId(): HolderId {
     return ++this.lastHolder;
   }

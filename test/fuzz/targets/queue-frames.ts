@@ -22,6 +22,7 @@ function sampleFrames(): Buffer[] {
     writer.onAttach(1, 2, [{ epoch: 1, position: 2 }]);
     writer.onSettle(1, 2, 3, 4, 5, 0, 6);
     writer.onCredit(1, 2, { token: 3, isDrain: true });
+    writer.onCredit(1, 2, { token: 1, isDrain: false, until: 'busy' });
     writer.onSettle(1, 7, 3, 4, 10, 1, 1, { isFailed: false, annotations: null, deliveryTimeMs: 9, deliveryCount: 2 });
     writer.onSettle(1, 8, 3, 4, 11, 1, 1, { isFailed: true, annotations: Buffer.from('c10100', 'hex') });
     writer.flush();

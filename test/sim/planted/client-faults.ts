@@ -239,6 +239,13 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { lives: 'credits' },
   },
   {
+    name: 'a silent queue loses its slots of a global prefetch (rule 47)',
+    file: 'node/amqp091/delivery/shared-prefetch.js',
+    from: '++share.waitedTicks >= share.patienceTicks',
+    to: 'false',
+    by: { test: 'sim/shared-prefetch.test.js' },
+  },
+  {
     name: 'no delivery overtakes a returned one (rule 47)',
     file: 'node/network/consuming/credit-subscription.js',
     from: ' || this.surplusEnd !== null',

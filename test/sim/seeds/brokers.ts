@@ -28,6 +28,11 @@ export const DAMAGE_SEEDS: typeof BROKER_SEEDS = [
   { seed: 2081400359, found: 'a damaged leader and its successor both delivered a message that was published again' },
 ];
 
+/** Seeds that have found a bug in the scenario `credits`. */
+export const CREDIT_SEEDS: typeof BROKER_SEEDS = [
+  { seed: 27, found: 'a repeated publish was not marked if its queue had become replicated meanwhile' },
+];
+
 /** Seeds that have found a bug in the scenario `moves`. */
 export const MOVE_SEEDS: typeof BROKER_SEEDS = [
   { seed: 201046, found: 'a quorum queue kept two copies of a message that it had requeued as its epoch ended' },

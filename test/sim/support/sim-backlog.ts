@@ -67,14 +67,20 @@ export class Reader extends FakeConsumer {
 }
 
 export class Backlog {
-  readonly world = new BrokerWorld(1, { replicaLagMaxMs: 2000, tailBytesMax: 0, windowBytesMax: 1e6, isLevel: true });
-  readonly nodes = ['a@h', 'b@h', 'c@h'].map((name) => this.world.addNode(name));
+  readonly world: BrokerWorld;
+  readonly nodes: SimNode[];
   private publishedCount = 0;
   confirmedCount = 0;
 
+  /** @param isLevel false for the faster store, which lacks the format of the database */
+  constructor(isLevel = true) {
+    this.world = new BrokerWorld(1, { replicaLagMaxMs: 2000, tailBytesMax: 0, windowBytesMax: 1e6, isLevel });
+    this.nodes = ['a@h', 'b@h', 'c@h'].map((name) => this.world.addNode(name));
+  }
+
   /** @param count the number of confirmed messages, whose bodies are their numbers from 0 */
-  static async begin(plan: QueuePlan, count: number): Promise<Backlog> {
-    const life = new Backlog();
+  static async begin(plan: QueuePlan, count: number, isLevel = true): Promise<Backlog> {
+    const life = new Backlog(isLevel);
     await life.start();
     await life.until(() =>
       life.world.serving.every(({ member }) => featureLevelOf(member.metadata.view) === FEATURE_LEVEL),
