@@ -146,8 +146,8 @@ export class LookAhead implements PermitUser {
     this.consumerCount = scheduler.count;
     this.prefetch = 0;
     for (const consumer of scheduler.all()) {
-      if (scheduler.isActive(consumer))
-        this.prefetch += Math.min(consumer.credit ?? consumer.prefetchMax, PREFETCH_MAX);
+      const credit = consumer.watch === null ? consumer.credit : null; // a share of a global prefetch is mostly 0
+      if (scheduler.isActive(consumer)) this.prefetch += Math.min(credit ?? consumer.prefetchMax, PREFETCH_MAX);
     }
     return this.prefetch;
   }
