@@ -6,7 +6,8 @@
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { stringOrSymbol, type Value } from '../../../../proto/amqp10/values.ts';
-import { bytesOf, type Condition, isEqual, PROPERTY_NAMES, type Scalar, scalarOf } from './stored-fields.ts';
+import { bytesOf, isEqual, type Scalar } from '../../../../proto/base/sql-operators.ts';
+import { type Condition, PROPERTY_NAMES, scalarOf } from './stored-fields.ts';
 
 const FIELDS_MAX = 16;
 

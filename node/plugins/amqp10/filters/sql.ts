@@ -9,19 +9,22 @@
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import {
-  ANY_CHARACTER,
-  ANY_TEXT,
   among,
   binary,
+  bytesOf,
   COMPARISONS,
-  type Expression,
   like,
   logical,
   not,
   PRODUCTS,
+  patternOf,
+  type Scalar,
+  type SqlExpression,
   SUMS,
-} from './sql-operators.ts';
-import { bytesOf, type Condition, PROPERTY_NAMES, type Scalar } from './stored-fields.ts';
+} from '../../../../proto/base/sql-operators.ts';
+import { type Condition, PROPERTY_NAMES, type StoredFields } from './stored-fields.ts';
+
+type Expression = SqlExpression<StoredFields>;
 
 export const SQL_CHARACTERS_MAX = 4096;
 export const SQL_TOKENS_MAX = 200;
@@ -95,9 +98,13 @@ class Parser {
     const isNegated = this.takes('NOT');
     let test = left;
     if (this.takes('IN')) test = among(left, this.list());
-    else if (this.takes('LIKE')) test = like(left, patternOf(this.text(), this.takes('ESCAPE') ? this.text() : null));
+    else if (this.takes('LIKE')) test = like(left, this.pattern());
     else if (isNegated) throw this.unexpected('IN or LIKE');
     return isNegated ? not(test) : test;
+  }
+
+  private pattern(): number[] {
+    return patternOf(this.text(), this.takes('ESCAPE') ? this.text() : null, invalid);
   }
 
   private list(): Expression[] {
@@ -200,22 +207,6 @@ function fieldOf(token: string): Expression | null {
   if (index >= 0) return (fields) => fields.property(index);
   const expected = 'h.priority, a property such as p.group_id, or an application property';
   throw invalid(`unknown field '${token.slice(0, 100)}', expected ${expected}`);
-}
-
-function patternOf(text: string, escaper: string | null): number[] {
-  if (escaper !== null && [...escaper].length !== 1) throw invalid('expected one character after ESCAPE');
-  const pattern: number[] = [];
-  let isEscaped = false;
-  for (const character of text) {
-    if (isEscaped || (character !== escaper && character !== '%' && character !== '_')) {
-      pattern.push(...Buffer.from(character));
-      isEscaped = false;
-    } else if (character === escaper) isEscaped = true;
-    else if (character === '_') pattern.push(ANY_CHARACTER);
-    else if (pattern.at(-1) !== ANY_TEXT) pattern.push(ANY_TEXT);
-  }
-  if (isEscaped) throw invalid('a pattern ends with its escape character, expected a character after it');
-  return pattern;
 }
 
 function invalid(problem: string): Amqp10Error {

@@ -9,13 +9,9 @@ import { enterMap } from '../../../../proto/amqp10/stored-sections.ts';
 import { isText } from '../../../../proto/amqp10/to-properties.ts';
 import { isScalarCode } from '../../../../proto/amqp10/value-reader.ts';
 import type { Value } from '../../../../proto/amqp10/values.ts';
+import { bytesOf, type Scalar } from '../../../../proto/base/sql-operators.ts';
 import { STORED_SECTIONS_BYTES_MAX } from '../../../../proto/stream/conversion.ts';
 
-/**
- * A value as filters compare it. Integers and timestamps are bigints. Texts, binaries and UUIDs are strings with one
- * character for each byte. Null stands for an absent field, and for a value that is not simple.
- */
-export type Scalar = null | boolean | bigint | number | string;
 export type Condition = (fields: StoredFields) => boolean;
 
 /** The fields of the properties section, in their order. */
@@ -107,18 +103,4 @@ export function scalarOf(item: Value): Scalar {
   if (typeof value !== 'number') return value;
   if (type !== 'float' && type !== 'double') return BigInt(value);
   return Number.isFinite(value) ? value : null;
-}
-
-/** Returns a string with one character for each byte of the text in UTF-8. */
-export function bytesOf(text: string): string {
-  return Buffer.from(text).toString('latin1');
-}
-
-export function isNumber(value: Scalar): value is bigint | number {
-  return typeof value === 'bigint' || typeof value === 'number';
-}
-
-/** Numbers of different types can be equal. */
-export function isEqual(left: Scalar, right: Scalar): boolean {
-  return isNumber(left) && isNumber(right) ? left <= right && left >= right : left === right;
 }

@@ -1,18 +1,22 @@
 /**
- * The operators of SQL filters. Logic has three values: null means unknown. Integers are exact, and a division gives a
- * floating-point number.
+ * The operators of SQL filters and JMS selectors. Logic has three values: null means unknown. Integers are exact, and a
+ * division gives a floating-point number.
  *
  * Source: AMQP Filter Expressions 1.0, section 6; RabbitMQ 4.2 for operands of different types.
  */
-import { isEqual, isNumber, type Scalar, type StoredFields } from './stored-fields.ts';
 
-export type Expression = (fields: StoredFields) => Scalar;
+/**
+ * A value as filters compare it. Integers and timestamps are bigints. Texts, binaries and UUIDs are strings with one
+ * character for each byte. Null stands for an absent field, and for a value that is not simple.
+ */
+export type Scalar = null | boolean | bigint | number | string;
+export type SqlExpression<Fields> = (fields: Fields) => Scalar;
 type Operator = (left: Scalar, right: Scalar) => Scalar;
 type Ordered = bigint | number | string;
 
 /** The elements of a pattern are bytes and these wildcards. */
-export const ANY_TEXT = -1;
-export const ANY_CHARACTER = -2;
+const ANY_TEXT = -1;
+const ANY_CHARACTER = -2;
 
 const equality =
   (isWanted: boolean): Operator =>
@@ -59,12 +63,20 @@ export const PRODUCTS = new Map<string, Operator>([
   ['%', arithmetic((a, b) => (b === 0n ? null : a % b), () => Number.NaN)],
 ]);
 
-export function binary(operator: Operator, left: Expression, right: Expression): Expression {
+export function binary<Fields>(
+  operator: Operator,
+  left: SqlExpression<Fields>,
+  right: SqlExpression<Fields>,
+): SqlExpression<Fields> {
   return (fields) => operator(left(fields), right(fields));
 }
 
 /** @param decisive the value of one operand that decides the result: true for OR, and false for AND */
-export function logical(decisive: boolean, left: Expression, right: Expression): Expression {
+export function logical<Fields>(
+  decisive: boolean,
+  left: SqlExpression<Fields>,
+  right: SqlExpression<Fields>,
+): SqlExpression<Fields> {
   return (fields) => {
     const first = left(fields);
     if (first === decisive) return decisive;
@@ -74,14 +86,17 @@ export function logical(decisive: boolean, left: Expression, right: Expression):
   };
 }
 
-export function not(operand: Expression): Expression {
+export function not<Fields>(operand: SqlExpression<Fields>): SqlExpression<Fields> {
   return (fields) => {
     const value = operand(fields);
     return typeof value === 'boolean' ? !value : null;
   };
 }
 
-export function among(operand: Expression, list: readonly Expression[]): Expression {
+export function among<Fields>(
+  operand: SqlExpression<Fields>,
+  list: readonly SqlExpression<Fields>[],
+): SqlExpression<Fields> {
   return (fields) => {
     const value = operand(fields);
     if (value === null) return null;
@@ -90,8 +105,28 @@ export function among(operand: Expression, list: readonly Expression[]): Express
   };
 }
 
+/** Compiles the pattern of LIKE. @throws the result of `invalid` */
+export function patternOf(text: string, escaper: string | null, invalid: (problem: string) => Error): number[] {
+  if (escaper !== null && [...escaper].length !== 1) throw invalid('expected one character after ESCAPE');
+  const pattern: number[] = [];
+  let isEscaped = false;
+  for (const character of text) {
+    if (isEscaped || (character !== escaper && character !== '%' && character !== '_')) {
+      pattern.push(...Buffer.from(character));
+      isEscaped = false;
+    } else if (character === escaper) isEscaped = true;
+    else if (character === '_') pattern.push(ANY_CHARACTER);
+    else if (pattern.at(-1) !== ANY_TEXT) pattern.push(ANY_TEXT);
+  }
+  if (isEscaped) throw invalid('a pattern ends with its escape character, expected a character after it');
+  return pattern;
+}
+
 /** The result is unknown if the message has no steps left. */
-export function like(operand: Expression, pattern: readonly number[]): Expression {
+export function like<Fields extends { stepsLeft: number }>(
+  operand: SqlExpression<Fields>,
+  pattern: readonly number[],
+): SqlExpression<Fields> {
   return (fields) => {
     const text = operand(fields);
     if (typeof text !== 'string') return null;
@@ -123,4 +158,18 @@ function characterEnd(text: string, start: number): number {
   let at = start + 1;
   while (at < start + 4 && at < text.length && (text.charCodeAt(at) & 0xc0) === 0x80) at++;
   return at;
+}
+
+/** Returns a string with one character for each byte of the text in UTF-8. */
+export function bytesOf(text: string): string {
+  return Buffer.from(text).toString('latin1');
+}
+
+function isNumber(value: Scalar): value is bigint | number {
+  return typeof value === 'bigint' || typeof value === 'number';
+}
+
+/** Numbers of different types can be equal. */
+export function isEqual(left: Scalar, right: Scalar): boolean {
+  return isNumber(left) && isNumber(right) ? left <= right && left >= right : left === right;
 }
