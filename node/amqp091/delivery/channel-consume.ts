@@ -32,6 +32,7 @@ import {
 } from '../../network/consuming/delivery-tags.ts';
 import type { Channel } from '../channel/channel.ts';
 import { preconditionFailed } from '../method-errors.ts';
+import type { Transaction } from '../publishing/transaction.ts';
 import { Consumer, type ConsumerOwner, type ReplyOwner, type ReplySubscription } from './consumer.ts';
 import { writeCountedMessage, writeDeliverMethod, writeDelivery } from './content-writer.ts';
 import { GetHolding } from './get-holding.ts';
@@ -217,46 +218,52 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
   }
 
   settle(tag: number, isMultiple: boolean, outcome: SettleOutcome, methodId: number): void {
+    const { transaction } = this.channel.publishing;
     if (!isMultiple) {
       const entry = this.unsettled.take(tag);
       if (entry === null) throw unknownDeliveryTag(tag, methodId);
       const isFailure = methodId === MethodId.basicReject && outcome === SettleOutcome.requeue;
-      this.settleEntry(entry, outcome, isFailure ? FAILURE : undefined);
+      this.settleEntry(entry, outcome, transaction, isFailure ? FAILURE : undefined);
     } else {
       if (tag !== 0 && !this.unsettled.has(tag)) throw unknownDeliveryTag(tag, methodId);
-      this.settleThrough(tag === 0 ? this.unsettled.lastTag : tag, outcome, null);
+      this.settleThrough(tag === 0 ? this.unsettled.lastTag : tag, outcome, transaction, null);
     }
     this.refill();
   }
 
-  /** Handles basic.recover: requeues all unsettled deliveries, which get new tags on redelivery (behaviour 119). */
+  /** Handles basic.recover: requeues all unsettled deliveries. It is never part of a transaction (behaviours 112, 119). */
   recover(onDone: (() => void) | null): void {
-    this.settleThrough(this.unsettled.lastTag, SettleOutcome.requeue, onDone);
+    this.settleThrough(this.unsettled.lastTag, SettleOutcome.requeue, null, onDone);
     this.refill();
   }
 
   /** Settles up to SETTLES_PER_TURN_MAX per turn. The channel processes no other frame until all are settled. */
-  private settleThrough(tag: number, outcome: SettleOutcome, onDone: (() => void) | null): void {
-    if (this.settleSome(tag, outcome, SETTLES_PER_TURN_MAX) < SETTLES_PER_TURN_MAX) {
+  private settleThrough(
+    tag: number,
+    outcome: SettleOutcome,
+    transaction: Transaction | null,
+    onDone: (() => void) | null,
+  ): void {
+    if (this.settleSome(tag, outcome, transaction, SETTLES_PER_TURN_MAX) < SETTLES_PER_TURN_MAX) {
       onDone?.();
       return;
     }
-    if (this.channel.publishing.transaction === null) this.unfinished = { tag, outcome };
+    if (transaction === null) this.unfinished = { tag, outcome };
     this.channel.waitForTurn(() => {
-      this.settleThrough(tag, outcome, onDone);
+      this.settleThrough(tag, outcome, transaction, onDone);
       this.refill();
     });
   }
 
   /** Returns the number of settled deliveries. */
-  private settleSome(tag: number, outcome: SettleOutcome, countMax: number): number {
+  private settleSome(tag: number, outcome: SettleOutcome, transaction: Transaction | null, countMax: number): number {
     for (let count = 0; count < countMax; count++) {
       const entry = this.unsettled.takeOldest(tag);
       if (entry === null) {
         this.unfinished = null;
         return count;
       }
-      this.settleEntry(entry, outcome);
+      this.settleEntry(entry, outcome, transaction);
     }
     return countMax;
   }
@@ -268,11 +275,15 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
 
   /** Continues a cumulative settle after the connection has ended. Returns the number of settled deliveries. */
   finishSome(countMax: number): number {
-    return this.unfinished === null ? 0 : this.settleSome(this.unfinished.tag, this.unfinished.outcome, countMax);
+    return this.unfinished === null ? 0 : this.settleSome(this.unfinished.tag, this.unfinished.outcome, null, countMax);
   }
 
-  private settleEntry(entry: UnsettledEntry<Holding>, outcome: SettleOutcome, change?: Modification): void {
-    const { transaction } = this.channel.publishing;
+  private settleEntry(
+    entry: UnsettledEntry<Holding>,
+    outcome: SettleOutcome,
+    transaction: Transaction | null,
+    change?: Modification,
+  ): void {
     if (transaction !== null) transaction.addSettle(entry, outcome, change);
     else this.apply(entry.holding!, entry.epoch, entry.position, outcome, change);
   }

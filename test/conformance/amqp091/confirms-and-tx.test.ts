@@ -162,6 +162,34 @@ describe('transactions', { concurrency: true }, () => {
     assert.deepEqual(await channel.drain(queue), ['a', 'b']);
   });
 
+  test('[112] a recover after a rollback redelivers without a commit, as JMS clients expect', async (t) => {
+    const channel = await broker.channel(t);
+    const queue = await channel.declareQueue();
+    channel.publishTo(queue, 'a');
+    await channel.call('tx.select');
+    await channel.call('basic.consume', { queue });
+    channel.ack((await channel.nextDelivery()).deliveryTag);
+    await channel.call('tx.rollback');
+    await channel.call('basic.recover', { requeue: true });
+    const again = await channel.nextDelivery();
+    assert.deepEqual([again.body, again.deliveryTag, again.flag('redelivered')], ['a', 2, true]);
+  });
+
+  test('[112] a recover leaves out the deliveries that the transaction settles, and no rollback undoes it', async (t) => {
+    const channel = await broker.channel(t);
+    const queue = await channel.declareQueue();
+    channel.publishTo(queue, 'a', 'b');
+    await channel.call('tx.select');
+    channel.ack((await channel.mustGet(queue)).deliveryTag);
+    await channel.mustGet(queue);
+    channel.send('basic.recover-async', { requeue: true });
+    await channel.call('tx.rollback');
+    assert.deepEqual(await channel.drain(queue), ['b']);
+    channel.ack(1);
+    channel.ack(2);
+    await channel.expectClose(406, 'PRECONDITION_FAILED - unknown delivery tag 2', 'basic.ack');
+  });
+
   test('[112] an unknown tag fails at once', async (t) => {
     const channel = await broker.channel(t);
     await channel.call('tx.select');
