@@ -38,6 +38,7 @@ const FEATURES = {
   },
   idempotency_keys: { level: 3, description: 'Queues store a repeated HTTP publish with an Idempotency-Key once' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
+  jms_topic_exchange: { level: 16, description: 'Exchange type x-jms-topic' },
   journaled_commits: { level: 7, description: 'Messages that are settled soon are written to disk only once' },
   kept_deliveries: { level: 13, description: 'A delivery without acknowledgement survives a broken link' },
   large_message_lane: { level: 3, description: 'Large messages between nodes do not delay those of other queues' },
