@@ -38,7 +38,6 @@ const MISSING_MANAGEMENT_EXTENSIONS = ['rabbitmq_top'];
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
   'rabbitmq_auth_backend_internal_loopback',
-  'rabbitmq_jms_topic_exchange',
   'rabbitmq_peer_discovery_aws',
   'rabbitmq_peer_discovery_consul',
   'rabbitmq_peer_discovery_etcd',

@@ -12,6 +12,7 @@ import { httpAuth } from '../plugins/http-auth/plugin.ts';
 import { httpConsume } from '../plugins/http-consume/plugin.ts';
 import { httpPublish } from '../plugins/http-publish/plugin.ts';
 import { influxdb } from '../plugins/influxdb/plugin.ts';
+import { jmsTopic } from '../plugins/jms-topic/plugin.ts';
 import { ldap } from '../plugins/ldap/plugin.ts';
 import { localRandom } from '../plugins/local-random/plugin.ts';
 import { management } from '../plugins/management/plugin.ts';
@@ -35,6 +36,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   modulusHash,
   random,
   localRandom,
+  jmsTopic,
   deduplication,
   recentHistory,
   lastValue,

@@ -17,7 +17,7 @@ const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
 
 const WITH_PLUGINS = {
   vhost: '/',
-  exchanges: [{ name: 'spread', type: 'x-jms-topic' }],
+  exchanges: [{ name: 'spread', type: 'x-unknown' }],
   queues: [{ name: 'parcels' }, { name: 'events', arguments: { 'x-queue-type': 'delayed' } }],
   bindings: [
     { source: 'spread', destination: 'parcels' },
@@ -63,7 +63,7 @@ test('warrenctl lists skipped items even with --quiet, skips unchanged files, an
     writeFileSync(file, utf16(`\uFEFF${JSON.stringify(definitions, null, 2)}`));
     return warrenctl(['--data-dir', dataDir, 'import_definitions', file, ...options]);
   };
-  await assert.rejects(importFile(WITH_PLUGINS), /'spread'.*'x-jms-topic'.*\n.*--skip-unsupported/);
+  await assert.rejects(importFile(WITH_PLUGINS), /'spread'.*'x-unknown'.*\n.*--skip-unsupported/);
   const options = ['--skip-unsupported', '--skip-if-unchanged'];
   const output = await importFile(WITH_PLUGINS, '--quiet', ...options);
   assert.deepEqual(output.match(/\w+\[\d\]/g), ['queues[1]', 'exchanges[0]', 'bindings[0]', 'bindings[1]']);

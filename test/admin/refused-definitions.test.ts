@@ -16,12 +16,12 @@ const cases: readonly (readonly [section: string, item: object, mistake: string]
   [
     'exchanges',
     { name: 'later', vhost: '/', type: 'x-unknown' },
-    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-unknown': expected direct, fanout, topic, headers, x-consistent-hash, x-delayed-message, x-federation-upstream, x-local-random, x-lvc, x-message-deduplication, x-modulus-hash, x-random, x-recent-history",
+    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-unknown': expected direct, fanout, topic, headers, x-consistent-hash, x-delayed-message, x-federation-upstream, x-jms-topic, x-local-random, x-lvc, x-message-deduplication, x-modulus-hash, x-random, x-recent-history",
   ],
   [
     'exchanges',
     { name: 't', vhost: '/', type: 'Topic' },
-    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-consistent-hash, x-delayed-message, x-federation-upstream, x-local-random, x-lvc, x-message-deduplication, x-modulus-hash, x-random, x-recent-history",
+    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-consistent-hash, x-delayed-message, x-federation-upstream, x-jms-topic, x-local-random, x-lvc, x-message-deduplication, x-modulus-hash, x-random, x-recent-history",
   ],
   [
     'queues',

@@ -41,7 +41,7 @@ test("Ansible's modules change nothing in their second run", async (context) => 
   const http = { login_port: /port: (\d+), protocol: http,/.exec(status)![1], login_host: '127.0.0.1' };
   const node = 'rabbit@localhost';
   const changes = {
-    plugin: { names: 'rabbitmq_event_exchange,rabbitmq_shovel,rabbitmq_jms_topic_exchange', new_only: true },
+    plugin: { names: 'rabbitmq_event_exchange,rabbitmq_shovel,rabbitmq_peer_discovery_aws', new_only: true },
     vhost: { name: 'shop', node },
     vhost_limits: { vhost: 'shop', max_queues: 10, max_connections: -1, node },
     user: { user: 'ana', password: 's3cret', tags: 'monitoring', vhost: 'shop', read_priv: '^a\\.', node },
@@ -69,7 +69,7 @@ test("Ansible's modules change nothing in their second run", async (context) => 
 });
 
 const manifest = (password: string): string => `
-  rabbitmq_plugin { ['rabbitmq_event_exchange', 'rabbitmq_shovel', 'rabbitmq_jms_topic_exchange']: ensure => present }
+  rabbitmq_plugin { ['rabbitmq_event_exchange', 'rabbitmq_shovel', 'rabbitmq_peer_discovery_aws']: ensure => present }
   rabbitmq_vhost { 'shop': ensure => present }
   rabbitmq_user { 'ana': password => '${password}', admin => true, tags => ['monitoring'] }
   rabbitmq_user_permissions { 'ana@shop': configure_permission => '^a\\.', read_permission => '.*', write_permission => '' }

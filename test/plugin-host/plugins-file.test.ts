@@ -38,7 +38,7 @@ test('the file determines the enabled plugins, with their dependencies', () => {
     [null, 'management management_agent prometheus web_dispatch'],
     ['', ''],
     ['[].', ''],
-    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_jms_topic_exchange, constructor].", 'event_exchange'],
+    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_peer_discovery_aws, constructor].", 'event_exchange'],
     ['[rabbitmq_tracing].', 'management management_agent tracing web_dispatch'],
     ['[rabbitmq_top].', 'management management_agent web_dispatch'],
     ['[rabbitmq_stream_management].', 'management management_agent stream stream_management web_dispatch'],
@@ -111,13 +111,13 @@ Offline change; changes will take effect at broker restart.
   );
   assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\n');
   assert.match(
-    (await cli('enable rabbitmq_jms_topic_exchange')).err,
-    /^Warning: plugin rabbitmq_jms_topic_exchange is not available/,
+    (await cli('enable rabbitmq_peer_discovery_aws')).err,
+    /^Warning: plugin rabbitmq_peer_discovery_aws is not available/,
   );
-  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_jms_topic_exchange\nrabbitmq_management\n');
-  assert.equal((await cli('list -q _jms')).out, '[E ] rabbitmq_jms_topic_exchange not available\n');
-  await cli('disable rabbitmq_jms_topic_exchange');
-  assert.equal((await cli('list -q _jms')).out, '');
+  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\nrabbitmq_peer_discovery_aws\n');
+  assert.equal((await cli('list -q _aws')).out, '[E ] rabbitmq_peer_discovery_aws not available\n');
+  await cli('disable rabbitmq_peer_discovery_aws');
+  assert.equal((await cli('list -q _aws')).out, '');
 });
 
 test('with a read-only file, a change lasts until the list in the file changes', async () => {

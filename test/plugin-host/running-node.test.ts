@@ -14,7 +14,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts';
 test('rabbitmq-plugins opens and closes ports, fails for a port in use, and its changes survive a restart', async (context) => {
   const folder = temporaryFolder('plugins');
   const [dataDir, file] = [join(folder, 'data'), join(folder, 'enabled_plugins')];
-  writeFileSync(file, '[rabbitmq_jms_topic_exchange].');
+  writeFileSync(file, '[rabbitmq_peer_discovery_aws].');
   const taken = createServer().listen(0, '127.0.0.1');
   context.after(() => taken.close());
   await once(taken, 'listening');
@@ -31,7 +31,7 @@ test('rabbitmq-plugins opens and closes ports, fails for a port in use, and its 
   context.after(() => node.stop());
 
   const refused = tool('rabbitmq-plugins', 'enable rabbitmq_prometheus');
-  assert.deepEqual([refused.status, readFileSync(file, 'utf8')], [69, '[rabbitmq_jms_topic_exchange].']);
+  assert.deepEqual([refused.status, readFileSync(file, 'utf8')], [69, '[rabbitmq_peer_discovery_aws].']);
   assert.match(refused.stderr, /prometheus\.tcp\.port/);
 
   assert.match(tool('rabbitmq-plugins', 'enable rabbitmq_management').stdout, /\nstarted 3 plugins\.\n$/);
@@ -39,11 +39,11 @@ test('rabbitmq-plugins opens and closes ports, fails for a port in use, and its 
   assert.match(tool('rabbitmqctl', 'status').stdout, /^ \* rabbitmq_management$/m);
 
   await node.stop();
-  assert.match(node.output, /plugin rabbitmq_jms_topic_exchange is not available/);
+  assert.match(node.output, /plugin rabbitmq_peer_discovery_aws is not available/);
   node = await start();
   assert.equal(
     tool('rabbitmq-plugins', 'list -q -E').stdout,
-    '[E ] rabbitmq_jms_topic_exchange not available\n[E*] rabbitmq_management         3.13.7\n',
+    '[E*] rabbitmq_management         3.13.7\n[E ] rabbitmq_peer_discovery_aws not available\n',
   );
   for (const name of [
     'rabbitmqctl',

@@ -14,7 +14,7 @@ const LAYERS = [
 
 /** The plugins that could come from a third party. They show that the public interface is sufficient. */
 const PUBLIC_PLUGINS =
-  /^node\/plugins\/(consistent-hash|modulus-hash|random|local-random|pgsql-listen|influxdb|email|delayed|stateful|shovel|federation)\//;
+  /^node\/plugins\/(consistent-hash|modulus-hash|random|local-random|jms-topic|pgsql-listen|influxdb|email|delayed|stateful|shovel|federation)\//;
 
 const imports = sourcesBelow(['node']).flatMap(allImports);
 

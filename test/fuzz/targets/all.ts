@@ -15,6 +15,7 @@ import { frames, largeFrames } from './frames.ts';
 import { consumeTokens } from './http-consume.ts';
 import { httpBodies, httpForms, httpUrls } from './http-publish.ts';
 import { influxLines } from './influxdb.ts';
+import { jmsSelectors } from './jms.ts';
 import { levelBlocks, levelFiles } from './level-files.ts';
 import { levelTables } from './level-tables.ts';
 import { linkInput } from './links.ts';
@@ -48,6 +49,7 @@ export const targets: readonly Target[] = [
   amqp10Mapping,
   storedMessages,
   sqlFilters,
+  jmsSelectors,
   ...ofPlugins.flatMap(({ parsers }) => parsers),
   webSocketRequests,
   httpUrls,

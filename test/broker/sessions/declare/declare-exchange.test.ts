@@ -34,6 +34,7 @@ test('behaviour 46: an unknown exchange type is an invalid command, and a failed
 
 for (const [name, feature] of [
   ['x-random', 'random_exchange'],
+  ['x-jms-topic', 'jms_topic_exchange'],
   ['x-other', 'plugin_exchanges'],
 ] as const) {
   test(`an exchange of type ${name} is created once every node of the cluster supports ${feature}`, async () => {
