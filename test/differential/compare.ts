@@ -1,25 +1,22 @@
 /**
  * Plays a script on both brokers and compares the outcomes.
  *
- * If they differ, both brokers play the script again. If any outcome of RabbitMQ then equals one of Warren,
- * the difference depends on timing and does not count.
+ * If they differ, both brokers play the script again, with longer and longer pauses, so that a busy machine causes no
+ * difference. The script fails only if no outcome of Warren equals one of RabbitMQ.
  */
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Typed } from '../support/raw-client/table.ts';
 import { type Outcome, Player } from './player.ts';
 import type { Script, Step } from './script.ts';
 
-const REPLAYS = 3;
+/** The pause after each step, for each attempt. */
+const PAUSES_MS = [0, 10, 40, 150, 400];
 
-export interface Difference {
-  readonly step: number;
-  readonly warren: readonly string[];
-  readonly rabbit: readonly string[];
-}
+/** `undecided`: RabbitMQ differs from itself no later than Warren does, so the script contains a race. */
+export type Verdict = 'equal' | 'equal when repeated' | 'undecided' | 'different';
 
 export class Comparison {
-  timingCount = 0;
-  runCount = 0;
+  private runCount = 0;
   private readonly warren: BrokerAddress;
   private readonly rabbit: BrokerAddress;
   private readonly runId = Math.random().toString(36).slice(2, 8);
@@ -29,49 +26,46 @@ export class Comparison {
     this.rabbit = rabbit;
   }
 
-  /** Returns the first difference, or null if the brokers agree. */
-  async run(script: Script): Promise<Difference | null> {
-    const [warren, rabbit] = await this.both(script);
-    const difference = firstDifference(warren, rabbit);
-    if (difference === null) return null;
-    const warrens = [warren];
-    const rabbits = [rabbit];
-    for (let replay = 0; replay < REPLAYS; replay += 1) {
-      const [again, rabbitAgain] = await this.both(script);
-      warrens.push(again);
-      rabbits.push(rabbitAgain);
-      if (!warrens.some((one) => rabbits.some((other) => firstDifference(one, other) === null))) continue;
-      this.timingCount += 1;
-      return null;
+  async run(script: Script): Promise<Verdict> {
+    const warrens: Outcome[] = [];
+    const rabbits: Outcome[] = [];
+    let agreed = 0;
+    for (const pauseMs of PAUSES_MS) {
+      const [warren, rabbit] = await this.both(script, pauseMs);
+      warrens.push(warren);
+      rabbits.push(rabbit);
+      agreed = Math.max(...warrens.flatMap((one) => rabbits.map((other) => firstDifference(one, other))));
+      if (agreed === Infinity) return warrens.length === 1 ? 'equal' : 'equal when repeated';
     }
-    return difference;
+    // The attempt without pauses may have been too fast for RabbitMQ.
+    return rabbits.slice(2).some((other) => firstDifference(rabbits[1]!, other) <= agreed) ? 'undecided' : 'different';
   }
 
   /**
    * Removes the steps that are not needed to reproduce the difference. fast-check can't shrink scripts in this way,
    * because their length depends on a random choice.
    */
-  async shorten(script: Script, untilMs: number): Promise<Script> {
-    let shorter = script;
-    for (let at = script.length - 1; at >= 0 && performance.now() < untilMs; at -= 1) {
+  private async shorten(script: Script, untilMs: number): Promise<readonly [Script, Outcome, Outcome]> {
+    let outcomes = await this.both(script, PAUSES_MS[2]!);
+    let shorter = script.slice(0, firstDifference(...outcomes) + 1);
+    for (let at = shorter.length - 1; at >= 0 && performance.now() < untilMs; at -= 1) {
       if (at >= shorter.length) continue;
-      const without = shorter.filter((_step, index) => index !== at);
-      const [warren, rabbit] = await this.both(without);
-      const difference = firstDifference(warren, rabbit);
-      // Drop the steps after the difference. If only the final contents of the queues differ, all steps stay.
-      if (difference !== null) shorter = without.slice(0, difference.step + 1);
+      const without = shorter.toSpliced(at, 1);
+      const tried = await this.both(without, PAUSES_MS[1]!);
+      const difference = firstDifference(...tried);
+      if (difference !== Infinity) [shorter, outcomes] = [without.slice(0, difference + 1), tried];
     }
-    return shorter;
+    return [shorter, ...outcomes];
   }
 
-  /** Returns the script with the answers of both brokers for each step. The first difference is marked. */
-  async describe(script: Script): Promise<string> {
-    const [warren, rabbit] = await this.both(script);
+  /** Returns the shortened script with the answers of both brokers for each step, up to the first difference. */
+  async describe(whole: Script, withinMs: number): Promise<string> {
+    const [script, warren, rabbit] = await this.shorten(whole, performance.now() + withinMs);
     const difference = firstDifference(warren, rabbit);
     const lines: string[] = [];
     for (let step = 0; step <= script.length; step += 1) {
       lines.push(step < script.length ? `${step + 1}. ${stepText(script[step])}` : 'at last');
-      if (difference?.step !== step) {
+      if (difference !== step) {
         lines.push(...(warren[step] ?? []).map((line) => `     ${line}`));
         continue;
       }
@@ -84,20 +78,24 @@ export class Comparison {
     return lines.join('\n');
   }
 
-  private async both(script: Script): Promise<readonly [Outcome, Outcome]> {
+  private async both(script: Script, pauseMs: number): Promise<readonly [Outcome, Outcome]> {
     this.runCount += 1;
     const prefix = `d${this.runId}${this.runCount}-`;
-    return Promise.all([new Player(this.warren, prefix).play(script), new Player(this.rabbit, prefix).play(script)]);
+    return Promise.all([
+      new Player(this.warren, prefix, pauseMs).play(script),
+      new Player(this.rabbit, prefix, pauseMs).play(script),
+    ]);
   }
 }
 
-function firstDifference(warren: Outcome, rabbit: Outcome): Difference | null {
+/** Returns the index of the first step with different answers, or Infinity. */
+function firstDifference(warren: Outcome, rabbit: Outcome): number {
   for (let step = 0; step < Math.max(warren.length, rabbit.length); step += 1) {
     const ours = warren[step] ?? [];
     const theirs = rabbit[step] ?? [];
-    if (ours.join('\n') !== theirs.join('\n')) return { step, warren: ours, rabbit: theirs };
+    if (ours.join('\n') !== theirs.join('\n')) return step;
   }
-  return null;
+  return Infinity;
 }
 
 /** Returns a short text for a step: fields that are false or empty are omitted. */

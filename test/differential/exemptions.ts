@@ -2,7 +2,7 @@
  * Removes parts of scripts in which the two brokers are known to differ, or in which the answer of RabbitMQ
  * depends on timing. Each known difference is listed in docs/getting-started/differences.md.
  */
-import type { Step } from './script.ts';
+import type { Place, Script, Step } from './script.ts';
 import type { Fields } from './steps.ts';
 
 /**
@@ -30,6 +30,28 @@ export function withoutRaces(script: Step[]): Step[] {
     const { CC: _copies, BCC: _blindCopies, ...headers } = Object(step.properties.headers ?? {});
     const routingKey = /^q/.test(step.routingKey) ? step.routingKey : 'q1';
     return { ...step, exchange: '', routingKey, properties: { ...step.properties, headers } };
+  });
+}
+
+/**
+ * Commits the publishes of a transaction before their routes can change. RabbitMQ routes such a message when it is
+ * published, Warren at the commit.
+ */
+export function withSettledRoutes(script: Script): Script {
+  const transactional = new Set<string>();
+  const uncommitted = new Map<string, Place>();
+  return script.flatMap((step) => {
+    if (!('at' in step)) return step;
+    const key = JSON.stringify(step.at);
+    if (step.kind === 'publish' && transactional.has(key)) uncommitted.set(key, step.at);
+    if (step.kind !== 'method') return step;
+    if (step.name === 'tx.select') transactional.add(key);
+    if (!/declare|bind|delete/.test(step.name)) return step;
+    const commits = [...uncommitted.values()].map(
+      (at): Step => ({ kind: 'method', at, name: 'tx.commit', fields: {} }),
+    );
+    uncommitted.clear();
+    return [...commits, step];
   });
 }
 

@@ -11,14 +11,14 @@ import { type Place, type Script, SHORT_TTL_MS, type Step } from './script.ts';
 import type { Fields } from './steps.ts';
 import { bindingArguments, rarely, smallTable, weighted } from './values.ts';
 
-const PUBLISHER: Place = { connection: 1, channel: 1 };
-const FIRST: Place = { connection: 0, channel: 1 };
+export const PUBLISHER: Place = { connection: 1, channel: 1 };
+export const FIRST: Place = { connection: 0, channel: 1 };
 const SECOND: Place = { connection: 0, channel: 2 };
 
 const consumerPlace = weighted<Place>([8, fc.constant(FIRST)], [3, fc.constant(SECOND)], [1, fc.constant(PUBLISHER)]);
 const publisherPlace = weighted<Place>([8, fc.constant(PUBLISHER)], [2, fc.constant(FIRST)]);
 
-function method(at: Place, name: string, fields: Fields): Step {
+export function method(at: Place, name: string, fields: Fields): Step {
   return { kind: 'method', at, name, fields };
 }
 
@@ -211,7 +211,7 @@ export const flow: Arbitrary<Script> = setting.chain((given) =>
 );
 
 /** Gives each consumer its own tag, and makes each cancel refer to an earlier consumer. */
-function withOwnTags(script: readonly Step[]): Step[] {
+export function withOwnTags(script: readonly Step[]): Step[] {
   let count = 0;
   return script.map((step) => {
     if (step.kind !== 'method') return step;

@@ -4,9 +4,11 @@
  * with unusual arguments, quorum queues, or malformed frames.
  */
 import fc, { type Arbitrary } from 'fast-check';
-import { forQuorum, withoutPriorityLimits } from './exemptions.ts';
+import { consumers, transaction, worker } from './channels.ts';
+import { forQuorum, withoutPriorityLimits, withSettledRoutes } from './exemptions.ts';
 import { flow } from './flows.ts';
 import type { Script, Step } from './script.ts';
+import { selectors } from './selectors.ts';
 import {
   bindQueue,
   exchangeBindFields,
@@ -43,13 +45,39 @@ function flavour(begin: Arbitrary<Step[]>, step: Arbitrary<Step>, stepsMax: numb
 }
 
 /** The script generators. They turn off fast-check's bias for small values, because one-step scripts find nothing. */
-export const FLAVOURS = {
+const FLAVOURS = {
   flow: fc.noBias(flow),
   messages: fc.noBias(flavour(setUpWith(goodQueue), messageStep, 16)),
   mixed: fc.noBias(flavour(setUpWith(goodQueue), weighted([3, messageStep], [2, topologyStep]), 14)),
   topology: fc.noBias(flavour(fc.constant([]), topologyStep, 12)),
   quorum: fc.noBias(flavour(setUpWith(quorumQueue), messageStep.map(forQuorum), 10)),
   malformed: fc.noBias(flavour(fc.constant([]), weighted([3, malformed], [1, messageStep]), 4)),
+  consumers: fc.noBias(consumers),
+  worker: fc.noBias(worker),
+  transaction: fc.noBias(transaction),
+  selectors: fc.noBias(selectors),
 } as const satisfies Readonly<Record<string, Arbitrary<Script>>>;
 
 export type Flavour = keyof typeof FLAVOURS;
+
+export const FLAVOUR_NAMES = Object.keys(FLAVOURS).filter((name): name is Flavour => name in FLAVOURS);
+
+/**
+ * The scripts of `--sample`. None of them may contain a race. After a change of the generators, run the sample a few times
+ * on a busy machine, and replace each seed that it prints.
+ */
+export const SAMPLE = (
+  [
+    ['transaction', [1, 2, 3, 4, 5, 6]],
+    ['consumers', [1, 2, 3]],
+    ['worker', [1, 2]],
+    ['selectors', [1, 2]],
+    ['messages', [1, 2]],
+    ['topology', [1, 2]],
+    ['quorum', [1]],
+  ] as const
+).flatMap(([flavour, seeds]) => seeds.map((seed) => [flavour, seed] as const));
+
+export function scriptOf(flavour: Flavour, seed: number): Script {
+  return withSettledRoutes(fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!);
+}

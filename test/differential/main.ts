@@ -1,121 +1,116 @@
 /**
- * Sends the same methods to Warren and RabbitMQ and compares the answers. There are two parts: every method
- * as a user with limited permissions (permissions.ts), and random scripts.
+ * Sends the same methods to Warren and RabbitMQ and compares the answers. There are two parts: every method as a user
+ * with limited permissions (permissions.ts), and random scripts. Each script runs on a single node, and through a node of
+ * a cluster that leads none of the queues. A script with different outcomes is shortened and printed with both (R and W).
  *
- *     node dist/test/differential/main.js --seeds 200 [--first 1] [--seconds 120] [--flavour flow] [--shrink 20]
- *
- * With a flavour, the first part is skipped. The program starts a RabbitMQ, or uses the running one that
- * WARREN_TEST_TARGET and WARREN_TEST_RABBIT_DIR name (test/support/broker). A script with different outcomes
- * is shortened as far as possible and printed with both outcomes (R and W). If a repetition gives equal
- * outcomes, the difference depends on timing, and the script is only counted. The last line is "N passed, N
- * failed".
+ * The program starts a RabbitMQ, or uses the running one that WARREN_TEST_TARGET and WARREN_TEST_RABBIT_DIR name
+ * (test/support/broker). The last line is "N passed, N failed".
  */
-import fc from 'fast-check';
+import { parseArgs } from 'node:util';
+import { LocalCluster } from '../clustered/support/local-cluster.ts';
 import type { BrokerAdmin } from '../support/broker/admin.ts';
 import { RabbitControl, RabbitNode } from '../support/broker/rabbit.ts';
-import { isRabbitInstalled } from '../support/broker/rabbit-release.ts';
 import { startWarren } from '../support/broker/warren-node.ts';
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Comparison } from './compare.ts';
-import { FLAVOURS, type Flavour } from './generate.ts';
+import { FLAVOUR_NAMES, type Flavour, SAMPLE, scriptOf } from './generate.ts';
+import { startOtherNode } from './other-node.ts';
 import { comparePermissions, PERMISSION_CASES } from './permissions.ts';
+
+const USAGE = `Usage: node dist/test/differential/main.js [OPTION]...
+
+  --sample         a fixed set of scripts whose outcomes do not depend on timing
+  --seeds N        the number of scripts (default: 100)
+  --first N        the first seed (default: 1)
+  --seconds N      begins no script after this time
+  --flavour A,B    only scripts of these flavours: ${FLAVOUR_NAMES.join(', ')}
+  --node NAME      only on this node: single or other
+  --shrink N       the seconds for shortening a script that fails (default: 20)`;
 
 interface Broker {
   readonly address: BrokerAddress;
   readonly admin: BrokerAdmin;
 }
 
-interface Totals {
-  passed: number;
-  failed: number;
-}
+const { values: options } = parseArgs({
+  options: {
+    sample: { type: 'boolean', default: false },
+    seeds: { type: 'string', default: '100' },
+    first: { type: 'string', default: '1' },
+    seconds: { type: 'string', default: 'Infinity' },
+    flavour: { type: 'string' },
+    node: { type: 'string' },
+    shrink: { type: 'string', default: '20' },
+    help: { type: 'boolean', default: false },
+  },
+});
+const askedFlavours = options.flavour?.split(',') ?? FLAVOUR_NAMES;
+const flavours = FLAVOUR_NAMES.filter((name) => askedFlavours.includes(name));
+const nodes = ['single', 'other'].filter((name) => name === (options.node ?? name));
+const totals = { passed: 0, failed: 0, skipped: 0 };
+const stops: (() => Promise<void>)[] = [];
 
-interface Options {
-  readonly seeds: number;
-  readonly first: number;
-  readonly seconds: number;
-  readonly flavours: readonly Flavour[];
-  readonly hasPermissions: boolean;
-  readonly shrinkSeconds: number;
-}
-
-function readOptions(args: readonly string[]): Options {
-  const value = (name: string, otherwise: string): string => {
-    const at = args.indexOf(`--${name}`);
-    return at === -1 ? otherwise : (args[at + 1] ?? otherwise);
-  };
-  const all = Object.keys(FLAVOURS).filter(isFlavour);
-  const asked = value('flavour', '');
-  return {
-    seeds: Number(value('seeds', '100')),
-    first: Number(value('first', '1')),
-    seconds: Number(value('seconds', '100000')),
-    flavours: isFlavour(asked) ? [asked] : all,
-    hasPermissions: asked === '',
-    shrinkSeconds: Number(value('shrink', '20')),
-  };
-}
-
-function isFlavour(name: string): name is Flavour {
-  return Object.hasOwn(FLAVOURS, name);
-}
-
-async function main(): Promise<number> {
-  const options = readOptions(process.argv.slice(2));
-  const running = process.env['WARREN_TEST_TARGET'] ?? '';
-  if (running === '' && !isRabbitInstalled()) {
-    console.log('differential: no RabbitMQ is installed, nothing was compared');
-    console.log('0 passed, 0 failed');
-    return 0;
+async function startRabbit(): Promise<Broker> {
+  const [host = '', port = '5672'] = (process.env['WARREN_TEST_TARGET'] ?? '').split(':');
+  if (host !== '') {
+    const admin = new RabbitControl(process.env['WARREN_TEST_RABBIT_DIR'] ?? '');
+    return { address: { host, port: Number(port) }, admin };
   }
-  const warren = await startWarren({ settings: {}, isDurable: false });
-  const rabbit = running === '' ? await RabbitNode.start() : null;
-  try {
-    const other = rabbit === null ? runningRabbit(running) : { address: rabbit.address, admin: rabbit.control };
-    const totals: Totals = { passed: 0, failed: 0 };
-    if (options.hasPermissions) await countPermissions(warren, other, totals);
-    await compareScripts(options, new Comparison(warren.address, other.address), totals);
-    console.log(`${totals.passed} passed, ${totals.failed} failed`);
-    return totals.failed === 0 ? 0 : 1;
-  } finally {
-    await rabbit?.stop();
-    await warren.stop();
+  const rabbit = await RabbitNode.start({}, {}, ['rabbitmq_jms_topic_exchange']);
+  stops.push(() => rabbit.stop());
+  return { address: rabbit.address, admin: rabbit.control };
+}
+
+async function compare(): Promise<void> {
+  const rabbit = await startRabbit();
+  const comparisons = new Map<string, Comparison>();
+  if (nodes.includes('single')) {
+    const warren = await startWarren({ settings: {}, isDurable: false });
+    stops.push(() => warren.stop());
+    comparisons.set('single', new Comparison(warren.address, rabbit.address));
+    if (options.flavour === undefined && !options.sample) await countPermissions(warren, rabbit);
+  }
+  if (nodes.includes('other')) {
+    const address = await startOtherNode(new LocalCluster({ after: (stop) => stops.push(stop) }));
+    comparisons.set('other', new Comparison(address, rabbit.address));
+  }
+  for (const [flavour, seed] of options.sample ? SAMPLE : randomCases()) {
+    const script = scriptOf(flavour, seed);
+    for (const [node, comparison] of comparisons) {
+      const verdict = await comparison.run(script);
+      totals[verdict === 'different' ? 'failed' : verdict === 'undecided' ? 'skipped' : 'passed'] += 1;
+      if (verdict !== 'equal')
+        console.log(`=== ${verdict}: --flavour ${flavour} --first ${seed} --seeds 1 --node ${node}`);
+      if (verdict === 'different') console.log(await comparison.describe(script, Number(options.shrink) * 1000));
+    }
   }
 }
 
-function runningRabbit(target: string): Broker {
-  const [host = '127.0.0.1', port = '5672'] = target.split(':');
-  const folder = process.env['WARREN_TEST_RABBIT_DIR'] ?? '';
-  return { address: { host, port: Number(port) }, admin: new RabbitControl(folder) };
+function* randomCases(): Iterable<readonly [Flavour, number]> {
+  const endAt = performance.now() + Number(options.seconds) * 1000;
+  const first = Number(options.first);
+  for (let seed = first; seed < first + Number(options.seeds) && performance.now() < endAt; seed += 1) {
+    yield [flavours[seed % flavours.length]!, seed];
+  }
 }
 
-async function countPermissions(warren: Broker, rabbit: Broker, totals: Totals): Promise<void> {
+async function countPermissions(warren: Broker, rabbit: Broker): Promise<void> {
   const differences = await comparePermissions(warren, rabbit);
   for (const difference of differences) console.log(difference);
   totals.failed += differences.length;
   totals.passed += PERMISSION_CASES.length - differences.length;
 }
 
-async function compareScripts(options: Options, comparison: Comparison, totals: Totals): Promise<void> {
-  const endAt = performance.now() + options.seconds * 1000;
-  for (let seed = options.first; seed < options.first + options.seeds && performance.now() < endAt; seed += 1) {
-    const flavour = options.flavours[seed % options.flavours.length]!;
-    let shrinkUntil = Number.POSITIVE_INFINITY;
-    const property = fc.asyncProperty(FLAVOURS[flavour], async (script) => {
-      if (performance.now() > shrinkUntil) return true; // enough: the shortest script so far is printed
-      if ((await comparison.run(script)) === null) return true;
-      shrinkUntil = Math.min(shrinkUntil, performance.now() + options.shrinkSeconds * 1000);
-      return false;
-    });
-    const details = await fc.check(property, { seed, numRuns: 1 });
-    totals[details.failed ? 'failed' : 'passed'] += 1;
-    if (!details.failed) continue;
-    const shortenUntil = performance.now() + options.shrinkSeconds * 1000;
-    const script = await comparison.shorten(details.counterexample?.[0] ?? [], shortenUntil);
-    console.log(`\n=== seed ${seed} (${flavour})`);
-    console.log(await comparison.describe(script));
-  }
-  console.log(`${comparison.timingCount} of ${comparison.runCount} scripts had more than one outcome on RabbitMQ`);
+async function stopAll(): Promise<void> {
+  await Promise.all(stops.splice(0).map((stop) => stop()));
 }
 
-process.exitCode = await main();
+if (options.help || nodes.length === 0 || flavours.length !== askedFlavours.length) {
+  console.log(USAGE);
+  process.exit(options.help ? 0 : 64);
+}
+// RabbitMQ has a process group of its own, which the signal does not reach.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => stopAll().finally(() => process.exit(1)));
+await compare().finally(stopAll);
+console.log(`${totals.skipped} skipped\n${totals.passed} passed, ${totals.failed} failed`);
+process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;

@@ -9,7 +9,15 @@ import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import type { FieldInputs, Method } from '../support/raw-client/method-codec.ts';
 import { ODD_QUEUE, OTHERWISE_ENDED, sendMalformed } from './malformed.ts';
 import { Names, textOf, withoutTag } from './normalise.ts';
-import { type PublishStep, type Script, type SettleStep, SHORT_TTL_MS, type Step, withPrefix } from './script.ts';
+import {
+  type PublishStep,
+  type Script,
+  type SettleStep,
+  SHORT_TTL_MS,
+  STARVED_AFTER,
+  type Step,
+  withPrefix,
+} from './script.ts';
 import { CONTROL_CHANNEL, type Heard, Session } from './session.ts';
 
 /**
@@ -39,9 +47,14 @@ export class Player {
   private readonly exchanges = new Set<string>();
   /** Bindings between predeclared exchanges. The clean-up must remove them explicitly, because these exchanges stay. */
   private readonly exchangeBindings: FieldInputs[] = [];
+  private readonly pauseMs: number;
+  /** What a step has observed, in addition to the methods. */
+  private readonly remarks: string[] = [];
   private bodies = 0;
 
-  constructor(address: BrokerAddress, prefix: string) {
+  /** @param pauseMs an additional wait after each step */
+  constructor(address: BrokerAddress, prefix: string, pauseMs: number) {
+    this.pauseMs = pauseMs;
     this.sessions = [new Session(address), new Session(address)];
     this.control = new Session(address);
     this.prefix = prefix;
@@ -56,6 +69,7 @@ export class Player {
         await this.take(withPrefix(step, this.prefix));
         if (isTimed) await pause(SHORT_TTL_OVER_MS);
         else if (this.quorumQueues.size > 0) await pause(QUORUM_MS);
+        if (this.pauseMs > 0) await pause(this.pauseMs);
         const counts = await this.settleDown();
         outcome.push([...this.report(step), ...counts.map((line) => this.names.hide(line))]);
       }
@@ -92,6 +106,9 @@ export class Player {
       case 'settle':
         this.settle(step, session, socket);
         return;
+      case 'work':
+        await this.work(session, channel);
+        return;
       case 'malformed':
         this.queues.set(ODD_QUEUE, null);
         sendMalformed(socket, channel, step.name);
@@ -113,6 +130,33 @@ export class Player {
     if (name === 'basic.consume' && fields['noAck'] === true) state.noAckTags.add(String(fields['consumerTag']));
     if (name === 'basic.get') state.isNoAckGet = fields['noAck'] === true;
     if (name === 'confirm.select') state.isConfirming = true;
+    if (name.startsWith('basic.recover')) state.unsettled.length = 0;
+    if (name === 'tx.select') state.uncommitted ??= [];
+    if (name === 'tx.commit') state.uncommitted?.splice(0);
+    if (name === 'tx.rollback') {
+      state.unsettled.unshift(...(state.uncommitted?.splice(0) ?? []));
+      if (!state.isInterleaved) state.unsettled.sort(byNumber);
+    }
+  }
+
+  /** Remarks on the consumers that starved, and on the most deliveries that were unsettled at a time. */
+  private async work(session: Session, channel: number): Promise<void> {
+    const socket = await session.open(channel);
+    const state = session.state(channel)!;
+    const deliveries = () => [...(session.peekHeard().get(channel)?.deliveries ?? [])];
+    const held = state.unsettled.splice(0);
+    const tags = () =>
+      [...held, ...deliveries().flatMap(([, methods]) => methods.map((it) => it.deliveryTag))].sort(byNumber);
+    let unsettledMax = 0;
+    for (let done = 0; done < tags().length; ) {
+      unsettledMax = Math.max(unsettledMax, tags().length - done);
+      socket.sendMethod(channel, 'basic.ack', { deliveryTag: tags()[done++]! });
+      await session.settleDown();
+      if (done === tags().length) await this.settleDown();
+      if (done === tags().length) await pause(this.pauseMs).then(() => this.settleDown());
+    }
+    const starved = deliveries().filter(([, [first]]) => tags().indexOf(first!.deliveryTag) >= STARVED_AFTER);
+    this.remarks.push(`at most ${unsettledMax} unsettled`, ...starved.map(([tag]) => `${tag} starved`).sort());
   }
 
   private publish(step: PublishStep, session: Session, socket: Awaited<ReturnType<Session['open']>>): void {
@@ -128,13 +172,15 @@ export class Player {
   }
 
   private settle(step: SettleStep, session: Session, socket: Awaited<ReturnType<Session['open']>>): void {
-    const { unsettled, isInterleaved } = session.state(step.at.channel)!;
+    const { unsettled, uncommitted, isInterleaved } = session.state(step.at.channel)!;
     if (step.pick !== null && unsettled.length === 0) return; // continue with the next step
-    const { multiple, requeue } = step;
+    const { requeue } = step;
+    const multiple = step.multiple && step.method !== 'basic.reject';
     const isAll = multiple && isInterleaved && step.pick !== null;
     const index = step.pick === null ? -1 : isAll ? unsettled.length - 1 : step.pick % unsettled.length;
     const deliveryTag = isAll ? Math.max(...unsettled) : (unsettled[index] ?? NEVER_GIVEN_TAG);
-    if (index >= 0) unsettled.splice(multiple ? 0 : index, multiple && step.method !== 'basic.reject' ? index + 1 : 1);
+    const settled = index < 0 ? [] : unsettled.splice(multiple ? 0 : index, multiple ? index + 1 : 1);
+    uncommitted?.push(...settled);
     if (step.method === 'basic.ack') socket.sendMethod(step.at.channel, step.method, { deliveryTag, multiple });
     else if (step.method === 'basic.nack')
       socket.sendMethod(step.at.channel, step.method, { deliveryTag, multiple, requeue });
@@ -161,7 +207,7 @@ export class Player {
 
   /** Waits until the broker has cleaned up after a closed connection. Its exclusive queues are deleted last. */
   private async afterEnd(connection: number): Promise<void> {
-    await pause(10);
+    await pause(10 + this.pauseMs);
     for (const [queue, owner] of this.queues) {
       if (owner !== connection) continue;
       for (let tries = 0; tries < LOCKED_TRIES_MAX; tries += 1) {
@@ -213,7 +259,7 @@ export class Player {
   }
 
   private report(step: Step): string[] {
-    const lines: string[] = [];
+    const lines = this.remarks.splice(0);
     for (const [index, session] of this.sessions.entries()) {
       if (session.ending !== null) {
         const isOtherwise = step.kind === 'malformed' && OTHERWISE_ENDED.has(step.name);

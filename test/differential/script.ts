@@ -19,6 +19,8 @@ export type Step =
   | { readonly kind: 'method'; readonly at: Place; readonly name: string; readonly fields: FieldInputs }
   | PublishStep
   | SettleStep
+  /** Acknowledges the deliveries of a channel one by one, until no more arrive. It is the last step. */
+  | { readonly kind: 'work'; readonly at: Place }
   /** Sends malformed frames, see malformed.ts. */
   | { readonly kind: 'malformed'; readonly at: Place; readonly name: string }
   /** Closes the socket without connection.close. */
@@ -54,6 +56,12 @@ export type Script = readonly Step[];
 
 /** All short times to live have this value, so that scripts with one can be recognised. */
 export const SHORT_TTL_MS = 13;
+
+/**
+ * A consumer starves if its message waits for this many deliveries to the other consumers of its channel. RabbitMQ lets
+ * the queues race for a free slot, so the exact order cannot be compared.
+ */
+export const STARVED_AFTER = 50;
 
 const SHORT_NAME = /^[qx][1-4]$/;
 

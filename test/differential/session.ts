@@ -14,11 +14,13 @@ import type { FieldInputs, Method } from '../support/raw-client/method-codec.ts'
 export const CONTROL_CHANNEL = 500;
 const CONFIRMS_WITHIN_MS = 1500;
 /** After this time without data, the broker is assumed to send nothing more. */
-const SILENCE_MS = 4000;
+const SILENCE_MS = 15_000;
 
 interface ChannelState {
   /** Delivery tags of unsettled messages, the oldest first. */
   readonly unsettled: number[];
+  /** The tags that a rollback makes unsettled again. Null if the channel is not transactional. */
+  uncommitted: number[] | null;
   /**
    * True once several consumers got deliveries in the same step. From then on, the order of delivery tags
    * depends on timing.
@@ -260,6 +262,7 @@ function onConfirm(state: ChannelState, heard: Heard, method: Method): void {
 function newChannel(): ChannelState {
   return {
     unsettled: [],
+    uncommitted: null,
     isInterleaved: false,
     consumerTags: new Set(),
     noAckTags: new Set(),
