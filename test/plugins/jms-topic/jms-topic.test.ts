@@ -95,6 +95,22 @@ test('behind a topic exchange, each message goes to the bindings whose selectors
   assert.deepEqual(sent(), ['low', 'low', '']);
 });
 
+test('a new selector replaces that of a binding with the same queue and key, while it exists', async () => {
+  const world = await jmsWorld();
+  const only = (n: number) => argumentsOf(`{'=',$n,${n}}`);
+  for (const [n, key] of ['other', 'k', 'k'].entries()) await world.bind('x', 'q', key, only(n));
+  const sent = () => [0, 1, 2].map((v) => world.send('x', '', { headers: [['n', { t: 'I', v }]] }));
+  assert.deepEqual(sent(), ['q', '', 'q']);
+  await world.client.unbind({
+    source: 'x',
+    destinationKind: 'queue',
+    destination: 'q',
+    routingKey: 'k',
+    arguments: only(2),
+  });
+  assert.deepEqual(sent(), ['q', 'q', '']);
+});
+
 test('a binding without a valid selector is refused with the reason', async () => {
   const world = await jmsWorld();
   await assert.rejects(world.bind('x', 'q'), /invalid argument 'rjms_erlang_selector': expected a text/);
