@@ -215,7 +215,7 @@ export function checkQueueArguments(
     const wrong = value === null ? null : rule.check(value, table);
     if (wrong !== null) throw invalidArgument(rule.name, name, vhost, wrong);
   }
-  for (const [key] of table) {
+  for (const key of table.map(([key]) => key).sort()) {
     const rule = queueArguments.find((known) => known.name === key);
     if (rule === undefined || rule.types.includes(type)) continue;
     if (key === 'x-delivery-limit' && type === 'classic' && declaresRetryOrGroups(table)) continue;
