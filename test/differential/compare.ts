@@ -12,7 +12,7 @@ import type { Script, Step } from './script.ts';
 /** The pause after each step, for each attempt. */
 const PAUSES_MS = [0, 10, 40, 150, 400];
 
-/** `undecided`: RabbitMQ differs from itself no later than Warren does, so the script contains a race. */
+/** `undecided`: no later than Warren differs, RabbitMQ crashes, or differs from itself because of a race. */
 export type Verdict = 'equal' | 'equal when repeated' | 'undecided' | 'different';
 
 export class Comparison {
@@ -36,6 +36,7 @@ export class Comparison {
       rabbits.push(rabbit);
       agreed = Math.max(...warrens.flatMap((one) => rabbits.map((other) => firstDifference(one, other))));
       if (agreed === Infinity) return warrens.length === 1 ? 'equal' : 'equal when repeated';
+      if (hasCrashed(rabbit[agreed]) && !hasCrashed(warren[agreed])) return 'undecided';
     }
     // The attempt without pauses may have been too fast for RabbitMQ.
     return rabbits.slice(2).some((other) => firstDifference(rabbits[1]!, other) <= agreed) ? 'undecided' : 'different';
@@ -86,6 +87,10 @@ export class Comparison {
       new Player(this.rabbit, prefix, pauseMs).play(script),
     ]);
   }
+}
+
+function hasCrashed(lines: readonly string[] = []): boolean {
+  return lines.some((line) => /INTERNAL_ERROR|^fault:/.test(line));
 }
 
 /** Returns the index of the first step with different answers, or Infinity. */

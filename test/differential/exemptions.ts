@@ -2,6 +2,7 @@
  * Removes parts of scripts in which the two brokers are known to differ, or in which the answer of RabbitMQ
  * depends on timing. Each known difference is listed in docs/getting-started/differences.md.
  */
+import type { TableObject } from '../support/raw-client/table.ts';
 import type { Place, Script, Step } from './script.ts';
 import type { Fields } from './steps.ts';
 
@@ -53,6 +54,32 @@ export function withSettledRoutes(script: Script): Script {
     uncommitted.clear();
     return [...commits, step];
   });
+}
+
+/**
+ * Makes the messages of a queue alike if it has several consumers. When their messages return together, RabbitMQ requeues
+ * them consumer by consumer.
+ */
+export function withoutReturnOrder(script: Script): Script {
+  const consumed = script.map((step) =>
+    step.kind === 'method' && step.name === 'basic.consume' ? step.fields['queue'] : null,
+  );
+  const isShared = (queue: string): boolean => consumed.indexOf(queue) !== consumed.lastIndexOf(queue);
+  const returnsSeveral = script.some((step) =>
+    step.kind === 'method'
+      ? /recover|commit/.test(step.name)
+      : step.kind === 'settle' && step.method === 'basic.nack' && step.multiple,
+  );
+  if (!returnsSeveral) return script;
+  return script.map((step) =>
+    step.kind === 'publish' && isShared(step.routingKey) ? { ...step, bodyBytes: 0, properties: {} } : step,
+  );
+}
+
+/** Warren's classic queues accept a leader locator, as those of RabbitMQ 4 do. */
+export function withoutClassicLocator(table: TableObject): TableObject {
+  const { 'x-queue-leader-locator': _locator, ...others } = table;
+  return table['x-queue-type'] === 'quorum' ? table : others;
 }
 
 function tablesOf(script: readonly Step[]): readonly object[] {

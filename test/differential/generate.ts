@@ -5,7 +5,7 @@
  */
 import fc, { type Arbitrary } from 'fast-check';
 import { consumers, transaction, worker } from './channels.ts';
-import { forQuorum, withoutPriorityLimits, withSettledRoutes } from './exemptions.ts';
+import { forQuorum, withoutPriorityLimits, withoutReturnOrder, withSettledRoutes } from './exemptions.ts';
 import { flow } from './flows.ts';
 import type { Script, Step } from './script.ts';
 import { selectors } from './selectors.ts';
@@ -73,11 +73,11 @@ export const SAMPLE = (
     ['worker', [1, 2]],
     ['selectors', [1, 2]],
     ['messages', [1, 2]],
-    ['topology', [1, 2]],
+    ['topology', [1, 51]],
     ['quorum', [1]],
   ] as const
 ).flatMap(([flavour, seeds]) => seeds.map((seed) => [flavour, seed] as const));
 
 export function scriptOf(flavour: Flavour, seed: number): Script {
-  return withSettledRoutes(fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!);
+  return withoutReturnOrder(withSettledRoutes(fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!));
 }

@@ -79,6 +79,7 @@ export const selectors: Arbitrary<Script> = fc
       ...bindings.map((binding) => method(FIRST, 'queue.bind', binding)),
       ...before,
       method(FIRST, 'queue.unbind', bindings[0]!),
+      method(FIRST, 'queue.bind', { ...bindings[0]!, queue: 'q2' }),
       ...after,
     ];
   });
