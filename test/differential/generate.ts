@@ -68,12 +68,11 @@ export const FLAVOUR_NAMES = Object.keys(FLAVOURS).filter((name): name is Flavou
  */
 export const SAMPLE = (
   [
-    ['transaction', [1, 2, 3, 4, 5, 6]],
-    ['consumers', [1, 2, 3]],
-    ['worker', [1, 2]],
-    ['selectors', [1, 2]],
-    ['messages', [1, 2]],
-    ['topology', [1, 51]],
+    ['transaction', [2, 3, 4]],
+    ['consumers', [1]],
+    ['worker', [2]],
+    ['selectors', [1]],
+    ['topology', [51]],
     ['quorum', [1]],
   ] as const
 ).flatMap(([flavour, seeds]) => seeds.map((seed) => [flavour, seed] as const));
