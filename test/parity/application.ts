@@ -16,6 +16,8 @@ export const PREFETCH = 10;
 const BACKLOG_COUNT = 20;
 /** The time that a slow consumer needs for a message. Two of them are as fast as the publisher. */
 const WORK_MS = 2 * PUBLISH_MS;
+/** A long backlog, and the time that its consumer needs for a message. It lasts for 200 s without the publisher. */
+const LONG_BACKLOG = { count: 500, workMs: 400 };
 const TTL_MS = 500;
 const EXPIRES_MS = 60_000;
 
@@ -26,6 +28,8 @@ export class Application {
   private readonly log: (text: string) => void;
   /** The queue that the publisher fills, and the one that consumers read if that is another one. */
   private readonly names: readonly string[];
+  /** Those that all clients declare. An exclusive queue is declared by its consumer, and named by the broker. */
+  private readonly declaredNames: readonly string[];
   private readonly clients: Client[] = [];
   private publisher: Client | null = null;
   /** Unconfirmed messages by id, oldest first, and the channel on which each is in transit. */
@@ -34,12 +38,14 @@ export class Application {
   /** After a nack, the publisher tries only one message at a time until one is confirmed. */
   private isBackingOff = false;
   private isCreating = true;
+  private gap = 0;
 
   constructor(queue: QueueCase, urls: readonly string[], log: (text: string) => void) {
     this.queue = queue;
     this.urls = urls;
     this.log = (text) => log(`${queue.name} ${text}`);
     this.names = queue.feature === 'dead-letters' ? [`${queue.name}.delay`, queue.name] : [queue.name];
+    this.declaredNames = queue.life === 'exclusive' ? [] : this.names;
   }
 
   get isReady(): boolean {
@@ -49,7 +55,7 @@ export class Application {
   /** Creates the queues through their leader's node. Each gets a binding that no client declares again. */
   async create(channel: ConfirmChannel): Promise<void> {
     await this.declare(channel);
-    for (const name of this.names) await channel.bindQueue(name, EXCHANGE, `${name}.witness`);
+    for (const name of this.declaredNames) await channel.bindQueue(name, EXCHANGE, `${name}.witness`);
   }
 
   connect(): void {
@@ -63,6 +69,7 @@ export class Application {
         await this.declare(channel);
       },
       closed: () => this.note('publisherClosed'),
+      refused: (wasReady) => this.refused(wasReady),
       log: (text) => this.log(`publisher ${text}`),
     });
     this.clients.push(this.publisher);
@@ -70,7 +77,8 @@ export class Application {
 
   /** Publishes until the process ends. */
   async publish(): Promise<never> {
-    if (!this.keepsUp) for (let i = 0; i < BACKLOG_COUNT; i++) this.createMessage();
+    const backlogCount = this.queue.consumers === 'backlog' ? LONG_BACKLOG.count : BACKLOG_COUNT;
+    if (!this.keepsUp) for (let i = 0; i < backlogCount; i++) this.createMessage();
     for (; ; await delay(PUBLISH_MS)) {
       if (this.isCreating) this.createMessage();
       this.send();
@@ -78,7 +86,8 @@ export class Application {
   }
 
   /** Creates no more messages, and lets consumers take all that remain. */
-  finish(): void {
+  finish(eventStartMs: number): void {
+    if (this.queue.consumers === 'backlog') this.gap = this.ledger.gap(eventStartMs, performance.now());
     this.isCreating = false;
     if (this.queue.consumers === 'none') this.addConsumer(this.queue.publisherNode);
   }
@@ -101,7 +110,7 @@ export class Application {
   async checkBindings(channel: ConfirmChannel): Promise<void> {
     const onReturn = (): void => this.note('vanished');
     channel.on('return', onReturn);
-    for (const name of this.names) {
+    for (const name of this.declaredNames) {
       // A nack does not matter here: it shows that the binding exists.
       await new Promise((resolve) =>
         channel.publish(EXCHANGE, `${name}.witness`, Buffer.alloc(0), { mandatory: true }, resolve),
@@ -111,7 +120,7 @@ export class Application {
   }
 
   outcome(): Outcome {
-    return this.ledger.outcome(performance.now(), this.keepsUp);
+    return { ...this.ledger.outcome(performance.now(), this.keepsUp), gap: this.gap };
   }
 
   private get keepsUp(): boolean {
@@ -119,10 +128,21 @@ export class Application {
   }
 
   private async declare(channel: ConfirmChannel): Promise<void> {
-    for (const name of this.names.toReversed()) {
+    for (const name of this.declaredNames.toReversed()) {
       await channel.assertQueue(name, optionsOf(this.queue, name));
       await channel.bindQueue(name, EXCHANGE, name);
     }
+  }
+
+  private async declareExclusive(channel: ConfirmChannel): Promise<string> {
+    const { queue } = await channel.assertQueue('', { exclusive: true, durable: false });
+    await channel.bindQueue(queue, EXCHANGE, this.queue.name);
+    return queue;
+  }
+
+  /** A library that recovers a connection declares its exclusive queue only once. After a refusal, it stays deaf. */
+  private refused(wasReady: boolean): void {
+    if (wasReady || this.queue.life === 'exclusive') this.note('channelClosed');
   }
 
   private send(): void {
@@ -167,7 +187,7 @@ export class Application {
   }
 
   private addConsumer(node: number): void {
-    const { name, consumers } = this.queue;
+    const { name, consumers, life } = this.queue;
     const log = (text: string): void => this.log(`consumer@${node} ${text}`);
     let channelCount = 0;
     const prepare = async (channel: ConfirmChannel, restart: () => void): Promise<void> => {
@@ -179,10 +199,15 @@ export class Application {
         } else this.receive(channel, message, consumer);
       };
       await this.declare(channel);
-      await channel.prefetch(consumers === 'slow' ? 1 : PREFETCH);
-      await channel.consume(name, onMessage, { noAck: consumers === 'no-acks' });
+      const source = life === 'exclusive' ? await this.declareExclusive(channel) : name;
+      if (life === 'exclusive' && channelCount > 1) this.note('vanished');
+      await channel.prefetch(consumers === 'slow' || consumers === 'backlog' ? 1 : PREFETCH);
+      await channel.consume(source, onMessage, { noAck: consumers === 'no-acks' });
     };
-    this.clients.push(new Client(this.urls, node, { prepare, closed: () => this.note('consumerClosed'), log }));
+    const closed = (): void => this.note('consumerClosed');
+    this.clients.push(
+      new Client(this.urls, node, { prepare, closed, refused: (wasReady) => this.refused(wasReady), log }),
+    );
   }
 
   private noteDelivery({ content, fields, properties }: Message, consumer: string): void {
@@ -203,6 +228,7 @@ export class Application {
       }
     };
     if (this.queue.consumers === 'slow' && this.isCreating) setTimeout(acknowledge, WORK_MS);
+    else if (this.queue.consumers === 'backlog' && this.isCreating) setTimeout(acknowledge, LONG_BACKLOG.workMs);
     else if (this.queue.consumers !== 'no-acks') acknowledge();
   }
 

@@ -6,9 +6,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
 import { inTime } from '../chaos/patiently.ts';
 
-const RETRY_MS = 1000;
+export const RETRY_MS = 1000;
 /** A client gives up on a node that does not answer its login or its declarations in this time. */
-const ANSWER_MS = 20_000;
+export const ANSWER_MS = 20_000;
 
 export interface Role {
   /**
@@ -18,6 +18,8 @@ export interface Role {
   prepare(channel: ConfirmChannel, restart: () => void): Promise<void>;
   /** A channel that was ready has been closed by the broker, or has lost its connection. */
   closed(): void;
+  /** The broker has closed a channel, and has left its connection open. */
+  refused(wasReady: boolean): void;
   log(text: string): void;
 }
 
@@ -26,10 +28,10 @@ export class Client {
   channel: ConfirmChannel | null = null;
   private readonly role: Role;
 
-  /** The client runs until the process ends. */
+  /** The client runs until the process ends. In a cluster of two, node 2 stands in for node 3. */
   constructor(urls: readonly string[], node: number, role: Role) {
     this.role = role;
-    void this.run(urls, node - 1);
+    void this.run(urls, Math.min(node, urls.length) - 1);
   }
 
   private async run(urls: readonly string[], firstIndex: number): Promise<never> {
@@ -56,6 +58,7 @@ export class Client {
     let isRefused = false;
     channel.on('error', (error) => {
       isRefused = true;
+      this.role.refused(this.channel === channel);
       this.role.log(String(error));
     });
     let restart = (): void => {};

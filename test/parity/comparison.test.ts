@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { casesOf } from './cells.ts';
 import { compare } from './comparison.ts';
 import { events } from './events.ts';
 import { type Measure, NOTHING, type Outcome } from './ledger.ts';
-import { queueCases } from './queues.ts';
 
 const ONE_COPY = 'one@1.durable.plain.persistent@3.acks@3';
 const NO_ACKS = 'all-synced@2.durable.plain.persistent@3.no-acks@1';
@@ -15,6 +15,10 @@ const IN_MEMORY = 'all-always@1.not-durable.plain.transient@3.none';
 const QUORUM = 'quorum@1.durable.plain.persistent@3.none';
 const BOTH_SIDES = 'quorum@1.durable.plain.persistent@3.slow@1@3';
 const AUTO_DELETE = 'all-always@2.auto-delete.priorities.persistent@1.acks@1';
+const SILENT_LEADER = 'all-synced@1.not-durable.plain.transient@3.acks@3';
+const BACKLOG = 'nodes-synced@2.durable.plain.persistent@2.backlog@2';
+const BYSTANDER = 'bystander.fanout.amqp091';
+const CLOSED = { consumerClosed: 1 };
 const ABANDONED = { vanished: 1, publisherClosed: 1, confirmWait: 76 };
 
 type Case = readonly [
@@ -63,19 +67,20 @@ const cases: readonly Case[] = [
   ],
   ['a wait may be a few seconds longer', 'stop', QUORUM, { confirmWait: 7 }, { confirmWait: 1 }, []],
   ['it must not last until a node is back', 'stop', QUORUM, { confirmWait: 15 }, { confirmWait: 1 }, ['confirmWait']],
-  ['a cancel is better than a closed channel', 'stop', ONE_COPY, { cancelled: 1 }, { consumerClosed: 1 }, []],
-  [
-    'a closed channel is worse than a cancel',
-    'stop',
-    ONE_COPY,
-    { consumerClosed: 1 },
-    { cancelled: 1 },
-    ['consumerClosed'],
-  ],
+  ['a cancel is worse than a closed connection', 'stop', ONE_COPY, { cancelled: 1 }, CLOSED, ['cancelled']],
+  ['so is a closed channel', 'stop', ONE_COPY, { ...CLOSED, channelClosed: 1 }, CLOSED, ['channelClosed']],
+  ['a closed connection is better than a cancel', 'stop', ONE_COPY, CLOSED, { cancelled: 1 }, []],
+  ['it is worse than an open one', 'stop', BYSTANDER, CLOSED, {}, ['consumerClosed']],
+  ['the gap of a bystander may be a second longer', 'power-loss', BYSTANDER, { gap: 1.2 }, { gap: 0.2 }, []],
+  ['it must not wait for a failover', 'power-loss', BYSTANDER, { gap: 1.7 }, { gap: 0.2 }, ['gap']],
+  ['a restart of its node has more noise', 'restart-all', BYSTANDER, { gap: 9 }, { ...CLOSED, gap: 4 }, []],
+  ['a request must not wait for a stopped node', 'stop', BYSTANDER, { answerWait: 15 }, {}, ['answerWait']],
+  ['a backlog must not wait for a mirror', 'power-loss', BACKLOG, { gap: 14 }, { confirmWait: 50 }, ['gap']],
+  ['nor must a new message', 'pause-20s', NO_ACKS, { deliveryWait: 20 }, { confirmWait: 20 }, ['deliveryWait']],
   ['a failover after a silence may mark a prefetch', 'partition-10s', BOTH_SIDES, { marked: 5, repeated: 1 }, {}, []],
   ['it marks nothing without consumers', 'partition-10s', QUORUM, { marked: 1 }, {}, ['marked']],
-  ['a delivery may wait for the confirm', 'pause-20s', NO_ACKS, { deliveryWait: 20 }, { confirmWait: 20 }, []],
-  ['it must not wait longer', 'pause-20s', NO_ACKS, { deliveryWait: 30 }, { confirmWait: 20 }, ['deliveryWait']],
+  ['a silent leader may deliver late', 'pause-20s', SILENT_LEADER, { deliveryWait: 20 }, { confirmWait: 20 }, []],
+  ['it must not wait longer', 'pause-20s', SILENT_LEADER, { deliveryWait: 30 }, { confirmWait: 20 }, ['deliveryWait']],
   ['the death of the only copy must not cancel its consumer', 'kill', ONE_COPY, { cancelled: 1 }, {}, ['cancelled']],
   ['late and marked is better than lost', 'partition-75s', NO_ACKS, { deliveryWait: 75, marked: 70 }, { lost: 70 }, []],
 ];
@@ -83,7 +88,7 @@ const cases: readonly Case[] = [
 for (const [claim, eventName, queueName, warren, rabbit, worse] of cases) {
   test(claim, () => {
     const event = events.find(({ name }) => name === eventName)!;
-    const queue = queueCases.find(({ name }) => name === queueName)!;
+    const queue = casesOf(event).find(({ name }) => name === queueName)!;
     const excesses = compare({ event, queue }, { ...NOTHING, ...warren }, { ...NOTHING, ...rabbit });
     assert.deepEqual(
       excesses.filter(({ difference }) => difference === null).map(({ measure }) => measure),

@@ -1,18 +1,19 @@
 /**
- * Decides whether Warren's outcome in a cell is worse than RabbitMQ's. A cell is one queue in one event.
+ * Decides whether Warren's outcome in a cell is worse than RabbitMQ's.
  *
  * A kind of outcome that RabbitMQ does not have is worse, however small. The exceptions are the few messages that are
  * in transit when a process or a connection ends, because RabbitMQ may have been lucky in each of its runs.
  * Where RabbitMQ has that kind too, the count depends on timing, and Warren may have twice as many.
  */
 import { PREFETCH, PUBLISH_MS } from './application.ts';
+import { type Case, isBystander, isQueue } from './cells.ts';
 import type { Event } from './events.ts';
 import { MEASURES, type Measure, type Outcome } from './ledger.ts';
 import type { QueueCase } from './queues.ts';
 
-export interface Cell {
+export interface Cell<Kind extends Case = Case> {
   readonly event: Event;
-  readonly queue: QueueCase;
+  readonly queue: Kind;
 }
 
 export interface Excess {
@@ -27,50 +28,69 @@ export interface Excess {
 const IN_TRANSIT = 2;
 /** The noise of waits in seconds: a failover, a client's pause before it connects again, and a busy machine. */
 const WAIT_NOISE = 6;
+/** The same for a bystander whose connection lasts. It needs no failover. */
+const BYSTANDER_NOISE = 1;
 
 interface Difference {
   /** The first column of its row in docs/getting-started/differences.md. */
   readonly subject: string;
   /** Returns the value that the difference explains, which is 0 for other cells and measures. */
-  limitOf(cell: Cell, measure: Measure, rabbit: Outcome): number;
+  limitOf(cell: Cell<QueueCase>, measure: Measure, rabbit: Outcome): number;
 }
 
-/** Where Warren is worse on purpose. */
+/** Where Warren is worse on purpose. No difference excuses a bystander, or a leader that has only lost a mirror. */
 export const differences: readonly Difference[] = [
   {
     subject: 'the leader of a replicated queue is silent for seconds',
-    limitOf: ({ event, queue }, measure) => {
-      const failsOver = event.silences && queue.leader === 1 && queue.copies !== 'one';
-      if (!failsOver) return 0;
+    limitOf: (cell, measure) => {
+      if (!isLeaderSilent(cell)) return 0;
       if (measure === 'repeated') return IN_TRANSIT;
-      return measure === 'marked' && queue.consumers !== 'none' ? 2 * PREFETCH : 0;
+      return measure === 'marked' && cell.queue.consumers !== 'none' ? 2 * PREFETCH : 0;
     },
   },
   {
     subject: 'a mirrored queue that cannot confirm',
-    limitOf: ({ event, queue }, measure, rabbit) =>
-      event.silences && queue.copies !== 'one' && measure === 'deliveryWait' ? rabbit.confirmWait + WAIT_NOISE : 0,
+    limitOf: (cell, measure, rabbit) =>
+      isLeaderSilent(cell) && measure === 'deliveryWait' ? rabbit.confirmWait + WAIT_NOISE : 0,
   },
 ];
 
-/** Returns the measures in which Warren is worse. */
-export function compare(cell: Cell, warren: Outcome, rabbit: Outcome): readonly Excess[] {
-  return MEASURES.filter((measure) => warren[measure] > limitOf(cell, measure, rabbit)).map((measure) => ({
+function isLeaderSilent({ event, queue }: Cell<QueueCase>): boolean {
+  return event.silences === true && queue.leader === 1 && queue.copies !== 'one';
+}
+
+/**
+ * Returns the measures in which Warren is worse.
+ * @param extraNoise seconds that a busy machine may add to each wait
+ */
+export function compare(cell: Cell, warren: Outcome, rabbit: Outcome, extraNoise = 0): readonly Excess[] {
+  const { event, queue } = cell;
+  const excuseOf = (measure: Measure): Difference | undefined =>
+    differences.find((one) => isQueue(queue) && warren[measure] <= one.limitOf({ event, queue }, measure, rabbit));
+  return MEASURES.filter((measure) => warren[measure] > limitOf(cell, measure, rabbit, extraNoise)).map((measure) => ({
     measure,
     warren: warren[measure],
     rabbit: rabbit[measure],
-    difference: differences.find((one) => warren[measure] <= one.limitOf(cell, measure, rabbit))?.subject ?? null,
+    difference: excuseOf(measure)?.subject ?? null,
   }));
 }
 
-function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): number {
+function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome, extraNoise: number): number {
   // A message that is late, refused, marked or repeated is better than one that is lost.
   const lost = rabbit.lost > IN_TRANSIT ? rabbit.lost : 0;
-  const luck = event.interrupts ? luckOf(queue, measure, rabbit) : 0;
+  const luck = event.interrupts && isQueue(queue) ? luckOf(queue, measure, rabbit) : 0;
+  // Warren chooses the node of a shovel itself, so a shovel may have to fail over.
+  const staysPut = isBystander(queue) && queue.shares !== 'shovel' && rabbit.consumerClosed === 0;
+  const noise = extraNoise + (staysPut ? BYSTANDER_NOISE : WAIT_NOISE);
+  // Libraries recover from a closed connection, but not from a cancel or a closed channel. So these two are worse.
+  const unrecovered = rabbit.cancelled + rabbit.channelClosed;
   switch (measure) {
     case 'confirmWait':
     case 'deliveryWait':
-      return 1.25 * (rabbit[measure] + (lost * PUBLISH_MS) / 1000) + WAIT_NOISE;
+      return 1.25 * (rabbit[measure] + (lost * PUBLISH_MS) / 1000) + noise;
+    case 'answerWait':
+    case 'gap':
+      return 1.25 * rabbit[measure] + noise;
     case 'nacked': {
       // A queue has ended while publishes waited on a cut-off node. RabbitMQ closes their channel without a confirm, so
       // its client must publish them again too. Any answer but a nack would lose them.
@@ -82,8 +102,11 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome): num
     case 'marked':
     case 'repeated':
       return 2 * rabbit[measure] + lost + luck;
-    case 'cancelled': // a consumer that keeps its channel is better off than one that loses it
-      return 2 * (rabbit.cancelled + rabbit.consumerClosed);
+    case 'cancelled':
+    case 'channelClosed':
+      return 2 * unrecovered;
+    case 'consumerClosed':
+      return 2 * (rabbit.consumerClosed + unrecovered);
     default:
       return 2 * rabbit[measure] + luck;
   }

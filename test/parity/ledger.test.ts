@@ -57,6 +57,11 @@ test('a backlog is no wait for a delivery', () => {
   assert.deepEqual(ledger.outcome(nowMs, false), NOTHING);
 });
 
+test('a gap begins and ends with a delivery or with the period', () => {
+  const { ledger } = ledgerAfter('p0 p1 - - - d0 - - d1');
+  assert.deepEqual([ledger.gap(0, 6000), ledger.gap(2000, 6000), ledger.gap(0, 9000)], [3, 2, 4]);
+});
+
 test('incidents are counted, but a queue vanishes only once', () => {
   const ledger = new Ledger();
   for (const incident of ['cancelled', 'cancelled', 'consumerClosed', 'vanished', 'vanished'] as const) {

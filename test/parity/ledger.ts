@@ -19,6 +19,8 @@ export const MEASURES = [
   'nacked',
   /** Consumers that the broker cancelled. */
   'cancelled',
+  /** Channels that the broker closed without their connection: working ones, and those that declare an exclusive queue. */
+  'channelClosed',
   /** Working channels of the publisher that were closed, alone or with their connection. */
   'publisherClosed',
   /** The same for consumers. */
@@ -29,6 +31,10 @@ export const MEASURES = [
   'confirmWait',
   /** The longest time from the creation of a message to its delivery, if the consumers keep up. */
   'deliveryWait',
+  /** The longest time for which the neighbour of a bystander waited for the answer to a request. */
+  'answerWait',
+  /** The longest time without a delivery, for a bystander or for the consumer of a long backlog. */
+  'gap',
 ] as const;
 
 export type Measure = (typeof MEASURES)[number];
@@ -52,7 +58,7 @@ interface Message {
   readonly deliveries: Delivery[];
 }
 
-export type Incident = 'cancelled' | 'publisherClosed' | 'consumerClosed' | 'vanished';
+export type Incident = 'cancelled' | 'channelClosed' | 'publisherClosed' | 'consumerClosed' | 'vanished';
 
 export class Ledger {
   private readonly messages: Message[] = [];
@@ -108,6 +114,7 @@ export class Ledger {
     const longest = (endOf: (message: Message) => number): number =>
       Math.round(Math.max(0, ...messages.map((message) => endOf(message) - message.createdMs)) / 1000);
     return {
+      ...NOTHING,
       lost: messages.filter(({ confirmedMs, deliveries }) => confirmedMs !== null && deliveries.length === 0).length,
       repeated: beyondFirst(messages.map(({ deliveries }) => deliveries.length)),
       unmarked: beyondFirst(unmarkedCounts),
@@ -115,12 +122,19 @@ export class Ledger {
       marked: copies.filter((deliveries, i) => deliveries.length > 0 && unmarkedCounts[i] === 0).length,
       nacked: messages.filter(({ isNacked }) => isNacked).length,
       cancelled: count('cancelled'),
+      channelClosed: count('channelClosed'),
       publisherClosed: count('publisherClosed'),
       consumerClosed: count('consumerClosed'),
       vanished: Math.min(1, count('vanished')),
       confirmWait: longest(({ confirmedMs }) => confirmedMs ?? nowMs),
       deliveryWait: keepsUp ? longest(({ deliveries, createdMs }) => deliveries[0]?.atMs ?? createdMs) : 0,
     };
+  }
+
+  /** Returns the longest time without a delivery in this period, in seconds. */
+  gap(fromMs: number, untilMs: number): number {
+    const times = this.deliveries.map(({ atMs }) => atMs).filter((atMs) => atMs > fromMs && atMs < untilMs);
+    return secondsOf(Math.max(...[...times, untilMs].map((atMs, i) => atMs - (times[i - 1] ?? fromMs))));
   }
 
   private reorderedCount(): number {
@@ -134,6 +148,11 @@ export class Ledger {
     }
     return count;
   }
+}
+
+/** Rounds to a tenth of a second. */
+export function secondsOf(ms: number): number {
+  return Math.round(ms / 100) / 10;
 }
 
 function beyondFirst(counts: readonly number[]): number {

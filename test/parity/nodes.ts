@@ -15,6 +15,7 @@ import { rabbitRelease } from '../support/broker/rabbit-release.ts';
 /** The last release with mirrored queues. */
 export const REFERENCE_VERSION = '3.13.7';
 const COOKIE = 'THESECRETOFANISOLATEDTESTCLUSTER';
+const PLUGINS = ['rabbitmq_amqp1_0', 'rabbitmq_mqtt', 'rabbitmq_stomp', 'rabbitmq_shovel'];
 const START_MS = 180_000;
 const STOP_MS = 120_000;
 const COMMAND_MS = 120_000;
@@ -48,6 +49,7 @@ export function rabbit(): Broker {
 
 export class BrokerNode {
   readonly name: string;
+  readonly address: string;
   readonly url: string;
   private readonly broker: Broker;
   private readonly place: NodePlace;
@@ -61,18 +63,20 @@ export class BrokerNode {
     this.broker = broker;
     this.place = place;
     this.name = `rabbit@${place.host}`;
+    this.address = place.address;
     this.url = `amqp://${place.address}?heartbeat=60`;
     const folder = join(clusterFolder, place.host);
     this.folder = folder;
     const settings = [
       'loopback_users = none',
-      'cluster_partition_handling = pause_minority',
+      // One of two nodes is a minority, and would pause whenever the other one is away.
+      `cluster_partition_handling = ${founders.length > 2 ? 'pause_minority' : 'ignore'}`,
       'cluster_formation.peer_discovery_backend = classic_config',
       ...founders.map(({ host }, i) => `cluster_formation.classic_config.nodes.${i + 1} = rabbit@${host}`),
     ];
     mkdirSync(folder);
     writeFileSync(join(folder, 'rabbitmq.conf'), `${settings.join('\n')}\n`);
-    writeFileSync(join(folder, 'enabled_plugins'), '[].\n');
+    writeFileSync(join(folder, 'enabled_plugins'), `[${PLUGINS}].\n`);
     writeFileSync(join(folder, '.erlang.cookie'), COOKIE, { mode: 0o600 });
     this.environment = {
       ...process.env,

@@ -1,5 +1,5 @@
 /**
- * The queues of the comparison with RabbitMQ, and their clients. All of them run during each event.
+ * The queues of the comparison with RabbitMQ, and their clients. They run side by side during an event.
  *
  * Events strike node 1, and node 2 if they need a second one. A queue with two copies has them on these nodes, so it
  * loses either its leader or its mirror. The table has each kind of copies with each leader and each kind of consumer,
@@ -15,14 +15,17 @@ export interface QueueCase {
   readonly name: string;
   readonly copies: Copies;
   readonly leader: NodeNumber;
-  /** A queue with `auto-delete` is not durable, and one that `expires` is. */
-  readonly life: 'durable' | 'not-durable' | 'auto-delete' | 'expires';
+  /** A queue with `auto-delete` is not durable, and one that `expires` is. An `exclusive` one moves with its consumer. */
+  readonly life: 'durable' | 'not-durable' | 'auto-delete' | 'expires' | 'exclusive';
   /** With `dead-letters`, messages wait for their TTL in a second queue of the same kind. */
   readonly feature: 'plain' | 'dead-letters' | 'priorities' | 'single-active';
   readonly messages: 'persistent' | 'transient';
   readonly publisherNode: NodeNumber;
-  /** `slow` consumers acknowledge too, but never catch up with a backlog. With `none`, the queue is read at the end. */
-  readonly consumers: 'acks' | 'no-acks' | 'slow' | 'none';
+  /**
+   * `slow` consumers acknowledge too, but never catch up with a short backlog. A `backlog` lasts for the whole event, even
+   * if nothing can be published. With `none`, the queue is read at the end.
+   */
+  readonly consumers: 'acks' | 'no-acks' | 'slow' | 'backlog' | 'none';
   readonly consumerNodes: readonly NodeNumber[];
 }
 
@@ -89,6 +92,13 @@ const rows: readonly Row[] = [
   // A backlog with a consumer on each side of a partition shows whether a replaced leader still delivers.
   ['all-synced', 1, 'durable', 'plain', 'persistent', 3, 'slow', [1, 3]],
   ['quorum', 1, 'durable', 'plain', 'persistent', 3, 'slow', [1, 3]],
+  // Two copies, of which the mirror or the leader is struck.
+  ['exactly-synced', 2, 'durable', 'plain', 'persistent', 3, 'backlog', [3]],
+  ['nodes-synced', 2, 'durable', 'plain', 'persistent', 2, 'backlog', [2]],
+  ['nodes-synced', 1, 'durable', 'plain', 'persistent', 3, 'backlog', [3]],
+  ['one', 1, 'exclusive', 'plain', 'transient', 1, 'acks', [1]],
+  ['one', 1, 'exclusive', 'plain', 'transient', 3, 'acks', [1]],
+  ['one', 3, 'exclusive', 'plain', 'transient', 3, 'acks', [3]],
 ];
 
 export const queueCases: readonly QueueCase[] = rows.map(
@@ -98,10 +108,6 @@ export const queueCases: readonly QueueCase[] = rows.map(
     return { name, copies, leader, life, feature, messages, publisherNode, consumers, consumerNodes };
   },
 );
-
-export function queuesMatching(pattern: string): readonly QueueCase[] {
-  return queueCases.filter(({ name }) => new RegExp(pattern).test(name));
-}
 
 /** Returns the nodes that have a copy of the queue before the event. */
 export function nodesOf({ copies, leader }: QueueCase): readonly NodeNumber[] {

@@ -1,6 +1,6 @@
 /**
- * The text form of recorded outcomes. Each event has a heading with its number of runs, and a line for each queue with
- * the measures that are not 0. Each value is the worst of all runs.
+ * The text form of recorded outcomes. A heading names an event, and the number of runs of the cells below it. Each cell
+ * has a line with the measures that are not 0. Each value is the worst of all runs.
  *
  *     [kill] 3 runs
  *     quorum@1.durable.plain.persistent@3.none confirmWait=1
@@ -10,37 +10,40 @@ import { MEASURES, type Measure, NOTHING, type Outcome } from './ledger.ts';
 /** Outcomes by the name of their queue. */
 export type Outcomes = Readonly<Record<string, Outcome>>;
 
-export interface EventRecord {
+interface CellRecord {
   readonly runs: number;
-  readonly outcomes: Outcomes;
+  readonly outcome: Outcome;
 }
+
+/** Records by the name of their queue. */
+export type EventRecord = Readonly<Record<string, CellRecord>>;
 
 /** Records by the name of their event. */
 export type Recording = Readonly<Record<string, EventRecord>>;
 
-/**
- * Returns the record with one more run.
- * @throws Error if the run has other queues, because the number of runs would be wrong for them
- */
-export function withRun(record: EventRecord | undefined, run: Outcomes): EventRecord {
-  if (record === undefined) return { runs: 1, outcomes: run };
-  if (Object.keys(record.outcomes).join() !== Object.keys(run).join()) {
-    throw new Error('the recording has other queues: record it anew, without --merge');
-  }
-  const worstOf = (one: Outcome, other: Outcome): Outcome =>
-    Object.fromEntries(MEASURES.map((measure) => [measure, Math.max(one[measure], other[measure])])) as Outcome;
-  const entries = Object.entries(run).map(([queue, outcome]) => [queue, worstOf(outcome, record.outcomes[queue]!)]);
-  return { runs: record.runs + 1, outcomes: Object.fromEntries(entries) };
+/** Returns the record with one more run of some cells. */
+export function withRun(record: EventRecord, run: Outcomes): EventRecord {
+  const entries = Object.entries(run).map(([queue, latest]) => {
+    const { runs, outcome } = record[queue] ?? { runs: 0, outcome: NOTHING };
+    const worst = MEASURES.map((measure) => [measure, Math.max(outcome[measure], latest[measure])]);
+    return [queue, { runs: runs + 1, outcome: Object.fromEntries(worst) }];
+  });
+  return { ...record, ...Object.fromEntries(entries) };
+}
+
+export function formatCell(queue: string, outcome: Outcome): string {
+  return [queue, ...MEASURES.filter((key) => outcome[key] > 0).map((key) => `${key}=${outcome[key]}`)].join(' ');
 }
 
 export function formatRecording(recording: Recording): string {
-  const lineOf = ([queue, outcome]: [string, Outcome]): string =>
-    [queue, ...MEASURES.filter((measure) => outcome[measure] > 0).map((key) => `${key}=${outcome[key]}`)].join(' ');
-  return Object.entries(recording)
-    .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([event, { runs, outcomes }]) => [`[${event}] ${runs} runs`, ...Object.entries(outcomes).map(lineOf), ''])
-    .map((lines) => lines.join('\n'))
-    .join('\n');
+  const sections = new Map<string, string>();
+  for (const event of Object.keys(recording).sort()) {
+    for (const [queue, { runs, outcome }] of Object.entries(recording[event]!)) {
+      const heading = `[${event}] ${runs} ${runs === 1 ? 'run' : 'runs'}\n`;
+      sections.set(heading, `${sections.get(heading) ?? heading}${formatCell(queue, outcome)}\n`);
+    }
+  }
+  return [...sections.values()].join('\n');
 }
 
 /**
@@ -48,21 +51,21 @@ export function formatRecording(recording: Recording): string {
  * @throws Error for a line that is not valid
  */
 export function parseRecording(text: string): Recording {
-  const recording: Record<string, EventRecord> = {};
-  let outcomes: Record<string, Outcome> | null = null;
+  const recording: Record<string, Record<string, CellRecord>> = {};
+  let section: { readonly event: string; readonly runs: number } | null = null;
   for (const line of text.split('\n').filter((one) => one !== '' && !one.startsWith('#'))) {
-    const heading = /^\[(.+)\] (\d+) runs$/.exec(line);
+    const heading = /^\[(.+)\] (\d+) runs?$/.exec(line);
     if (heading !== null) {
-      outcomes = {};
-      recording[heading[1]!] = { runs: Number(heading[2]), outcomes };
+      section = { event: heading[1]!, runs: Number(heading[2]) };
+      recording[section.event] ??= {};
       continue;
     }
     const [queue, ...words] = line.split(' ');
     const values = words.map((word) => word.split('=')).map(([key, value]) => [key as Measure, Number(value)] as const);
-    if (outcomes === null || values.some(([key, value]) => !MEASURES.includes(key) || !(value >= 0))) {
+    if (section === null || values.some(([key, value]) => !MEASURES.includes(key) || !(value >= 0))) {
       throw new Error(`invalid line in the recording: ${line}`);
     }
-    outcomes[queue!] = { ...NOTHING, ...Object.fromEntries(values) };
+    recording[section.event]![queue!] = { runs: section.runs, outcome: { ...NOTHING, ...Object.fromEntries(values) } };
   }
   return recording;
 }

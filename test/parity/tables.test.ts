@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { casesOf } from './cells.ts';
 import { differences } from './comparison.ts';
 import { events } from './events.ts';
 import { REFERENCE_VERSION } from './nodes.ts';
@@ -31,7 +32,7 @@ function valuesOf(queue: QueueCase): readonly string[] {
 }
 
 test('each possible pair of values has a queue', () => {
-  const rows = queueCases.filter(({ consumers }) => consumers !== 'slow').map(valuesOf);
+  const rows = queueCases.filter(({ name }) => !/slow|backlog|exclusive/.test(name)).map(valuesOf);
   const columns = rows[0]!.map((_, i) => [...new Set(rows.map((row) => row[i]!))]);
   const pairs = columns.flatMap((ones, i) =>
     ones.flatMap((one) => columns.slice(i + 1).flatMap((others) => others.map((other) => [one, other]))),
@@ -40,11 +41,16 @@ test('each possible pair of values has a queue', () => {
   assert.deepEqual(missing.map((pair) => pair.join(' ')).sort(), IMPOSSIBLE.toSorted());
 });
 
-test('the recording has each queue in each event', () => {
+test('the recording has only cells that exist', () => {
   const recording = parseRecording(read(`test/parity/rabbitmq-${REFERENCE_VERSION}.txt`));
-  const recorded = Object.entries(recording).map(([event, { outcomes }]) => [event, Object.keys(outcomes)]);
-  const expected = events.map((event) => [event.name, queueCases.map(({ name }) => name)]);
-  assert.deepEqual(Object.fromEntries(recorded), Object.fromEntries(expected));
+  const recorded = Object.entries(recording).flatMap(([event, cells]) =>
+    Object.keys(cells).map((name) => `${event} ${name}`),
+  );
+  const existing = new Set(events.flatMap((event) => casesOf(event).map(({ name }) => `${event.name} ${name}`)));
+  assert.deepEqual(
+    recorded.filter((cell) => !existing.has(cell)),
+    [],
+  );
 });
 
 test('each deliberate difference has its row in the manual', () => {
