@@ -43,6 +43,7 @@ const FEATURES = {
   kept_deliveries: { level: 13, description: 'A delivery without acknowledgement survives a broken link' },
   large_message_lane: { level: 3, description: 'Large messages between nodes do not delay those of other queues' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
+  lone_leaders: { level: 16, description: 'A classic queue goes on delivering while a mirror does not answer' },
   mirrored_transient_queues: { level: 13, description: 'Policies also mirror queues that are not durable' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },
   node_zones: { level: 11, description: 'Replicas are spread over the zones of the nodes' },
