@@ -70,13 +70,14 @@ function alterInSync(state: MetadataState, command: AlterInSync): CommandReply {
   const { replication } = queue;
   const stale = staleReason(queue, command.epoch, command.version);
   if (stale !== null) return refused(stale);
-  const { inSync, marked } = command;
+  const { inSync, marked, epoch, loneAt } = command;
   const wrong =
     wrongMembers(queue, inSync, marked) ??
     wrongAdded(state, replication, command) ??
     belowMinInSync(state, replication, inSync, replication.minInSync);
   if (wrong !== null) return refused(`${queueText(command.queue)}: ${wrong}`);
-  const after = { ...withCompared(replication, command.added), inSync, marked };
+  const lone = loneAt !== undefined && hasFeature(state, 'lone_leaders') && { loneBound: { epoch, position: loneAt } };
+  const after = { ...withCompared(replication, command.added), inSync, marked, ...lone };
   put(state, { ...queue, replication: withRestored(state, after) });
   return { type: 'ok' };
 }

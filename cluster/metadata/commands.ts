@@ -70,6 +70,8 @@ const REPLICATION_COMMANDS = {
     marked: texts,
     /** Members that are added or lose their mark, with incarnation and assignment from their joins (rules 12, 15). */
     added: list(record({ nodeId: text, incarnation: int, assignment: int })),
+    /** Position of a lone bound that the roster must note (rule 62). Needs the feature `lone_leaders`. */
+    loneAt: optional(int),
   },
   /**
    * Sets the replicas of a queue. Sent by the controller when policies or nodes change, or by an operator for a

@@ -120,6 +120,8 @@ export interface QueueReplication {
   readonly lostDisks?: readonly string[];
   /** The last promotion that may have lost confirmed messages. Absent: none, or an operator has dismissed it. */
   readonly loss?: { readonly nodeName: string; readonly epoch: number };
+  /** The last bound that a leader has used without a commit. A log that lacks it has no valid bound (rule 62). */
+  readonly loneBound?: { readonly epoch: number; readonly position: number };
 }
 
 /** Key: JSON.stringify([vhost, name]). */

@@ -100,6 +100,6 @@ function isStillAsked({ copy, change }: Asked): boolean {
 
 function alterOf({ copy, change }: Asked): AlterInSync {
   const { vhost, name, id } = copy.queue;
-  const { epoch, baseVersion: version, inSync, marked, added } = change;
-  return { type: 'alter-in-sync', queue: { vhost, name, id }, epoch, version, inSync, marked, added };
+  const { baseVersion: version, ...fields } = change;
+  return { type: 'alter-in-sync', queue: { vhost, name, id }, version, ...fields };
 }

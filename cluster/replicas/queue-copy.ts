@@ -103,7 +103,7 @@ export class QueueCopy implements LeaderOutput {
   get isIdle(): boolean {
     const { leader, commits } = this;
     if (leader === null) return true;
-    return leader.isIdle && !this.isBeingSurveyed && commits?.isKeeping !== true && commits?.permit?.isWaiting !== true;
+    return leader.isIdle && !this.isBeingSurveyed && commits?.isKeeping !== true && commits?.permit?.isIdle !== false;
   }
 
   /**
@@ -231,6 +231,7 @@ export class QueueCopy implements LeaderOutput {
    */
   private tellWhenCommitted(leader: LeaderLog): boolean {
     if (this.commits !== null || this.isHandingOver || leader.watermark < leader.syncTarget) return false;
+    if (leader.inheritance.state === 'unchecked') return false;
     // Wait, because the broker reads the number of messages per lane only once, in `onLeading`.
     if (this.isBeingSurveyed) return false;
     this.commits = this.host.listener.onLeading(this.queue.id, leader);

@@ -61,6 +61,12 @@ const SLICED_BYTES_MAX = 4 * 1024 * 1024;
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
 
 /**
+ * The interval between the settles of a lone leader, as a share of the time for which it has been alone. Uncommitted
+ * operations stay in memory, and a year has fewer than 2,000 such intervals.
+ */
+const LONE_SETTLES_SHARE = 0.01;
+
+/**
  * Messages are deferred only while the uncommitted ones are smaller than this. Further publishers wait for the commit,
  * so a slow disk causes back-pressure even if every message is settled immediately.
  */
@@ -115,6 +121,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private keptAtMs = Number.NEGATIVE_INFINITY;
   /** Messages that clients held when this leader began. They stay with their holders and do not count as ready. */
   private claimed = new PositionSet();
+  /** See `writeAlone`. */
+  private aloneSinceMs = 0;
+  private settlesDueAtMs = 0;
   private isEnded = false;
 
   /** @param mayRequeue returns whether every node can read a requeue */
@@ -169,7 +178,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * message that is still waiting.
    */
   mayHandOut(bodyBytes: number, isPersistent = true): boolean {
-    const isSafe = this.isFlowing || (!isPersistent && this.leader.isAlone); // no commit makes such a message safer
+    // No commit makes a transient message safer if there are no followers.
+    const isSafe = this.isFlowing || this.permit.isLone || (!isPersistent && this.leader.isAlone);
     return isSafe && this.waiting.length === 0 && !hasParts(bodyBytes);
   }
 
@@ -196,7 +206,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** Appends the transient messages that no consumer has taken in time. */
   advance(nowMs: number): void {
-    this.permit.advance();
+    this.permit.advance(nowMs);
+    if (this.permit.isOverridden) this.writeAlone(nowMs);
+    else this.aloneSinceMs = this.settlesDueAtMs = nowMs;
     if (!this.isKeeping || nowMs < this.keptAtMs + KEPT_MS) return;
     const { settledAt } = this;
     const hasSettles = this.settling.length > 0;
@@ -205,6 +217,22 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.keptEnd = this.next;
     this.keptAtMs = nowMs;
     this.turn.markDirty(this);
+  }
+
+  /**
+   * Appends what would otherwise wait for a commit: the next parts of large messages, which hold up all other operations,
+   * and settles, which a crash of this node would lose (rule 64).
+   */
+  private writeAlone(nowMs: number): void {
+    if (this.isEnded) return;
+    if (this.waiting.length > 0) {
+      if (this.leader.replica.stored >= this.sliceEnd) this.slicedBytes = 0;
+      this.turn.markDirty(this);
+    } else if (nowMs >= this.settlesDueAtMs && this.deferred.length === 0 && this.settling.length > 0) {
+      this.settlesDueAtMs = nowMs + (nowMs - this.aloneSinceMs) * LONE_SETTLES_SHARE;
+      this.appendSettles();
+      this.turn.markDirty(this);
+    }
   }
 
   append(item: QueuedMessage): void {

@@ -15,6 +15,18 @@ const STATE = PART_LANE;
 const OPEN = 1;
 const DOUBTFUL = 2;
 const PER_LANE = 4;
+/** The flags of `BoundFlag` follow the number of lanes. */
+const PER_FLAG = 256 * PER_LANE;
+
+/** What a bound in the log tells the next leader of a pair (rule 63). They need the feature `lone_leaders`. */
+export const BoundFlag = {
+  /** The other replica may have a higher bound that was never committed. */
+  pair: 1,
+  /** This bound is such a one, or follows it before its commit. */
+  lone: 2,
+  /** With `pair`: the leader hands out nothing more in its epoch. */
+  last: 4,
+} as const;
 
 export class Bound {
   /** If true, the lanes that are not listed have no limit, not even at the end of the log. Otherwise their limit is 0. */
@@ -22,11 +34,14 @@ export class Bound {
   /** True if a former leader may have delivered messages that this log lacks, and that may still be published again. */
   readonly isDoubtful: boolean;
   readonly lanes: ReadonlyMap<number, number>;
+  /** A sum of `BoundFlag`. Only a bound that was read from a log has any. */
+  readonly flags: number;
 
-  constructor(isOpen: boolean, isDoubtful: boolean, lanes: ReadonlyMap<number, number> = new Map()) {
+  constructor(isOpen: boolean, isDoubtful: boolean, lanes: ReadonlyMap<number, number> = new Map(), flags = 0) {
     this.isOpen = isOpen;
     this.isDoubtful = isDoubtful;
     this.lanes = lanes;
+    this.flags = flags;
   }
 
   /** Returns the bound at the end of a log, or null if the log has none. */
@@ -34,12 +49,22 @@ export class Bound {
     const state = table.get(BOUND_ID_MIN + STATE);
     if (state === null) return null;
     const lanes = new Map<number, number>();
-    const count = Math.floor(state.sequence / PER_LANE);
+    const count = Math.floor((state.sequence % PER_FLAG) / PER_LANE);
     for (let lane = 0; lane < STATE && lanes.size < count; lane++) {
       const row = table.get(BOUND_ID_MIN + lane);
       if (row?.position === state.position) lanes.set(lane, row.sequence);
     }
-    return new Bound((state.sequence & OPEN) !== 0, (state.sequence & DOUBTFUL) !== 0, lanes);
+    const flags = Math.floor(state.sequence / PER_FLAG);
+    return new Bound((state.sequence & OPEN) !== 0, (state.sequence & DOUBTFUL) !== 0, lanes, flags);
+  }
+
+  /** Returns the position of that bound, or -1. */
+  static positionIn(table: PublisherTable): number {
+    return table.get(BOUND_ID_MIN + STATE)?.position ?? -1;
+  }
+
+  has(flag: number): boolean {
+    return (this.flags & flag) !== 0;
   }
 
   /** Returns the first position of a lane that was not handed out. */
@@ -51,9 +76,9 @@ export class Bound {
     return new Bound(this.isOpen, true, this.lanes);
   }
 
-  toNumbers(): number[] {
-    const flags = (this.isOpen ? OPEN : 0) | (this.isDoubtful ? DOUBTFUL : 0);
-    return [STATE, flags + PER_LANE * this.lanes.size, ...[...this.lanes].flat()];
+  toNumbers(flags = 0): number[] {
+    const state = (this.isOpen ? OPEN : 0) | (this.isDoubtful ? DOUBTFUL : 0);
+    return [STATE, state + PER_LANE * this.lanes.size + PER_FLAG * flags, ...[...this.lanes].flat()];
   }
 }
 

@@ -18,6 +18,8 @@ export interface InSyncChange {
   readonly marked: readonly string[];
   /** Members that are added or lose their mark, with the incarnation and assignment from their joins. */
   readonly added: readonly { nodeId: string; incarnation: number; assignment: number }[];
+  /** Position of a lone bound that the roster must note (rule 62). */
+  readonly loneAt?: number;
 }
 
 /** The state of a replica, as its leader sees it. */
@@ -79,9 +81,12 @@ export class InSyncSet {
     this.isProposalOpen = false;
   }
 
-  /** Returns the change to propose now, or null. The change counts for the required set from this moment on. */
-  review(healthOf: (nodeId: string) => ReplicaHealth): InSyncChange | null {
-    if (this.isProposalOpen || this.isSettled(healthOf)) return null;
+  /**
+   * Returns the change to propose now, or null. The change counts for the required set from this moment on.
+   * @param loneAt see `InSyncChange`; -1 if there is none
+   */
+  review(healthOf: (nodeId: string) => ReplicaHealth, loneAt = -1): InSyncChange | null {
+    if (this.isProposalOpen || (loneAt < 0 && this.isSettled(healthOf))) return null;
     const { role } = this;
     const grown = role.replicas.filter(
       ({ nodeId }) => this.isMember(nodeId) || healthOf(nodeId) === ReplicaHealth.complete,
@@ -92,7 +97,7 @@ export class InSyncSet {
       (nodeId) => inSync.includes(nodeId) && healthOf(nodeId) !== ReplicaHealth.complete && nodeId !== this.self,
     );
     if (inSync.length === role.inSync.length && inSync.every((nodeId) => this.isMember(nodeId))) {
-      if (marked.length === role.marked.length) return null;
+      if (marked.length === role.marked.length && loneAt < 0) return null;
     }
     const added = kept.filter(({ nodeId }) => !this.isMember(nodeId) || this.isUnmarked(nodeId, marked));
     const change: InSyncChange = {
@@ -101,6 +106,7 @@ export class InSyncSet {
       inSync,
       marked,
       added: added.map(({ nodeId, incarnation, assignment }) => ({ nodeId, incarnation, assignment })),
+      ...(loneAt >= 0 && { loneAt }),
     };
     this.isProposalOpen = true;
     this.remember(change);

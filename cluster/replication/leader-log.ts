@@ -15,7 +15,7 @@
  *   joins       Pass joins through WaitingJoins first, because this node may not know yet that it leads.
  *   flush       Call it at the end of each turn in which `wake` was called.
  *
- * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49, 55.
+ * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49, 55, 61 to 63.
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
@@ -24,11 +24,12 @@ import type { FetchFrame, FrameHead, JoinFrame, StoredFrame } from '../../proto/
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import { BatchBuilder } from './batch-builder.ts';
 import { BodySender, FETCH_RANGES_MAX } from './body-sender.ts';
-import { Bound, UNKNOWN_BOUND } from './bound.ts';
+import { Bound, BoundFlag, UNKNOWN_BOUND } from './bound.ts';
 import { provenCommitted } from './diff-sync.ts';
 import type { FollowerFeed } from './follower-feed.ts';
 import { Followers, whyJoinIsRefused } from './followers.ts';
 import { InSyncSet, ReplicaHealth } from './in-sync-set.ts';
+import { Inheritance } from './inheritance.ts';
 import type { LeaderNode, LeaderOutput, SendingLog } from './leader-output.ts';
 import { type LogReader, LogReads } from './log-reads.ts';
 import { PUBLISHER_ID_MAX } from './publisher-table.ts';
@@ -48,7 +49,13 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   /** End of the log when this epoch began. */
   readonly startLast: number;
   /** Position that a replica must store to get in sync: `startLast` plus the settles of holes (rules 13 and 31). */
-  readonly syncTarget: number;
+  syncTarget: number;
+  /** The queue must not open while this is `unchecked`. */
+  readonly inheritance: Inheritance;
+  /** Position of the last lone bound of this epoch, or -1 (rule 61). */
+  loneAt = -1;
+  /** Position from which all bounds have the flag `pair`. Infinity if the last one lacks it. */
+  private pairedAt: number;
   private readonly output: LeaderOutput;
   private role: QueueRole;
   private readonly set: InSyncSet;
@@ -94,14 +101,24 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     replica.owner = this;
     this.startLast = replica.last;
     const bound = Bound.of(replica.publishers);
-    const isStale = replica.history.lastEpoch < (role.lossEpoch ?? 0);
+    this.inheritance = new Inheritance(replica, role, nowMs);
+    this.pairedAt = this.inheritance.isPairHandedOver ? replica.last : Infinity;
     this.takeOverSync();
-    // The bound of a replica that was not in sync may be too low. Another one outlasts the publishers (rule 36).
-    if (bound !== null && isStale) this.bound(UNKNOWN_BOUND.toNumbers());
-    else if (bound !== null && replica.last > this.startLast) this.bound(bound.withDoubt().toNumbers());
+    if (this.inheritance.state === 'stale') this.forgetBound();
+    else if (bound !== null && replica.last > this.startLast) {
+      // The bound outlasts the publishers (rule 36).
+      this.append(OperationKind.bound, true, bound.withDoubt().toNumbers(bound.flags & ~BoundFlag.last));
+    }
     this.settleHoles();
     this.syncTarget = replica.last;
     output.wake();
+  }
+
+  /** Replaces a bound that may be too low. If this leader fails before the commit, the flag tells the next one. */
+  private forgetBound(): void {
+    const flags = this.role.loneRoute === undefined ? 0 : BoundFlag.lone;
+    this.syncTarget = this.append(OperationKind.bound, true, UNKNOWN_BOUND.toNumbers(flags));
+    this.isAwaited = true;
   }
 
   /**
@@ -184,6 +201,29 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.role.replicas.length === 1 || this.node.isWitnessed();
   }
 
+  get mayUseLoneBound(): boolean {
+    return this.role.loneRoute !== undefined;
+  }
+
+  /** True if new bounds get the flag `pair`. */
+  get isPair(): boolean {
+    return this.role.loneRoute === 'pair' && this.role.inSync.length === 2;
+  }
+
+  /** True if every replica that can lead next has the last lone bound, or will learn that it lacks it (rule 61). */
+  get isLoneBoundSafe(): boolean {
+    const { loneAt, replica } = this;
+    const noted = this.role.loneBound;
+    if (loneAt <= replica.watermark || (noted?.epoch === this.epoch && noted.position === loneAt)) return true;
+    return this.isOwnDiskEnough && loneAt <= replica.stored;
+  }
+
+  /** True if no other replica can be elected without asking this one (rule 63). */
+  private get isOwnDiskEnough(): boolean {
+    const { length } = this.set.required;
+    return length === 0 || (length === 1 && this.pairedAt <= this.replica.watermark);
+  }
+
   /** Returns memory for an entry that `publish` then need not copy. `publish` must be the next call. */
   entryRoom(bytes: number): Buffer {
     return this.isAlone ? Buffer.allocUnsafe(bytes) : this.batch.entryRoom(bytes);
@@ -224,9 +264,14 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.append(OperationKind.forget, true, ids);
   }
 
-  /** Appends a bound and returns its position. @param numbers see `Bound` */
-  bound(numbers: readonly number[]): number {
-    return this.append(OperationKind.bound, true, numbers);
+  /** Appends a bound and returns its position. Nothing may be handed out after the `last` one. */
+  bound(bound: Bound, kind: 'plain' | 'lone' | 'last'): number {
+    const { isPair, nextPosition } = this;
+    if (kind === 'lone') this.loneAt = nextPosition;
+    this.pairedAt = isPair ? Math.min(this.pairedAt, nextPosition) : Infinity;
+    const pair = isPair ? BoundFlag.pair | (kind === 'last' ? BoundFlag.last : 0) : 0;
+    const lone = this.loneAt > this.watermark ? BoundFlag.lone : 0;
+    return this.append(OperationKind.bound, true, bound.toNumbers(pair | lone));
   }
 
   /** Leaves positions unused. It must follow an operation of this epoch. */
@@ -308,6 +353,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   /** Answers a join. First raises the watermark if the follower knows of a higher committed position (rule 24). */
   private admitFollower(nodeId: string, join: JoinFrame): void {
     const { replica } = this;
+    if (this.inheritance.onJoin(nodeId, join)) this.forgetBound();
     const committed = provenCommitted(replica, join);
     if (committed > replica.watermark) {
       this.proven = Math.max(this.proven, committed);
@@ -315,7 +361,9 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     }
     // The join waits until the watermark has reached `committed`. It also waits for the commit of operations that were
     // appended while there were no followers. These operations are not in the tail, so they cannot be sent.
-    if (committed > replica.watermark || replica.watermark + 1 < replica.tail.first) {
+    // And the follower must not truncate a lone bound before this disk has its replacement (rule 63).
+    const isOnlyRecord = join.hasLoneBound === true && replica.stored < this.syncTarget;
+    if (committed > replica.watermark || replica.watermark + 1 < replica.tail.first || isOnlyRecord) {
       this.deferredJoins.set(nodeId, join);
       return;
     }
@@ -387,7 +435,9 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     invariant(role.epoch === this.epoch, 'a leader serves one epoch');
     this.batch.close(); // close the batch now: a role without followers builds no batches
     this.replica.applySkipped();
+    const wasPair = this.isPair;
     this.role = role;
+    if (this.isPair !== wasPair) this.output.wake(); // so that `Permit` renews the bound
     this.followers.onRole(role);
     this.set.onRole(role);
     this.advanceWatermark();
@@ -411,6 +461,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   advance(nowMs: number): void {
     this.nowMs = nowMs;
     if (this.isStopped) return;
+    if (this.inheritance.state === 'unchecked') this.checkInheritance();
     this.advanceWatermark();
     this.retryDeferredJoins();
     const { last, watermark } = this.replica;
@@ -426,8 +477,14 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.output.wake();
   }
 
+  private checkInheritance(): void {
+    const isLost = (nodeId: string): boolean => this.healthOf(nodeId) === ReplicaHealth.lost;
+    if (this.inheritance.advance(this.nowMs, this.role, isLost)) this.forgetBound();
+  }
+
   /** True while `advance` would do nothing: no answer is due, no replica is awaited, and everything is committed. */
   get isIdle(): boolean {
+    if (this.inheritance.state === 'unchecked') return false;
     const isSent = this.followers.isAllSent && !this.bodies.isOwing;
     if (this.deferredJoins.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
     return this.set.required.every((nodeId) => !this.followers.isAwaited(nodeId, this.nowMs));
@@ -487,11 +544,18 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private review(): void {
     if (this.isStopped) return;
     this.set.isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
-    const change = this.set.review(this.healthOf);
+    const needsNote = !this.isLoneBoundSafe && !this.isOwnDiskEnough;
+    const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1);
     if (change === null) return;
     this.output.propose(change);
   }
 
+  /** The position that a new member must have stored (rules 13 and 63). */
+  private get completeAt(): number {
+    if (this.inheritance.state === 'unchecked') return Infinity;
+    return Math.max(this.replica.watermark, this.syncTarget, this.loneAt);
+  }
+
   private readonly healthOf = (nodeId: string): ReplicaHealth =>
-    this.followers.healthOf(nodeId, Math.max(this.replica.watermark, this.syncTarget), this.nowMs);
+    this.followers.healthOf(nodeId, this.completeAt, this.nowMs);
 }

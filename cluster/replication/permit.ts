@@ -4,18 +4,32 @@
  *
  *   want(bound) -> append() -> onCommitted      a lower bound applies at once, a higher one at the end
  *
+ * If consumers wait because a follower does not answer, a lone bound without a limit applies before its commit (rule 61):
+ *
+ *   off -> wanted -> appended -> on -> off      `on` when it is safe, `off` when commits have kept up for a second
+ *
  * There is one object per epoch. Create it when the operations of former epochs are committed. The queue chooses the
  * bounds; this class knows no consumers.
  */
-import { Bound, UNKNOWN_BOUND } from './bound.ts';
+import { Bound, BoundFlag, UNKNOWN_BOUND } from './bound.ts';
 import type { LeaderLog } from './leader-log.ts';
 
 /** Maximum number of uncommitted bounds. Of further ones, only the last is appended, after a commit. */
 const UNCOMMITTED_MAX = 8;
+/** Commits have stalled if an operation has been on this node's disk for this long without its commit. */
+const STALL_MS = 300;
+/** The most that one `advance` adds to that time, so that a pause of this node is no stall. */
+const STEP_MS_MAX = 150;
+/** A lone bound ends this long after the last stall. A slow follower would otherwise cause a new one for each commit. */
+const RECOVERY_MS = 1000;
 
 export interface PermitUser {
   /** True while the next leader would repeat unfinished work, such as dead letters in transit. */
   readonly isBusy: boolean;
+  /** True while a consumer or a basic.get waits for a commit. */
+  readonly isStarving: boolean;
+  /** Called regularly while a lone bound applies, with the stored position of this node. */
+  onStoredAlone(position: number): void;
   /** Called when more may be allowed than before. */
   onPermitted(): void;
   /** Called before the log ends. This is the last chance to lower the bound. */
@@ -29,8 +43,8 @@ export class Permit {
   wanted: Bound;
   /** True while `wanted` is not in the log. */
   isUnsent = false;
-  /** True if the user waits for `isLeading`. `advance` must be called meanwhile. */
-  isWaiting = false;
+  /** True if the user waits for `isLeading`. */
+  private isWaiting = false;
   /** True during a hand-over. */
   isClosed = false;
   user: PermitUser | null = null;
@@ -38,6 +52,14 @@ export class Permit {
   private readonly requestAppend: () => void;
   private committed: Bound;
   private readonly uncommitted: { readonly position: number; readonly bound: Bound }[] = [];
+  private lone: 'off' | 'wanted' | 'appended' | 'on' = 'off';
+  /** Whether the newest bound in the log has the flag `pair`. */
+  private isPair: boolean;
+  /** A position that this node has stored, and the time for which it has waited for its commit. */
+  private watched = -1;
+  private waitedMs = 0;
+  private advancedAtMs = 0;
+  private stalledAtMs = 0;
 
   /** @param requestAppend requests a call of `append` */
   constructor(leader: LeaderLog, requestAppend: () => void) {
@@ -46,6 +68,7 @@ export class Permit {
     this.inherited = Bound.of(leader.replica.publishers) ?? UNKNOWN_BOUND;
     this.committed = this.inherited;
     this.wanted = this.inherited;
+    this.isPair = this.inherited.has(BoundFlag.pair);
   }
 
   /**
@@ -53,6 +76,7 @@ export class Permit {
    * this log lacks. It could lead next with that bound, unless it has stored an operation of this epoch.
    */
   renew(): void {
+    if (this.isPair && !this.leader.inheritance.isPairHandedOver) this.want(this.inherited); // the same holds for the flag
     if (!this.inherited.isOpen || this.leader.epoch === 1 || this.leader.isAlone) return;
     this.committed = new Bound(false, false);
     this.want(this.inherited);
@@ -81,6 +105,26 @@ export class Permit {
     if (!this.isWaiting) this.leader.wake(); // so that `advance` is called
     this.isWaiting = true;
     return false;
+  }
+
+  /** True while a lone bound applies. New messages then need no commit either. */
+  get isLone(): boolean {
+    return this.lone === 'on';
+  }
+
+  /** True from the request for a lone bound until its end. The user chooses no bounds meanwhile. */
+  get isOverridden(): boolean {
+    return this.lone !== 'off';
+  }
+
+  /** True while commits are late in a queue that goes on delivering without them. */
+  get isLagging(): boolean {
+    return this.leader.mayUseLoneBound && (this.isOverridden || this.waitedMs >= STEP_MS_MAX);
+  }
+
+  /** False while `advance` must be called, even if everything is committed. */
+  get isIdle(): boolean {
+    return !this.isWaiting && this.lone === 'off';
   }
 
   /** True while a bound waits for its commit. */
@@ -121,9 +165,14 @@ export class Permit {
 
   /** Appends the wanted bound. Every message that was handed out must be in the log. @param isLast ignores the limit */
   append(isLast = false): void {
-    if (!this.isUnsent || (this.uncommitted.length >= UNCOMMITTED_MAX && !isLast)) return;
+    const { leader } = this;
+    const kind = isLast ? 'last' : this.lone === 'wanted' ? 'lone' : 'plain';
+    if (!this.isUnsent && !(isLast && this.isPair)) return;
+    if (this.uncommitted.length >= UNCOMMITTED_MAX && kind === 'plain') return;
+    if (kind === 'lone') this.lone = 'appended';
+    this.isPair = leader.isPair;
     this.isUnsent = false;
-    this.uncommitted.push({ position: this.leader.bound(this.wanted.toNumbers()), bound: this.wanted });
+    this.uncommitted.push({ position: leader.bound(this.wanted, kind), bound: this.wanted });
   }
 
   onCommitted(watermark: number): void {
@@ -134,10 +183,44 @@ export class Permit {
     this.user?.onPermitted();
   }
 
-  advance(): void {
+  advance(nowMs: number): void {
+    if (this.isPair !== this.leader.isPair && this.user !== null) this.want(this.wanted);
+    this.advanceLone(nowMs);
     if (!this.isWaiting || !this.leader.mayDeliver) return;
     this.isWaiting = false;
     this.user?.onPermitted();
+  }
+
+  private advanceLone(nowMs: number): void {
+    const { leader, user } = this;
+    const isStalled = this.measureStall(nowMs);
+    if (this.lone === 'off') {
+      if (!isStalled || !leader.mayUseLoneBound || user?.isStarving !== true || !this.isLeading) return;
+      this.lone = 'wanted';
+      this.want(new Bound(true, this.wanted.isDoubtful));
+      leader.hurry();
+    } else if (this.lone === 'appended' && leader.isLoneBoundSafe) {
+      this.lone = 'on';
+      this.onCommitted(leader.loneAt);
+    }
+    if (this.lone !== 'on') return;
+    user?.onStoredAlone(leader.replica.stored);
+    if (leader.watermark < leader.loneAt || nowMs - this.stalledAtMs < RECOVERY_MS) return;
+    this.lone = 'off';
+    user?.onPermitted();
+  }
+
+  /** Returns whether commits have stalled. A slow disk of this node is no stall. */
+  private measureStall(nowMs: number): boolean {
+    const { watermark, stored } = this.leader.replica;
+    if (watermark >= this.watched) {
+      this.watched = stored;
+      this.waitedMs = 0;
+    } else this.waitedMs += Math.min(nowMs - this.advancedAtMs, STEP_MS_MAX);
+    this.advancedAtMs = nowMs;
+    if (this.waitedMs < STALL_MS) return false;
+    this.stalledAtMs = nowMs;
+    return true;
   }
 }
 

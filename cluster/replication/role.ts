@@ -39,6 +39,10 @@ export interface QueueRole {
   readonly isUncleanAllowed: boolean;
   /** The epoch of the last promotion that may have lost operations (rule 37). */
   readonly lossEpoch?: number | undefined;
+  /** The last lone bound that the roster has noted (rule 62). */
+  readonly loneBound?: { readonly epoch: number; readonly position: number } | undefined;
+  /** How the next leader learns of a lone bound (rules 62 and 63). Absent: the queue uses none. */
+  readonly loneRoute?: 'roster' | 'pair' | undefined;
   /** Metadata index of the last change to the roster or to the incarnation of one of its nodes (rule 16). */
   readonly changedAt: number;
   /** Index up to which this node has applied the metadata log. */

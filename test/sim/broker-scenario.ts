@@ -17,7 +17,7 @@ import { TOLD } from './support/metadata-world.ts';
 import { SimConsumer, SimGetter } from './support/sim-consumer.ts';
 import { damageRecords } from './support/sim-damage.ts';
 import { SimDepartures } from './support/sim-departures.ts';
-import { isolate } from './support/sim-isolation.ts';
+import { isolate, loseMirror } from './support/sim-isolation.ts';
 import { moveLeaders } from './support/sim-moves.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
@@ -53,6 +53,7 @@ type Variant = Partial<
     | 'hasSingleCopies'
     | 'hasMoves'
     | 'hasIsolation'
+    | 'hasAbsences'
     | 'hasCredit'
     | 'hasStreams',
     boolean
@@ -71,9 +72,10 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
     windowBytesMax: largeOneIn > 1000 ? random.pick([3000, 30_000, 1_000_000]) : 1_000_000,
     isLevel: random.oneIn(40) || isAlone || hasDamage || (hasTransient && seed % 3 === 0),
   });
-  world.ledger.isCalm = (random.oneIn(3) && !variant.hasIsolation) || isPeaceful;
+  world.ledger.isCalm = (random.oneIn(3) && !variant.hasIsolation && !variant.hasAbsences) || isPeaceful;
   world.ledger.isPeaceful = isPeaceful;
-  const names = NAMES.slice(0, Math.max(random.pick([3, 3, 3, 3, 2, 5]), hasDepartures ? 3 : 2));
+  const sizes = variant.hasAbsences ? [2, 3] : [3, 3, 3, 3, 2, 5];
+  const names = NAMES.slice(0, Math.max(random.pick(sizes), hasDepartures ? 3 : 2));
   const more = new Random(seed, 23);
   const hasRam = more.oneIn(6) && names.length > 2 && !world.options.isLevel;
   const nodes = names.map((name, i) => world.addNode(name, hasRam && i === names.length - 1 ? 'ram' : 'disc'));
@@ -104,6 +106,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
     if (hasSingleCopies) for (const node of nodes) node.diskDelayMs = SLOW_DISK_MS;
     if (hasDamage) logs?.damage(nodes[seed % nodes.length]!);
     if (variant.hasIsolation) await isolate(world, leaderOfSome(world) ?? nodes[0]!, random.oneIn(2));
+    if (variant.hasAbsences) await loseMirror(world, random, leaderOfSome(world) ?? nodes[0]!);
     fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
     await world.live(50 + random.below(1000));
   }
@@ -480,6 +483,11 @@ export function moves(seed: number): Promise<BrokerWorld> {
 /** A leader is cut off or paused for much longer than its replacement takes, beside the other faults. */
 export function isolation(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasIsolation: true });
+}
+
+/** A leader delivers without its mirror, and often fails before that has caught up, beside the other faults. */
+export function absences(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, { hasAbsences: true });
 }
 
 /** Each queue also has consumers with credit or a global prefetch. In every second life, leaderships move often. */

@@ -8,7 +8,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { caseCount } from '../support/case-count.ts';
-import { adoption, brokers, cancels, credits, damage, departures, isolation, moves } from './broker-scenario.ts';
+import {
+  absences,
+  adoption,
+  brokers,
+  cancels,
+  credits,
+  damage,
+  departures,
+  isolation,
+  moves,
+} from './broker-scenario.ts';
 import { ADOPTION_SEEDS, BROKER_SEEDS, CREDIT_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
@@ -97,6 +107,10 @@ test('leaderships that move in quick succession lose no message, also if they re
 test('a leader that is cut off or paused for long stops delivering when it is replaced', async () => {
   const counts = await live(isolation, fromOne(LIVES_WITH_ISOLATION));
   assert.ok((counts.get('queue deposed') ?? 0) > 0);
+});
+
+test('no repetition is unmarked if nodes fail after a leader has delivered without its mirror', async () => {
+  await live(absences, fromOne(LIVES_WITH_ISOLATION));
 });
 
 test('consumers get exactly their credit, and their drains are answered, whatever fails', async () => {

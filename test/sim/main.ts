@@ -1,11 +1,12 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|absences|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
 import { argument } from './arguments.ts';
 import {
+  absences,
   adoption,
   brokers,
   cancels,
@@ -29,6 +30,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   ...SCENARIOS,
   replicas,
   brokers,
+  absences,
   adoption,
   cancels,
   credits,

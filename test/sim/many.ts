@@ -41,6 +41,7 @@ const RARE_SCENARIOS = [
   'damage',
   'deferrals',
   'isolation',
+  'absences',
   'jobs',
   'moves',
   'tasks',

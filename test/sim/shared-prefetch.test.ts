@@ -85,7 +85,7 @@ const publish = (life: Backlog, queue: string, count: number) =>
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
 async function begin(counts: Record<string, number>, plan: QueuePlan = SINGLE): Promise<Backlog> {
-  const life = await Backlog.begin(SINGLE, 0, false);
+  const life = await Backlog.begin(SINGLE, 0, 3, false);
   for (const [name, count] of Object.entries(counts)) {
     await life.declare({ ...plan, name }, leaderOf(life, name));
     publish(life, name, count);

@@ -102,7 +102,7 @@ export class Leaderships implements LeadershipListener {
     const first = this.firstBounds.get(client);
     if (first?.epoch === leader.epoch) {
       const lanes = new Map(first.lanes.map(([lane, below]) => [lane, Math.min(below, leader.nextPosition)]));
-      leader.bound(new Bound(false, true, lanes).toNumbers()); // the former log cannot recognise repeated publishes
+      leader.bound(new Bound(false, true, lanes), 'plain'); // the former log cannot recognise repeated publishes
     }
     const mayRequeue = (): boolean => queues.cluster.hasFeature('work_queues');
     const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses, mayRequeue);

@@ -246,12 +246,31 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
-  private mayHandOut({ message, bodyBytes, isPersistent }: QueuedMessage): boolean {
-    if (this.settings.waitsForCommit || this.groups !== null || message?.isIdempotent === true) return false;
+  private mayHandOut(item: QueuedMessage): boolean {
+    if (this.needsCommit(item)) return false;
     if (this.lookAhead?.isOpening === true) return false; // or a length limit would drop what a consumer could take
-    return (
-      this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes, isPersistent) === true
-    );
+    return this.isAllReady && this.positions?.mayHandOut(item.bodyBytes, item.isPersistent) === true;
+  }
+
+  private needsCommit({ message }: QueuedMessage): boolean {
+    const { settings, returns, groups } = this;
+    return settings.waitsForCommit || returns.waitsForCommit || groups !== null || message?.isIdempotent === true;
+  }
+
+  /** True if the oldest message that waits for its commit could be delivered by a lone leader (rule 64). */
+  get hasEarly(): boolean {
+    const item = this.uncommitted?.peek() ?? null;
+    return item !== null && !this.needsCommit(item);
+  }
+
+  /** Makes such messages ready. A large one must be on this node's disk, which has the log up to `position`. */
+  releaseEarly(position: number): void {
+    while (this.hasEarly) {
+      const item = this.uncommitted!.peek()!;
+      if (item.position > position && this.positions?.mayHandOut(item.bodyBytes, item.isPersistent) !== true) return;
+      this.lanes.push(this.uncommitted!.shift(item.position)!);
+      this.queue.wake();
+    }
   }
 
   /** Makes the messages up to `position` ready. */

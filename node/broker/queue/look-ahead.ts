@@ -18,9 +18,19 @@ import type { Queue } from './queue.ts';
 import type { ReadyLane } from './ready-lane.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
 import type { Scheduler } from './scheduler.ts';
+import type { Waiters } from './waiters.ts';
 
 interface LookingQueue extends Queue {
-  readonly contents: { isBusy: boolean; log: QueueLog; lanes: ReadyLanes; dying: { onStored(): void } };
+  readonly contents: {
+    isBusy: boolean;
+    hasEarly: boolean;
+    isAllReady: boolean;
+    log: QueueLog;
+    lanes: ReadyLanes;
+    dying: { onStored(): void };
+    releaseEarly(position: number): void;
+  };
+  readonly waiters: Waiters;
   readonly scheduler: Scheduler;
   wake(): void;
 }
@@ -73,6 +83,13 @@ export class LookAhead implements PermitUser {
     return this.queue.contents.isBusy;
   }
 
+  get isStarving(): boolean {
+    const { contents, scheduler, waiters } = this.queue;
+    if (waiters.hasHolderQuestions) return true;
+    if (!scheduler.isAnyFree && !waiters.hasGets) return false;
+    return this.isHoldingBack || contents.hasEarly || this.isOpening;
+  }
+
   /** True while the first consumer waits for the commit of its bound. New messages and questions then wait too. */
   get isOpening(): boolean {
     return !this.permit.isOpen && this.queue.scheduler.count > 0;
@@ -118,6 +135,7 @@ export class LookAhead implements PermitUser {
     this.isEnabled ||= this.cluster.hasFeature('delivery_bounds');
     if (!this.isEnabled) return NEVER;
     const { permit, isAwaited } = this;
+    if (permit.isOverridden) return NEVER;
     const { scheduler, contents } = this.queue;
     const isUsed = scheduler.count > 0 || nowMs < this.usedUntilMs;
     const recent = this.count + this.formerCount;
@@ -182,6 +200,12 @@ export class LookAhead implements PermitUser {
     this.isAwaited = this.isHoldingBack = false;
     this.queue.contents.dying.onStored();
     this.queue.wake();
+  }
+
+  onStoredAlone(position: number): void {
+    const { contents, waiters } = this.queue;
+    contents.releaseEarly(position);
+    if (contents.isAllReady || contents.lanes.count > 0) waiters.answerQuestions();
   }
 
   onLastBound(): void {

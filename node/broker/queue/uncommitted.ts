@@ -17,6 +17,10 @@ export class Uncommitted {
     return this.items.peek()?.position ?? null;
   }
 
+  peek(): QueuedMessage | null {
+    return this.items.peek();
+  }
+
   push(item: QueuedMessage): void {
     this.items.push(item);
     this.bytes += item.bodyBytes;

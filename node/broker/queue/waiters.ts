@@ -64,6 +64,12 @@ export class Waiters implements LogBarrier, DeadlineItem {
     return this.gets.length > 0;
   }
 
+  /** True if a basic.get or a cancel waits for a commit. */
+  get hasHolderQuestions(): boolean {
+    for (const { question } of this.barriers.values()) if (question !== null && question.holder !== null) return true;
+    return false;
+  }
+
   addGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
     this.gets.push({ holder, isAutoAck, sink, token });
   }
@@ -137,6 +143,11 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.isAnswering = true;
     question.ask();
     this.isAnswering = false;
+  }
+
+  /** Answers the questions that wait for a commit, because none is expected soon. */
+  answerQuestions(): void {
+    for (const [barrier, { question }] of [...this.barriers.entries()]) if (question !== null) this.onBarrier(barrier);
   }
 
   /** Answers the questions that have timed out. They are stored oldest first. */

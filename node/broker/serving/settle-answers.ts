@@ -8,11 +8,19 @@
 
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { Carrier } from '../calls/carrier.ts';
+import type { LocalQueue } from '../queue/local-queue.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 
 export const ANSWER_EVERY_MS = 200;
 /** This many settles are answered without a delay. */
 export const UNANSWERED_MAX = 1000;
+/**
+ * While commits stall, only this many settles wait for one. Older ones are answered, because the node would keep them
+ * all, and stop its consumers at `UNANSWERED_SETTLES_MAX` (rule 64).
+ */
+const STALLED_MAX = 90_000;
+
+type SettledQueue = Queue & Partial<Pick<LocalQueue, 'contents'>>;
 
 interface AnswerTimes {
   readonly deadlines: Deadlines;
@@ -23,7 +31,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   readonly isPatient = true;
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
-  private readonly queue: Queue;
+  private readonly queue: SettledQueue;
   private readonly carrier: () => Carrier | null;
   private readonly times: AnswerTimes;
   /** The number of the last settle. */
@@ -31,10 +39,11 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   /** The number of the last settle before the latest barrier. */
   private asked = 0;
   private isAsking = false;
+  private answered = 0;
   /** The settles up to this number are answered without a delay. */
   private urgent = 0;
 
-  constructor(queue: Queue, carrier: () => Carrier | null, times: AnswerTimes) {
+  constructor(queue: SettledQueue, carrier: () => Carrier | null, times: AnswerTimes) {
     this.queue = queue;
     this.carrier = carrier;
     this.times = times;
@@ -47,7 +56,15 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   add(through: number, isUrgent: boolean): void {
     this.through = Math.max(this.through, through);
     if (isUrgent || this.through - this.asked >= UNANSWERED_MAX) this.urgent = this.through;
+    const old = this.through - STALLED_MAX;
+    if (old - this.answered >= UNANSWERED_MAX && this.queue.contents?.lookAhead?.permit.isLagging === true)
+      this.answer(old);
     this.plan();
+  }
+
+  private answer(through: number): void {
+    this.answered = Math.max(this.answered, through);
+    this.carrier()?.pathOf(this.queue.id).answers.onSettled(this.queue.id, through);
   }
 
   private plan(): void {
@@ -69,7 +86,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
   onQueueReply(_queue: Queue, through: number, reply: QueueReply): void {
     this.isAsking = false;
     if (reply.type !== 'stored') return; // the queue is deleted
-    this.carrier()?.pathOf(this.queue.id).answers.onSettled(this.queue.id, through);
+    this.answer(through);
     this.plan();
   }
 }

@@ -51,6 +51,7 @@ const table: readonly (readonly [rule: RuleName, configuration: string])[] = [
   ['boundLoss', 'bounds-always'],
   ['boundDoubt', 'bounds'],
   ['witness', 'bounds'],
+  ['loneNote', 'bounds-lone'],
   ['vacate', 'always-sync'],
   ['lease', 'alone'],
   ['compare', 'lie'],

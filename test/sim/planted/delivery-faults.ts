@@ -5,6 +5,8 @@ import type { PlantedFault } from './fault.ts';
 
 const PERMIT = 'cluster/replication/permit.js';
 const BOUNDS = { test: 'sim/delivery-bounds.test.js' };
+const INHERITANCE = 'cluster/replication/inheritance.js';
+const LONE = { test: 'sim/lone-leaders.test.js' };
 const REPLACED = { test: 'sim/replaced-leaders.test.js' };
 
 export const DELIVERY_FAULTS: readonly PlantedFault[] = [
@@ -70,6 +72,55 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
     from: 'this.permit.inherited.below(sums.lane)',
     to: 'Infinity',
     by: { lives: 'brokers' },
+  },
+  {
+    name: 'a lone bound applies only when the next leader will learn of it (rule 61)',
+    file: PERMIT,
+    from: 'leader.isLoneBoundSafe',
+    to: 'true',
+    by: LONE,
+  },
+  {
+    name: 'a log that lacks the lone bound of the roster has no valid bound (rule 62)',
+    file: INHERITANCE,
+    from: 'last < loneBound.position',
+    to: 'false',
+    by: LONE,
+  },
+  {
+    name: 'the leader of a pair stores its lone bound first (rule 63)',
+    file: 'cluster/replication/leader-log.js',
+    from: 'loneAt <= replica.stored',
+    to: 'true',
+    by: LONE,
+  },
+  {
+    name: 'a join with a lone bound makes the bound of the new leader stale (rule 63)',
+    file: INHERITANCE,
+    from: 'join.hasLoneBound === true',
+    to: 'false',
+    by: LONE,
+  },
+  {
+    name: 'a lone bound is truncated only when its replacement is stored (rule 63)',
+    file: 'cluster/replication/leader-log.js',
+    from: 'replica.stored < this.syncTarget',
+    to: 'false',
+    by: LONE,
+  },
+  {
+    name: 'the new leader of a pair opens only after the join (rule 63)',
+    file: 'cluster/replicas/queue-copy.js',
+    from: 'leader.inheritance.state',
+    to: 'null',
+    by: LONE,
+  },
+  {
+    name: 'a lone leader answers old settles (rule 64)',
+    file: 'node/broker/serving/settle-answers.js',
+    from: 'this.answer(old)',
+    to: 'void 0',
+    by: LONE,
   },
   {
     name: 'a node pauses its consumers before it closes their connections (rule 60)',

@@ -1,4 +1,4 @@
-/** Three simulated brokers with one queue that node a leads, and clients that a test controls step by step. */
+/** Simulated brokers with one queue that node a leads, and clients that a test controls step by step. */
 import { FEATURE_LEVEL, featureLevelOf } from '../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
@@ -73,14 +73,14 @@ export class Backlog {
   confirmedCount = 0;
 
   /** @param isLevel false for the faster store, which lacks the format of the database */
-  constructor(isLevel = true) {
+  constructor(nodeCount = 3, isLevel = true) {
     this.world = new BrokerWorld(1, { replicaLagMaxMs: 2000, tailBytesMax: 0, windowBytesMax: 1e6, isLevel });
-    this.nodes = ['a@h', 'b@h', 'c@h'].map((name) => this.world.addNode(name));
+    this.nodes = ['a@h', 'b@h', 'c@h'].slice(0, nodeCount).map((name) => this.world.addNode(name));
   }
 
   /** @param count the number of confirmed messages, whose bodies are their numbers from 0 */
-  static async begin(plan: QueuePlan, count: number, isLevel = true): Promise<Backlog> {
-    const life = new Backlog(isLevel);
+  static async begin(plan: QueuePlan, count: number, nodeCount = 3, isLevel = true): Promise<Backlog> {
+    const life = new Backlog(nodeCount, isLevel);
     await life.start();
     await life.until(() =>
       life.world.serving.every(({ member }) => featureLevelOf(member.metadata.view) === FEATURE_LEVEL),

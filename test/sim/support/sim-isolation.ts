@@ -1,10 +1,35 @@
-/** Separates a node from all others for so long that it goes on leading well after it was replaced (rule 57). */
+/** Separates a leader or a mirror from all other nodes. */
+import type { Random } from '../../fuzz/core/random.ts';
 import type { BrokerWorld } from './broker-world.ts';
 import type { SimNode } from './sim-node.ts';
 
 const ISOLATED_MS = 4500;
 const GET_MS = 100;
 
+/** Cuts off another node until `leader` delivers alone (rule 61). Nodes then fail around the time of its return. */
+export async function loseMirror(world: BrokerWorld, random: Random, leader: SimNode): Promise<void> {
+  const { nodes, network, ledger } = world;
+  const mirror = random.pick(nodes.filter((node) => node !== leader));
+  await world.live(500);
+  world.tally('fault: absence of a mirror');
+  ledger.faultsAtMs.push(world.nowMs);
+  world.texts.push(`${world.nowMs.toFixed(1)} ${mirror.name} is cut off`);
+  for (const { name } of nodes.filter((node) => node !== mirror)) {
+    network.block(mirror.name, name);
+    network.block(name, mirror.name);
+  }
+  await world.live(400 + random.below(1500));
+  network.unblockAll();
+  for (const node of [leader, mirror].slice(0, random.below(3))) {
+    ledger.faultsAtMs.push(world.nowMs);
+    node.losePower();
+    await world.live(random.below(200));
+    world.start(node, nodes);
+    await world.live(random.below(1000));
+  }
+}
+
+/** Separates a node for so long that it goes on leading well after it was replaced (rule 57). */
 export async function isolate(world: BrokerWorld, node: SimNode, isPaused: boolean): Promise<void> {
   await world.live(500); // the queues fill
   world.tally(isPaused ? 'fault: long pause of a leader' : 'fault: long partition of a leader');

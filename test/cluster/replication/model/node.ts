@@ -225,6 +225,7 @@ export class ModelNode {
       truth: world.truth,
       has: (rule) => world.rules.has(rule as never),
       hasBounds: world.options.hasBounds === true,
+      hasLoneBounds: world.options.hasLoneBounds === true,
       checkLeading: () => {
         const isOnly = world.register.states[this.applied]!.replicas.length === 1;
         if (!isOnly && !isWitnessed()) throw new Violation(`${this.id} delivers long after it was replaced`);

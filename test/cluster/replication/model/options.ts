@@ -23,6 +23,8 @@ export interface WorldOptions {
   readonly isOneLost: boolean;
   /** Whether leaders write bounds, and need witnesses (rules 36 and 57). */
   readonly hasBounds?: boolean;
+  /** With `hasBounds`: leaders use lone bounds, and note them in the roster (rule 62). */
+  readonly hasLoneBounds?: boolean;
   readonly broken: RuleName | null;
   /** Records every message in the trace, not only faults and commands. */
   readonly isTraced: boolean;

@@ -16,6 +16,7 @@ const ENTRY_BYTES = 5;
 export interface QueueWorld {
   readonly truth: Truth;
   readonly hasBounds: boolean;
+  readonly hasLoneBounds: boolean;
   has(rule: string): boolean;
   checkLeading(): void;
   checkCopies(id: number): void;
@@ -33,6 +34,7 @@ export class ModelQueue {
   private readonly markedBelow: number;
   isSubscribed = false;
   private subscription = 0;
+  private nowMs = 0;
   /**
    * Messages from a client's node are ignored until it has reported all its deliveries and waiting requests
    * (rule 22).
@@ -55,6 +57,7 @@ export class ModelQueue {
     this.markedBelow = Math.min(this.permit.inherited.below(0), leader.nextPosition);
     this.handedOutBelow = this.markedBelow;
     if (world.hasBounds) this.permit.renew();
+    this.permit.user = { isBusy: false, isStarving: true, onStoredAlone() {}, onPermitted() {}, onLastBound() {} };
     this.permit.append();
     if (leader.epoch % 2 === 1) this.lowerBound();
     for (const position of this.log.now.messages.keys()) {
@@ -80,6 +83,17 @@ export class ModelQueue {
     const below = Math.min(position + 2, this.leader.nextPosition);
     this.setBound(true, (position + this.leader.epoch) % 3 === 0 ? below : null);
     return true;
+  }
+
+  /** Lets enough time pass for a stall, so that an uncommitted operation leads to a lone bound (rule 61). */
+  private stall(): void {
+    for (let i = 0; i < 3; i++) {
+      this.nowMs += 500;
+      this.permit.advance(this.nowMs);
+    }
+    const { loneAt } = this.leader;
+    this.permit.append();
+    if (this.leader.loneAt > loneAt) this.leader.onProposalEnded(); // proposes the note
   }
 
   private idAt(position: number): number {
@@ -141,7 +155,7 @@ export class ModelQueue {
     entry.writeUInt32BE(sequence, 0);
     if (!isResent && this.world.hasBounds) this.isDoubtful = false; // the client has repeated all earlier publishes
     entry[4] = isResent && (this.isDoubtful || !this.world.hasBounds) && this.world.has('resentMark') ? 1 : 0;
-    const isEarly = leader.isFlowing;
+    const isEarly = leader.isFlowing || this.permit.isLone;
     const position = leader.publish(isPersistent, PUBLISHER, sequence, entry);
     if (isEarly) this.early.add(position);
     this.world.truth.onAppended(leader.epoch, position, sequence);
@@ -208,6 +222,7 @@ export class ModelQueue {
     if (!this.isSubscribed || this.leader.isStopped) return false;
     const { watermark, syncTarget, replica } = this.leader;
     if (this.world.hasBounds && (watermark < syncTarget || !this.permit.isLeading)) return false;
+    if (this.world.hasLoneBounds) this.stall();
     const positions = [...this.log.now.messages.keys()].sort((a, b) => a - b);
     const position = positions.find(
       (at) => (at <= watermark || this.early.has(at)) && !this.held.has(at) && !this.settling.has(at),

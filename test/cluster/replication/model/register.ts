@@ -32,6 +32,7 @@ export interface Metadata {
   readonly isShort: boolean;
   /** The epoch that began with the last promotion of a replica outside the set. */
   readonly lossEpoch?: number;
+  readonly loneBound?: QueueRole['loneBound'];
 }
 
 export type Command =
@@ -164,6 +165,7 @@ export class Register {
     const isShrink = draft.inSync.some((nodeId) => !change.inSync.includes(nodeId));
     if (isShrink && this.rules.has('floor') && change.inSync.length < this.options.minInSync) return false;
     draft.inSync = change.inSync;
+    if (change.loneAt !== undefined) draft.loneBound = { epoch: change.epoch, position: change.loneAt };
     draft.isShort &&= change.inSync.length < this.options.minInSync;
     draft.marked = change.marked.filter((nodeId) => draft.marked.includes(nodeId));
     draft.uncompared = draft.uncompared.filter((id) => !change.added.some(({ nodeId }) => nodeId === id));
@@ -305,5 +307,7 @@ export function roleOf(metadata: Metadata, { minInSync, isAlways, needsTwo }: Re
     changedAt,
     metadataIndex: index,
     lossEpoch: metadata.lossEpoch,
+    loneBound: metadata.loneBound,
+    loneRoute: 'roster',
   };
 }

@@ -57,6 +57,7 @@ export const ruleNames = [
   'boundLoss', // 36: a replica that was not in sync forgets its bound
   'boundDoubt', // 22, 36
   'witness', // 57
+  'loneNote', // 62
   'vacate', // 37
   'lease', // 39
   'compare', // 41
@@ -94,6 +95,7 @@ export class Rules {
   /** Disables checks that would hide a broken rule: rule 16 for 'asg', and the leader's own check for 'floor'. */
   onRole(role: QueueRole): QueueRole {
     if (this.broken === 'secondCopy') return { ...role, awaited: [] };
+    if (this.broken === 'loneNote' && role.loneBound?.epoch !== role.epoch) return { ...role, loneBound: undefined };
     if (this.broken === 'boundLoss') return { ...role, lossEpoch: 0 };
     if (this.broken === 'asg') return { ...role, changedAt: 0 };
     return this.broken === 'floor' ? { ...role, minInSync: 1 } : role;

@@ -56,6 +56,7 @@ export const configurations: ReadonlyMap<string, Configuration> = new Map<string
   ['two-always', { ...two, faults: ['wrong-down', 'wrong-down', 'cut', 'lag'], isAlways: true }],
   ['two-crash', { ...two, faults: ['sick', ...everything], transientShare: 0.3, tailBytesMax: 0 }],
   ['bounds', { ...base, hasBounds: true, faults: everything, faultsMax: 8, steps: 800 }],
+  ['bounds-lone', { ...two, hasBounds: true, hasLoneBounds: true, faults: everything, steps: 800 }],
   ['bounds-sync', { ...base, hasBounds: true, tailBytesMax: 0, transientShare: 0.3, faults: everything, steps: 800 }],
   [
     'bounds-always',

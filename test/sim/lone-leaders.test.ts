@@ -1,0 +1,242 @@
+/**
+ * Goal: a classic queue goes on delivering while its mirror is away, and whichever replica leads next marks all that was
+ * delivered meanwhile (rules 61 to 64).
+ *
+ * Method: a queue with two copies loses its mirror, in clusters of two and of three nodes.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { UNANSWERED_SETTLES_MAX } from '../../node/broker/proxy/remote-holders.ts';
+import { longTest } from '../support/case-count.ts';
+import { Backlog, MIRRORED, type Reader } from './support/sim-backlog.ts';
+import type { SimNode } from './support/sim-node.ts';
+
+const TWO = { ...MIRRORED, policy: { 'ha-mode': 'nodes', 'ha-params': ['a@h', 'b@h'], 'ha-sync-mode': 'automatic' } };
+const COUNT = 200;
+const STEP_MS = 20;
+
+async function begin(nodeCount: number, count = COUNT): Promise<[life: Backlog, leader: SimNode, mirror: SimNode]> {
+  const life = await Backlog.begin(TWO, count, nodeCount);
+  return [life, life.nodes[0]!, life.nodes[1]!];
+}
+
+function powerLoss(life: Backlog, node: SimNode): void {
+  life.cutOff(node);
+  node.losePower();
+}
+
+function kill(_life: Backlog, node: SimNode): void {
+  node.kill();
+}
+
+function stop(life: Backlog, node: SimNode): void {
+  const { driver, metadata } = life.world.brokerOf(node)!;
+  driver.handOver(() => metadata.member.stepDown(() => node.post(0, () => node.kill())));
+}
+
+function hangingDisk(_life: Backlog, node: SimNode): void {
+  node.diskDelayMs = 1_000_000;
+}
+
+/** Calls `step` regularly, and returns the longest time in which its result did not change. */
+async function longestGapMs(life: Backlog, forMs: number, step: () => number): Promise<number> {
+  let [count, sinceMs, gapMs] = [0, 0, 0];
+  for (let ms = 0; ms < forMs; ms += STEP_MS) {
+    const now = step();
+    gapMs = Math.max(gapMs, ms - sinceMs);
+    if (now !== count) [count, sinceMs] = [now, ms];
+    await life.world.live(STEP_MS);
+  }
+  return gapMs;
+}
+
+function consuming(reader: Reader, before = (): void => {}): () => number {
+  reader.consume(1);
+  return () => {
+    before();
+    reader.settleAll();
+    return reader.deliveries.length;
+  };
+}
+
+function getting(reader: Reader, before = (): void => {}): () => number {
+  let askedCount = 0;
+  return () => {
+    before();
+    if (reader.replies.length === askedCount) {
+      reader.get();
+      askedCount++;
+    }
+    return reader.replies.filter(({ type }) => type === 'got').length;
+  };
+}
+
+async function markedCount(life: Backlog, count = COUNT): Promise<number> {
+  life.world.network.unblockAll();
+  await life.start();
+  return (await life.read(life.nodes[1]!, count)).marked.length;
+}
+
+/** Returns when the leader has delivered half of its backlog without the mirror. */
+async function deliverAlone(nodeCount: number): ReturnType<typeof begin> {
+  const [life, leader, mirror] = await begin(nodeCount);
+  life.cutOff(mirror);
+  const reader = life.reader(leader).consume(COUNT / 2);
+  await life.until(() => reader.deliveries.length === COUNT / 2);
+  return [life, leader, mirror];
+}
+
+for (const nodeCount of [2, 3]) {
+  const name = `${nodeCount} nodes`;
+  for (const event of [powerLoss, kill, stop, hangingDisk]) {
+    for (const use of [consuming, getting]) {
+      for (const count of [COUNT, 0]) {
+        const what = count > 0 ? 'a backlog' : 'new messages';
+        const run = event === powerLoss && nodeCount === 2 ? test : longTest;
+        run(`${name}, ${event.name} of the mirror: ${use.name} ${what} pauses for less than a second`, async () => {
+          const [life, leader, mirror] = await begin(nodeCount, count);
+          const step = use(life.reader(life.nodes[2] ?? leader), () => count === 0 && life.publish(1, leader));
+          life.world.after(300, () => event(life, mirror));
+          const gapMs = await longestGapMs(life, 3000, step);
+          assert.ok(gapMs < 1000, `${gapMs} ms`);
+        });
+      }
+    }
+  }
+
+  test(`${name}: a mirror that was away marks all messages when it takes over`, async () => {
+    const [life, leader, mirror] = await deliverAlone(nodeCount);
+    leader.losePower();
+    assert.deepEqual([await markedCount(life), life.leader.name], [COUNT, mirror.name]);
+  });
+
+  test(`${name}: a leader that has delivered alone marks all messages after a restart of all nodes`, async () => {
+    const [life] = await deliverAlone(nodeCount);
+    for (const node of life.nodes) node.losePower();
+    assert.equal(await markedCount(life), COUNT);
+  });
+
+  test(`${name}: a leader that has delivered alone marks only its deliveries after a normal stop of all`, async () => {
+    const [life, leader] = await deliverAlone(nodeCount);
+    life.world.brokerOf(leader)!.driver.stop();
+    await life.world.live(100);
+    for (const node of life.nodes) node.kill();
+    assert.equal(await markedCount(life), COUNT / 2);
+  });
+
+  test(`${name}: a mirror that has caught up again marks about one prefetch more than was delivered`, async () => {
+    const [life, leader, mirror] = await begin(nodeCount);
+    life.cutOff(mirror);
+    const reader = life.reader(leader).consume(10);
+    await life.until(() => reader.deliveries.length === 10);
+    life.world.network.unblockAll();
+    await life.world.live(4000);
+    leader.kill();
+    const count = await markedCount(life);
+    assert.ok(count >= 10 && count <= 10 + 22, `${count} are marked`);
+  });
+
+  for (const event of [powerLoss, kill, stop]) {
+    test(`${name}, ${event.name} of the leader: a mirror that was never away marks no backlog`, async () => {
+      const [life, leader] = await begin(nodeCount);
+      life.reader(leader).consume(10);
+      await life.world.live(500);
+      event(life, leader);
+      await life.world.live(3000);
+      const count = await markedCount(life);
+      assert.ok(count >= 10 && count <= 10 + 22, `${count} are marked`);
+    });
+  }
+}
+
+test('a leader goes on delivering after the election of a controller, if its mirror had that role', async () => {
+  const life = await Backlog.begin(TWO, 0);
+  const mirror = life.nodes.find((node) => life.world.partOf(node)!.member.metadata.isController)!;
+  const leader = life.nodes.find((node) => node !== mirror)!;
+  const policy = { ...TWO.policy, 'ha-params': [leader.name, mirror.name] };
+  await life.declare({ ...TWO, name: 'other', policy }, leader);
+  life.publish(COUNT, leader, 0, 2, 'other');
+  life.world.after(500, () => powerLoss(life, mirror));
+  const gapMs = await longestGapMs(life, 3000, consuming(life.reader(leader, 'other')));
+  assert.ok(gapMs < 1200, `${gapMs} ms`);
+});
+
+test('of two nodes, the one that has got a queue in a normal stop of the other delivers it, and marks nothing', async () => {
+  const [life, leader, mirror] = await begin(2);
+  stop(life, leader);
+  await life.until(() => !leader.isRunning);
+  assert.deepEqual((await life.read(mirror, COUNT)).marked, []);
+});
+
+test('a leader that is cut off from two other nodes uses no lone bound', async () => {
+  const [life, leader] = await begin(3);
+  life.cutOff(leader);
+  const reader = life.reader(leader).consume();
+  await life.world.live(4000);
+  reader.close();
+  assert.deepEqual([reader.bodies, await markedCount(life)], [[], 0]);
+});
+
+test('a lone leader delivers large messages, and confirms nothing before its mirror is back', async () => {
+  const [life, leader, mirror] = await begin(2, 10);
+  mirror.kill();
+  life.publish(1, leader, 0, 2, TWO.name, 5_000_000);
+  life.publish(1);
+  (await life.read(leader, 12)).settleAll();
+  await life.world.live(500);
+  assert.equal(life.confirmedCount, 10);
+  await life.start();
+  await life.until(() => life.confirmedCount === 12);
+});
+
+test('a lone leader stores acknowledgements, so that it does not repeat their messages after a crash', async () => {
+  const [life, leader, mirror] = await begin(2);
+  mirror.kill();
+  const reader = life.reader(leader);
+  await longestGapMs(life, 2000, consuming(reader));
+  await life.world.live(200);
+  leader.losePower();
+  await life.start();
+  assert.equal((await life.read(leader, 1)).bodies[0], reader.bodies.at(-1));
+});
+
+test('of two nodes, a lone bound is not lost if the next leader fails as soon as it has learned of it', async () => {
+  const [life, leader, mirror] = await deliverAlone(2);
+  leader.losePower();
+  life.world.network.unblockAll();
+  life.world.brokerOf(mirror)!.stores!.setFull(true);
+  await life.start();
+  await life.world.live(500);
+  mirror.losePower();
+  assert.equal(await markedCount(life), COUNT);
+});
+
+test('of two nodes, a leader delivers under a lone bound only when its disk has it', async () => {
+  const [life, leader, mirror] = await begin(2);
+  mirror.kill();
+  const reader = life.reader(leader).consume();
+  await life.world.live(100);
+  hangingDisk(life, leader);
+  await life.world.live(1000);
+  assert.deepEqual(reader.bodies, []);
+});
+
+test('of two nodes, a new leader marks all messages if the other replica does not join it', async () => {
+  const [life, leader, mirror] = await deliverAlone(2);
+  leader.losePower();
+  life.world.network.unblockAll();
+  life.world.start(leader, life.nodes);
+  await life.until(() => life.world.brokerOf(leader) !== null);
+  life.world.brokerOf(leader)!.driver.stop();
+  await life.until(() => life.leader === mirror);
+  assert.equal((await life.read(mirror, COUNT)).marked.length, COUNT);
+});
+
+longTest('a lone leader delivers more messages to another node than that node keeps settles', async () => {
+  const count = 2 * UNANSWERED_SETTLES_MAX;
+  const [life, , mirror] = await begin(3, 0);
+  while (life.confirmedCount < count) await life.fill(10_000);
+  powerLoss(life, mirror);
+  const reader = life.reader(life.nodes[2]!).consume(0, true);
+  await life.until(() => reader.deliveries.length >= count);
+});
