@@ -13,6 +13,7 @@ export const sampledTests = [
   'fuzz/parsers',
   'fuzz/sessions',
   'sim/jobs',
+  'sim/lone-leaders',
   'storage/database/damage',
 ];
 
