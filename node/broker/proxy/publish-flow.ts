@@ -11,7 +11,7 @@
  *   catching-up  The queue answers again, and gets the kept messages as it has room. Publishers may add half as much as
  *                it answers. They do not wait for the whole backlog, and yet the backlog ends.
  *
- * Source: replication rule 61; Choudhury and Hahne, dynamic queue length thresholds.
+ * Source: replication rule 65; Choudhury and Hahne, dynamic queue length thresholds.
  */
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';

@@ -323,7 +323,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/waiting-publishes.test.js' },
   },
   {
-    name: 'a publish does not overtake those that were kept for a stalled queue (rule 61)',
+    name: 'a publish does not overtake those that were kept for a stalled queue (rule 65)',
     file: 'node/broker/proxy/remote-publishes.js',
     from: 'path === null || sequence > this.unsentSequence',
     to: 'path === null',
