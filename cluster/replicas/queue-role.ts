@@ -40,6 +40,7 @@ export function roleOf(
     lossEpoch: replication.loss?.epoch,
     loneBound: replication.loneBound,
     loneRoute: loneRouteOf(queue, view),
+    isDurable: queue.isDurable,
     changedAt,
     metadataIndex,
   };

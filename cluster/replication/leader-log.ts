@@ -205,8 +205,15 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.role.loneRoute !== undefined;
   }
 
-  /** True if new bounds get the flag `pair`. */
-  get isPair(): boolean {
+  /**
+   * Returns whether a bound gets the flag `pair`. In a queue that is not durable, the flag marks all messages after a
+   * crash, so it needs a consumer or an earlier delivery.
+   */
+  flagsPair(bound: Bound): boolean {
+    return this.isPair && (this.role.isDurable === true || bound.isOpen || bound.lanes.size > 0);
+  }
+
+  private get isPair(): boolean {
     return this.role.loneRoute === 'pair' && this.role.inSync.length === 2;
   }
 
@@ -266,7 +273,8 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   /** Appends a bound and returns its position. Nothing may be handed out after the `last` one. */
   bound(bound: Bound, kind: 'plain' | 'lone' | 'last'): number {
-    const { isPair, nextPosition } = this;
+    const { nextPosition } = this;
+    const isPair = this.flagsPair(bound);
     if (kind === 'lone') this.loneAt = nextPosition;
     this.pairedAt = isPair ? Math.min(this.pairedAt, nextPosition) : Infinity;
     const pair = isPair ? BoundFlag.pair | (kind === 'last' ? BoundFlag.last : 0) : 0;

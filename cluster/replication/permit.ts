@@ -170,7 +170,7 @@ export class Permit {
     if (!this.isUnsent && !(isLast && this.isPair)) return;
     if (this.uncommitted.length >= UNCOMMITTED_MAX && kind === 'plain') return;
     if (kind === 'lone') this.lone = 'appended';
-    this.isPair = leader.isPair;
+    this.isPair = leader.flagsPair(this.wanted);
     this.isUnsent = false;
     this.uncommitted.push({ position: leader.bound(this.wanted, kind), bound: this.wanted });
   }
@@ -184,7 +184,8 @@ export class Permit {
   }
 
   advance(nowMs: number): void {
-    if (this.isPair !== this.leader.isPair && this.user !== null) this.want(this.wanted);
+    if (this.isPair !== this.leader.flagsPair(this.wanted) && !this.isUnsent && this.user !== null)
+      this.want(this.wanted);
     this.advanceLone(nowMs);
     if (!this.isWaiting || !this.leader.mayDeliver) return;
     this.isWaiting = false;

@@ -43,6 +43,7 @@ export interface QueueRole {
   readonly loneBound?: { readonly epoch: number; readonly position: number } | undefined;
   /** How the next leader learns of a lone bound (rules 62 and 63). Absent: the queue uses none. */
   readonly loneRoute?: 'roster' | 'pair' | undefined;
+  readonly isDurable?: boolean;
   /** Metadata index of the last change to the roster or to the incarnation of one of its nodes (rule 16). */
   readonly changedAt: number;
   /** Index up to which this node has applied the metadata log. */

@@ -110,7 +110,7 @@ test('a leader that is cut off or paused for long stops delivering when it is re
 });
 
 test('no repetition is unmarked if nodes fail after a leader has delivered without its mirror', async () => {
-  await live(absences, fromOne(LIVES_WITH_ISOLATION));
+  await live(absences, [...fromOne(LIVES_WITH_ISOLATION), 43]); // 43: a pair with an unread queue that is not durable
 });
 
 test('consumers get exactly their credit, and their drains are answered, whatever fails', async () => {

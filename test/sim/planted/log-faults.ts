@@ -77,8 +77,8 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a replica that joins the set has the log up to the start of the epoch (rule 13)',
     file: LEADER,
-    from: 'Math.max(this.replica.watermark, this.syncTarget)',
-    to: 'this.replica.watermark',
+    from: 'Math.max(this.replica.watermark, this.syncTarget,',
+    to: 'Math.max(this.replica.watermark,',
     by: { walks: 'sync' },
   },
   {
