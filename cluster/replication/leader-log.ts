@@ -486,8 +486,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   }
 
   private checkInheritance(): void {
-    const isLost = (nodeId: string): boolean => this.healthOf(nodeId) === ReplicaHealth.lost;
-    if (this.inheritance.advance(this.nowMs, this.role, isLost)) this.forgetBound();
+    if (this.inheritance.advance(this.nowMs, this.role, (nodeId) => this.isLost(nodeId))) this.forgetBound();
   }
 
   /** True while `advance` would do nothing: no answer is due, no replica is awaited, and everything is committed. */
@@ -522,6 +521,12 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   /** Returns whether a replica lacks only the latest operations, so that it is complete soon after the last one. */
   isFollowedBy(nodeId: string): boolean {
     return (this.followers.get(nodeId)?.stored ?? UNKNOWN) !== UNKNOWN && this.healthOf(nodeId) !== ReplicaHealth.lost;
+  }
+
+  /** Returns whether the link to a follower is broken, or its answers are overdue. */
+  isLost(nodeId: string): boolean {
+    const isFollower = nodeId !== this.node.nodeId && replicaOf(this.role, nodeId) !== null;
+    return isFollower && this.healthOf(nodeId) === ReplicaHealth.lost;
   }
 
   /** Returns the position up to which a follower is known to have everything. UNKNOWN without a feed. */

@@ -161,11 +161,18 @@ test('a leader goes on delivering after the election of a controller, if its mir
   assert.ok(gapMs < 1200, `${gapMs} ms`);
 });
 
-test('of two nodes, the one that has got a queue in a normal stop of the other delivers it, and marks nothing', async () => {
-  const [life, leader, mirror] = await begin(2);
-  stop(life, leader);
-  await life.until(() => !leader.isRunning);
-  assert.deepEqual((await life.read(mirror, COUNT)).marked, []);
+test('of two nodes, either delivers within a second what the other hands over in a stop, and marks nothing', async () => {
+  for (const index of [0, 1]) {
+    const [life] = await begin(2, 0);
+    const leader = life.nodes[index]!;
+    await life.declare({ ...TWO, name: 'other' }, leader);
+    life.publish(COUNT, leader, 0, 2, 'other');
+    life.world.after(400, () => stop(life, leader));
+    const reader = life.reader(life.nodes[1 - index]!, 'other');
+    const gapMs = await longestGapMs(life, 2000, consuming(reader));
+    assert.ok(gapMs < 1000, `${gapMs} ms`);
+    assert.deepEqual(reader.marked, []);
+  }
 });
 
 test('a leader that is cut off from two other nodes uses no lone bound', async () => {

@@ -26,6 +26,8 @@ import type { StreamLeader } from '../stream/stream-leader.ts';
 const GATHER_MS = 1000;
 /** With groups or `max-unacked`, a second delivery breaks a promise, so a slow node gets more time. */
 const EXACT_GATHER_MS = 10_000;
+/** Interval of the checks whether a node that has handed over has stopped. A pair cannot declare it down (rule 63). */
+const PAIR_CHECK_MS = 50;
 /** Maximum number of claimed messages per queue. Further ones are delivered again. */
 const CLAIMS_MAX = 200_000;
 
@@ -70,6 +72,7 @@ export class Leadership implements DeadlineItem {
   /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
   private readonly returned = new Map<HolderId, PositionSet>();
   private claimCount = 0;
+  private checksUntilMs = Number.NEGATIVE_INFINITY;
   private deferred: (() => void)[] = [];
   private isEnded = false;
 
@@ -97,7 +100,11 @@ export class Leadership implements DeadlineItem {
     if (this.log === null || (this.log.recovered.lanes.length === 0 && !hasActive)) this.open([], new Map());
     else {
       const { groups, maxUnacked } = this.queue.settings;
-      this.deadlines.set(this, nowMs + (groups === null && maxUnacked === null ? GATHER_MS : EXACT_GATHER_MS));
+      if (groups !== null || maxUnacked !== null) this.deadlines.set(this, nowMs + EXACT_GATHER_MS);
+      else if (this.leader.inheritance.isPairHandedOver) {
+        this.checksUntilMs = nowMs + GATHER_MS;
+        this.deadlines.set(this, nowMs + PAIR_CHECK_MS);
+      } else this.deadlines.set(this, nowMs + GATHER_MS);
     }
   }
 
@@ -193,8 +200,11 @@ export class Leadership implements DeadlineItem {
     if (!states.includes('up')) this.lookUp();
   }
 
-  advance(): void {
-    this.lookUp();
+  advance(nowMs: number): void {
+    const mayReport = ([nodeId, state]: [string, NodeState]): boolean => state === 'up' && !this.leader.isLost(nodeId);
+    if (nowMs < this.checksUntilMs && [...this.unheard].some(mayReport))
+      this.deadlines.set(this, nowMs + PAIR_CHECK_MS);
+    else this.lookUp();
   }
 
   private lookUp(): void {
