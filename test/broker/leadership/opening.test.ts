@@ -57,7 +57,7 @@ class Opening {
       },
     } as unknown as ReplicatedQueueLog;
     const deadlines = { set: (item: DeadlineItem, atMs: number) => (item.deadlineAtMs = atMs) };
-    this.led = new Leadership(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, [
+    this.led = new Leadership(queue, { epoch: 2, inheritance: {} } as unknown as LeaderLog, log, deadlines, [
       ['b', 'up'],
       ['c', 'up'],
     ]);

@@ -28,7 +28,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
   };
   const led = new Leadership(
     queue as unknown as LocalQueue,
-    { epoch: 3 } as LeaderLog,
+    { epoch: 3, inheritance: {} } as LeaderLog,
     log as unknown as ReplicatedQueueLog,
     { set() {} } as unknown as Deadlines,
     [['a', 'up']],

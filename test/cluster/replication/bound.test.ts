@@ -43,7 +43,8 @@ test('while nothing is committed, a leader appends eight bounds, and afterwards 
   const appended: (readonly number[])[] = [];
   const leader = {
     replica: { publishers: new PublisherTable() },
-    bound: (numbers: number[]) => appended.push(numbers),
+    bound: (bound: Bound) => appended.push(bound.toNumbers()),
+    flagsPair: () => false,
   };
   const permit: Permit = new Permit(leader as unknown as LeaderLog, () => permit.append());
   for (let below = 1; below <= 20; below++) permit.want(boundOf(true, [0, below]));
