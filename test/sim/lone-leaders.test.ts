@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UNANSWERED_SETTLES_MAX } from '../../node/broker/proxy/remote-holders.ts';
+import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { longTest } from '../support/case-count.ts';
 import { Backlog, MIRRORED, type Reader } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';
@@ -81,6 +82,7 @@ async function markedCount(life: Backlog, count = COUNT): Promise<number> {
 async function deliverAlone(nodeCount: number): ReturnType<typeof begin> {
   const [life, leader, mirror] = await begin(nodeCount);
   life.cutOff(mirror);
+  await life.world.live(1000); // the links end, so that no frame reaches the mirror later
   const reader = life.reader(leader).consume(COUNT / 2);
   await life.until(() => reader.deliveries.length === COUNT / 2);
   return [life, leader, mirror];
@@ -212,8 +214,12 @@ test('of two nodes, a lone bound is not lost if the next leader fails as soon as
   leader.losePower();
   life.world.network.unblockAll();
   life.world.brokerOf(mirror)!.stores!.setFull(true);
+  const { framesOfKind } = life.world.network;
+  framesOfKind.clear();
   await life.start();
   await life.world.live(500);
+  const wasSent = [FrameKind.replicaJoin, FrameKind.replicaCut].map((kind) => framesOfKind.has(kind));
+  assert.deepEqual(wasSent, [true, false], 'the former leader must keep its bound');
   mirror.losePower();
   assert.equal(await markedCount(life), COUNT);
 });
