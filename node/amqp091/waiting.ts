@@ -5,7 +5,7 @@
  */
 import { type Flushable, TurnStage } from '../../proto/base/turn-queue.ts';
 
-/** Bytes of frames that one waiting channel keeps. Above this, the whole connection is paused. */
+/** Bytes of frames that one waiting channel keeps. Above this, the whole connection is paused, until `LONG_WAIT_MS`. */
 export const KEPT_BYTES_MAX = 256 * 1024;
 /** The same limit for the sum of all channels of one connection. */
 export const KEPT_BYTES_OF_CONNECTION_MAX = 1024 * 1024;
@@ -13,6 +13,8 @@ export const KEPT_BYTES_OF_CONNECTION_MAX = 1024 * 1024;
 /** Shared by the channels of a connection. */
 export interface KeptBudget {
   bytes: number;
+  /** What channels keep beyond `bytes` during a long wait. */
+  surplusBytes: number;
 }
 
 /** Work that continues in the next turn, so that other clients are served in between. */

@@ -2,9 +2,11 @@
  * A channel processes its frames in order, waits for the answers of queues, and closes as in RabbitMQ. The tests send
  * frames and check the replies, with fake queues.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KEPT_BYTES_MAX } from '../../node/amqp091/waiting.ts';
+import { LONG_WAIT_BYTES_MAX, LONG_WAIT_MS } from '../../node/network/input/unfinished-contents.ts';
 import { EMPTY_TABLE } from '../../proto/amqp091/field-table.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
@@ -166,6 +168,32 @@ test('too much input for a waiting channel pauses the socket, and nothing is los
   await client.settle();
   assert.equal(client.socket.isPaused, false);
   assert.equal(client.session.publishers[0]!.published.length, count);
+});
+
+test('a channel that waits for long stops the others only above a higher limit, and keeps its order', async () => {
+  const client = await openClient();
+  client.send(2, { name: 'channel.open' });
+  const queue = client.session.queue('q');
+  queue.answersAtOnce = false;
+  client.send(1, get);
+  const sent: number[] = [];
+  const send = async (bytes: number): Promise<number> => {
+    for (let i = 0; i < bytes; i += 4000) client.publish(1, `${sent.push(sent.length + 1)}`.padEnd(4000));
+    client.publish(2, 'other channel');
+    await client.settle();
+    client.timers.advance(LONG_WAIT_MS);
+    await client.settle();
+    return client.session.publishers[1]!.published.length;
+  };
+  assert.equal(await send(4 * KEPT_BYTES_MAX), 1);
+  assert.equal(await send(LONG_WAIT_BYTES_MAX), 1);
+  queue.answer();
+  const [waiting, other] = client.session.publishers;
+  while (other!.published.length < 2) await client.settle();
+  assert.deepEqual(
+    waiting!.published.map(({ message }) => Number(message.body())),
+    sent,
+  );
 });
 
 test('no-wait methods get no answer if they succeed, and close the channel if they fail', async () => {

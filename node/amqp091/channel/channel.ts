@@ -8,6 +8,7 @@
  * A paused channel buffers its frames, and a closing channel drops them (behaviour 28). The methods are implemented in
  * channel-methods/, publishing in channel-publish.ts, and deliveries and settles in channel-consume.ts.
  */
+
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { type Method, MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -17,6 +18,7 @@ import { Refusal } from '../../broker/base/refusal.ts';
 import { ChannelCounters, type ChannelStatus } from '../../broker/front-end/front-end.ts';
 import type { HolderId, Queue, QueueReply } from '../../broker/queue/queue.ts';
 import { LeaderAsker, type LeaderQuestion } from '../../network/consuming/leader-asker.ts';
+import { LONG_WAIT_BYTES_MAX, LONG_WAIT_MS } from '../../network/input/unfinished-contents.ts';
 import { handleMethod } from '../channel-methods/dispatch.ts';
 import { ChannelConsume } from '../delivery/channel-consume.ts';
 import { DropConnection, methodOf } from '../method-errors.ts';
@@ -63,6 +65,11 @@ export class Channel {
   private isWaitingForRoom = false;
   private readonly kept = new RingQueue<KeptFrame>();
   private keptBytes = 0;
+  /** Kept beyond `keptBytes`, during a long wait. */
+  private surplusBytes = 0;
+  /** True if the present wait has paused the connection for `LONG_WAIT_MS`. */
+  private isLongWait = false;
+  private longWaitTimer: TimerHandle | null = null;
   private isReadingPaused = false;
   private isDraining = false;
 
@@ -71,7 +78,6 @@ export class Channel {
     this.host = host;
     this.leftQueues = leftQueues;
     this.asker = new LeaderAsker(host.session, host.timers, (reply, question) => this.onAnswer(reply, question));
-    this.asker.waitsForReturn = true;
     this.publishing = new ChannelPublish(this);
     this.consuming = new ChannelConsume(this);
   }
@@ -325,11 +331,36 @@ export class Channel {
 
   private keep(frame: KeptFrame): void {
     this.kept.push(frame);
+    const { keptBudget, context } = this.host;
+    if (this.isLongWait && keptBudget.surplusBytes < LONG_WAIT_BYTES_MAX && context.unfinished.hasSpareRoom) {
+      this.countSurplus(frame.keptBytes);
+      return;
+    }
     this.countKept(frame.keptBytes);
     const isMuch = this.keptBytes > KEPT_BYTES_MAX || this.host.keptBudget.bytes > KEPT_BYTES_OF_CONNECTION_MAX;
     if (!isMuch || this.isReadingPaused) return;
     this.isReadingPaused = true;
     this.host.pauseReading(`kept:${this.number}`, `channel ${this.number} waits for an answer`);
+    this.watchPause();
+  }
+
+  /** Lets the other channels continue if this one makes no progress, such as while it waits for a silent node. */
+  private watchPause(): void {
+    const first = this.kept.peek();
+    this.longWaitTimer = this.host.timers.after(LONG_WAIT_MS, () => {
+      if (this.kept.peek() !== first || this.isWaitingForRoom || this.isLongWait) this.watchPause();
+      else {
+        this.isLongWait = true;
+        this.resumeReading();
+      }
+    });
+  }
+
+  private countSurplus(bytes: number): void {
+    if (bytes === 0) return;
+    this.surplusBytes += bytes;
+    this.host.keptBudget.surplusBytes += bytes;
+    this.host.unfinished.add(bytes);
   }
 
   private countKept(bytes: number): void {
@@ -341,10 +372,18 @@ export class Channel {
     if (this.isDraining) return;
     this.isDraining = true;
     if (!this.isWaiting && this.state === 'open') this.consuming.sendDeferredCancels();
+    const surplusLeft = this.surplusBytes - KEPT_BYTES_MAX; // a turn takes no more than this
     while (!this.isWaiting && this.state === 'open') {
+      this.isLongWait = false;
+      if (this.surplusBytes < surplusLeft) {
+        this.waitForTurn(() => {});
+        break;
+      }
       const frame = this.host.outbox.isAnswerFlowOpen ? this.kept.shift() : this.pauseKept();
       if (frame === null) break;
-      this.countKept(-frame.keptBytes);
+      const surplusBytes = Math.min(this.surplusBytes, frame.keptBytes);
+      this.countSurplus(-surplusBytes);
+      this.countKept(surplusBytes - frame.keptBytes);
       this.takeKept(frame);
     }
     this.isDraining = false;
@@ -376,6 +415,7 @@ export class Channel {
   }
 
   private resumeReading(): void {
+    this.longWaitTimer?.cancel();
     this.isReadingPaused = false;
     this.host.resumeReading(`kept:${this.number}`);
   }
@@ -397,6 +437,7 @@ export class Channel {
     this.isWaitingForRoom = false;
     this.kept.clear();
     this.countKept(-this.keptBytes);
+    this.countSurplus(-this.surplusBytes);
     if (this.isReadingPaused) this.resumeReading();
     this.publishing.close();
     const { question } = this.asker; // the channel cannot deliver the messages of a late answer

@@ -51,7 +51,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   readonly outbox: Outbox;
   readonly channelSet: Channels;
   readonly counters = new ConnectionCounters();
-  readonly keptBudget = { bytes: 0 };
+  readonly keptBudget = { bytes: 0, surplusBytes: 0 };
   readonly unfinished: UnfinishedShare;
   readonly connectedAtMs: number;
   readonly lifecycle: ConnectionLifecycle = new ConnectionLifecycle(this);

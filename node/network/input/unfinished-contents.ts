@@ -10,6 +10,12 @@
 /** The maximum number of operations, and of published bytes, in the open transactions of one channel. */
 export const TRANSACTION_OPERATIONS_MAX = 100_000;
 export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;
+/**
+ * When one request has paused a connection for this long, the frames of its channel are kept as unfinished work, up to
+ * these bytes for the connection. The other channels then continue.
+ */
+export const LONG_WAIT_MS = 250;
+export const LONG_WAIT_BYTES_MAX = 16 * 1024 * 1024;
 /** The default limit, as a fraction of the memory watermark. */
 const WATERMARK_SHARE = 0.4;
 /** The lowest default limit. Operators set the watermark to 0 to block publishers, which must not refuse them. */
@@ -53,6 +59,11 @@ export class UnfinishedContents {
 
   get bytes(): number {
     return this.heldBytes;
+  }
+
+  /** Input that could also stay in its socket is kept only while this is true, so that it causes no refusal. */
+  get hasSpareRoom(): boolean {
+    return this.heldBytes < this.limits.bytesMax / 2;
   }
 
   /** Records that `share` has changed by `bytes`. Only UnfinishedShare calls this. */

@@ -1,6 +1,8 @@
 /** The commands of the stream protocol and their response codes, with raw frames. */
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { StreamClient } from '../../../node/broker/stream/stream-client.ts';
 import { Code, Key, RESPONSE } from '../../../proto/stream/frames.ts';
 import { TestSigner } from '../../access/support/tokens.ts';
 import { eventually } from '../../support/wait-for.ts';
@@ -83,6 +85,24 @@ test("a refused request gets RabbitMQ's code, and the connection stays open", as
   assert.deepEqual(await client.errors(), [[5, 18]]);
   await client.ok(Key.close, u16(1), 'done');
   await client.closed();
+});
+
+test('a Subscribe that waits for its stream delays only the frames of its subscription', async (t) => {
+  const client = await connect();
+  await client.createWithPublisher('slow');
+  const { read } = StreamClient.prototype;
+  let proceed = (): void => {};
+  t.mock.method(StreamClient.prototype, 'read', function (this: StreamClient, ...args: Parameters<typeof read>) {
+    return new Promise((resolve) => {
+      proceed = () => resolve(read.apply(this, args));
+    });
+  });
+  client.send(Key.subscribe, u32(99), u8(1), 'slow', FIRST, u16(0));
+  client.socket.write(Buffer.concat([publishFrame(0, 1, ['a']), frameOf(Key.credit, [u8(1), u16(1)])]));
+  await client.confirms(1);
+  proceed();
+  await client.next(Key.subscribe | RESPONSE);
+  await client.delivery();
 });
 
 test('each request needs its permission, and a publisher loses it at once', async () => {

@@ -2,6 +2,7 @@
  * An open connection, as the broker and operators see it. It passes each frame to its session, and releases the sessions
  * when the connection ends. A session has the same channel number in both directions.
  */
+
 import { type Composite, composite, fieldsOf } from '../../../../proto/amqp10/composites.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import { framingError } from '../../../../proto/amqp10/frame-parser.ts';
@@ -24,6 +25,7 @@ import { PublishingLink } from '../links/publishing-link.ts';
 import { Amqp10Session } from '../session/session.ts';
 import type { Amqp10Connection } from './connection.ts';
 import { Surplus } from './surplus.ts';
+import { WaitingSessions } from './waiting-sessions.ts';
 
 export class Amqp10Client implements ClientConnection, AlarmListener {
   readonly context: Amqp10Context;
@@ -39,6 +41,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
   /** The bytes of messages whose last transfer has not arrived. */
   readonly unfinished: UnfinishedShare;
   readonly surplus: Surplus;
+  readonly waiting: WaitingSessions = new WaitingSessions(this);
   /** The links of all sessions that are not released yet. */
   readonly links = new LazySet<Link>();
   private readonly sessions = new Map<number, Amqp10Session>();
@@ -64,6 +67,10 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
 
   /** Hot path. @throws Amqp10Error, which ends the connection */
   onFrame(channel: number, body: ValueReader): void {
+    if (this.waiting.replayed === null || !this.waiting.keep(channel, body)) this.execute(channel, body);
+  }
+
+  execute(channel: number, body: ValueReader): void {
     const { at } = body;
     const { transfer, disposition, flow } = this.context;
     const code = body.descriptor();
@@ -112,6 +119,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     if (reason === null) this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
     else connection.warn(`closed by the client: ${reason.condition} ${reason.description ?? ''}`);
     if (reason === null) this.broker.releaseCause = 'closed';
+    if (this.waiting.replayed !== null) await this.waiting.replayed;
     await this.release();
     connection.sendFrame(0, composite('close', {}));
     connection.end();
@@ -124,6 +132,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
       for (const session of this.channels()) session.stop();
       broker.connections.remove(this);
       broker.alarms.unsubscribe(this);
+      this.waiting.clear();
       this.surplus.hold.end();
       endings.begin(
         endingOf(this.links, (link) => link.release()),

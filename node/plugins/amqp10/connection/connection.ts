@@ -3,6 +3,7 @@
  * and `Amqp10Client` the later ones.
  *
  * Frames are executed one after the other. While one has to wait, such as for a declaration, the parser is stopped.
+ * `WaitingSessions` limits this time.
  */
 import { type Composite, composite } from '../../../../proto/amqp10/composites.ts';
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
@@ -33,7 +34,7 @@ const ERROR_FRAMING_BYTES = 128;
 const REFUSAL_DELAY_MS = 3000;
 
 /** A connection, session or link. */
-interface Endpoint {
+export interface Endpoint {
   fail(cause: unknown): void;
 }
 
@@ -151,7 +152,7 @@ export class Amqp10Connection extends ProtocolConnection implements FrameSink {
     }
     this.client?.updateFlow();
     this.client?.surplus.relieve();
-    if (!this.input.isParsing && !this.isRefused) return;
+    if ((!this.input.isParsing && !this.isRefused) || this.client?.waiting.replayed) return;
     if (this.client !== null) this.warn('connection lost without a close frame');
     this.end(true);
   }

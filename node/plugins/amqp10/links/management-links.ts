@@ -1,6 +1,6 @@
 /**
  * The two links to the management node. They have the same name and session. Requests are executed in their order, before
- * any later frame of the connection.
+ * any later frame of the session.
  *
  * Source: OASIS, "AMQP Request-Response Messaging with Link Pairing".
  */
@@ -30,7 +30,7 @@ export class RequestLink extends IncomingLink {
     tail: readonly Buffer[] | null,
   ): void {
     const request = Buffer.concat([bytes.subarray(start, end), ...(tail ?? [])]);
-    this.session.connection.waitFor(this.execute(deliveryId, request), this);
+    this.session.waitFor(this.execute(deliveryId, request), this);
   }
 
   private async execute(deliveryId: number, request: Buffer): Promise<void> {

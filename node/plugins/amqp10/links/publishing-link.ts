@@ -153,7 +153,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     const repeat = (): void => {
       if (!this.isEnded) this.onMessage(deliveryId, head, 0, head.length, tail);
     };
-    this.session.connection.waitFor(decided.then(repeat), this);
+    this.session.waitFor(decided.then(repeat), this);
   }
 
   /** Returns the route of the message that was just read. */

@@ -33,7 +33,7 @@ import {
 import { channelStatus } from '../../../network/connection-status.ts';
 import { endingOf } from '../../../network/consuming/endings.ts';
 import type { Amqp10Client } from '../connection/client.ts';
-import type { Amqp10Connection } from '../connection/connection.ts';
+import type { Amqp10Connection, Endpoint } from '../connection/connection.ts';
 import { attachLink } from '../links/attach.ts';
 import type { Link } from '../links/link.ts';
 import { PublishingLink } from '../links/publishing-link.ts';
@@ -133,8 +133,13 @@ export class Amqp10Session implements OpenChannel, SessionFlow {
       this.fail(new Amqp10Error('session:handle-in-use', `handle ${handle} belongs to another link`));
     } else {
       this.handles.set(handle, null);
-      this.connection.waitFor(attachLink(this, attach), this);
+      this.waitFor(attachLink(this, attach), this);
     }
+  }
+
+  /** Executes no further frame of this session until `work` is complete. A refusal ends `endpoint`. */
+  waitFor(work: Promise<void>, endpoint: Endpoint): void {
+    this.client.waiting.waitFor(this.number, work, endpoint);
   }
 
   onEnd({ error }: Composite<'end'>): void {

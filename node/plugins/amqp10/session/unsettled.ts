@@ -58,7 +58,7 @@ export class Unsettled {
       for (let i = 0; i <= span; i++) this.settle(firstTag + i, outcome);
       session.sending.updateFlow();
     } else {
-      session.connection.waitFor(this.settleInTurns(tags.between(firstTag, firstTag + span), outcome), session);
+      session.waitFor(this.settleInTurns(tags.between(firstTag, firstTag + span), outcome), session);
     }
     if (!isSettled) session.outcomes.send(false, first, last, true, state);
   }

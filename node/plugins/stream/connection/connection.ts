@@ -1,9 +1,10 @@
 /**
  * One connection of the stream protocol. It passes frames to its Handshake, and after Open to its Client.
  *
- * Frames are executed one after the other. While one has to wait, the parser is stopped. A refused request gets a
- * response with a code. An invalid frame gets Close, and ends the connection.
+ * Frames are executed one after the other. While one has to wait, the parser is stopped, but see `SlowRequests`.
+ * A refused request gets a response with a code. An invalid frame gets Close, and ends the connection.
  */
+
 import { EndOfBytes, NotUtf8 } from '../../../../proto/base/byte-reader.ts';
 import { FrameParser, type FrameSink, tooLarge } from '../../../../proto/stream/frame-parser.ts';
 import { Code, FrameReader, FrameWriter, Key, RESPONSE, StreamError } from '../../../../proto/stream/frames.ts';
@@ -16,6 +17,7 @@ import { ProtocolConnection, printable } from '../../../network/protocol-connect
 import type { StreamContext } from '../context.ts';
 import type { Client } from './client.ts';
 import { Handshake } from './handshake.ts';
+import { SlowRequests, subscriptionIdOf } from './slow-requests.ts';
 
 /** The largest frame other than Publish. */
 const REQUEST_BYTES_MAX = 1024 * 1024;
@@ -46,6 +48,7 @@ export class Connection extends ProtocolConnection implements FrameSink {
   private heartbeatTimer: TimerHandle | null = null;
   private refusalCount = 0;
   private lastCorrelationId = 0;
+  private readonly slow = new SlowRequests();
 
   constructor(context: StreamContext, socket: ClientSocket) {
     super(context.node, socket);
@@ -87,9 +90,14 @@ export class Connection extends ProtocolConnection implements FrameSink {
         return obstacle === null ? null : this.executeAfter(obstacle, key, version, bytes, start, end);
       }
       if (end - start + 4 > REQUEST_BYTES_MAX) throw tooLarge(end - start + 4, REQUEST_BYTES_MAX);
+      const id = subscriptionIdOf(key, bytes, start);
+      const subscribing = id === null ? undefined : this.slow.subscribing.get(id);
+      if (subscribing !== undefined) return this.executeAfter(subscribing, key, version, bytes, start, end);
       const frame = new FrameReader(this.input.parser.kept(bytes, start, end), 0, end - start);
       if (key === Key.close) return this.closeOnRequest(frame.u32());
-      return client === null ? this.handshake.execute(key, frame) : client.execute(key, frame);
+      if (client === null) return this.handshake.execute(key, frame);
+      const work = client.execute(key, frame)?.catch((error: unknown) => this.fail(error));
+      return work === undefined ? null : this.slow.add(this.context.node.timers, key, id, work);
     } catch (error) {
       if (!(error instanceof Undecided)) throw error;
       return this.executeAfter(error.decided, key, version, bytes, start, end);

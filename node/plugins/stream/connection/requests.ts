@@ -3,6 +3,7 @@
  * `configure` to create and delete, `write` to publish, `read` for the content of a stream. Unlike RabbitMQ 4.2, the
  * requests about the topology also need a permission.
  */
+
 import { unknownFrame } from '../../../../proto/stream/frame-parser.ts';
 import {
   Code,
@@ -17,6 +18,7 @@ import { STREAM_NAME_BYTES_MAX } from '../../../broker/stream/stream.ts';
 import { invalid } from '../declarations.ts';
 import type { Client } from './client.ts';
 import type { Fields } from './connection.ts';
+import { subscriptionIdOf } from './slow-requests.ts';
 import { readStart, subscribe } from './subscription.ts';
 
 /** The reference of a broker that Metadata does not list. */
@@ -135,13 +137,14 @@ export async function answerRequest(client: Client, key: number, frame: FrameRea
   const { connection, subscriptions } = client;
   const request = REQUESTS[key];
   if (request === undefined) throw unknownFrame(key, 1);
+  const subscribedId = key === Key.subscribe ? subscriptionIdOf(key, frame.bytes, frame.at) : null;
   const correlationId = frame.u32();
   try {
     connection.respond(key, correlationId, Code.ok, (await request.run(client, frame)) ?? null);
   } catch (error) {
     connection.respond(key, correlationId, connection.codeOf(error), request.refused);
   }
-  if (key === Key.subscribe) for (const subscription of subscriptions.values()) subscription.onAnswered();
+  if (subscribedId !== null) subscriptions.get(subscribedId)?.onAnswered();
 }
 
 /** Checks the name of a publisher, a stored offset or a group. @throws StreamError */

@@ -125,7 +125,7 @@ export class Subscription implements ChunkSink {
     this.announce(true);
   }
 
-  /** Called after each response to a Subscribe of the connection. */
+  /** Called after each response to a Subscribe with its id. */
   onAnswered(): void {
     if (this.state === 'lost') this.client.onStreamLost(this.stream);
     if (this.state !== 'opening') return;

@@ -33,6 +33,25 @@ test('each message of the anonymous relay gets its own outcome, also where the i
   assert.deepEqual((await peer.outcomes(rows.length)).sort(), expected.sort());
 });
 
+test('a session that waits for a queue does not stop other sessions, and keeps the order of its frames', async (t) => {
+  const [slow, queue] = [await queueOf(), await queueOf()];
+  const peer = await sender(queue);
+  const { mock } = t.mock.method(LocalQueue.prototype, 'subscribe', () => {});
+  const source = composite('source', { address: `/queues/${slow}` });
+  peer.send(composite('attach', { name: 'r', handle: 1, isReceiver: true, source }));
+  peer.transfer(0, data('a'), { settled: true });
+  peer.send(list('begin', null, 0, 1000, 1000), undefined, 1);
+  peer.send(composite('close', {}));
+  await peer.next('begin');
+  assert.equal(await readyIn(queue), 0);
+  const [call] = mock.calls;
+  mock.restore();
+  Reflect.apply(LocalQueue.prototype.subscribe, call!.this, call!.arguments);
+  await peer.next('attach');
+  await peer.next('close');
+  assert.equal(await readyIn(queue), 1);
+});
+
 test('credit is renewed when half is used, and a settled message gets no outcome', async () => {
   const queue = await queueOf();
   const peer = await sender(queue, { rcvSettleMode: 1 });
