@@ -56,6 +56,10 @@ export class ConfirmTracker {
     return this.live === this.usualMost;
   }
 
+  get oldestToken(): number | null {
+    return this.live === 0 ? null : this.tokens[this.head]!;
+  }
+
   /** Memory of the pending messages. */
   get bytes(): number {
     return this.liveBytes;

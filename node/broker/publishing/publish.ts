@@ -19,7 +19,7 @@ import type { Exchange } from '../exchange/exchange.ts';
 import type { Matches } from '../exchange/matches.ts';
 import { unknownTypeRefusal } from '../exchange/unknown-type.ts';
 import { UnroutableKeys } from '../exchange/unroutable-keys.ts';
-import type { Identity, Publisher, PublisherSink, Route } from '../front-end/session.ts';
+import type { ClientWatch, Identity, Publisher, PublisherSink, Route } from '../front-end/session.ts';
 import { PublishResult } from '../front-end/session.ts';
 import type { BrokerMeters, PublishMeters } from '../meters/broker-meters.ts';
 import type { Router } from '../topology/router.ts';
@@ -80,6 +80,7 @@ export class BrokerPublisher implements Publisher {
   /** For the firehose; 0 if the protocol has no channels. */
   private readonly channelNumber: number;
   private readonly writer: QueueWriter;
+  private readonly watch: ClientWatch;
   private readonly targetBuffer: PublishTarget[] = [];
 
   constructor(
@@ -88,6 +89,7 @@ export class BrokerPublisher implements Publisher {
     publisherId: number,
     channelNumber: number,
     sink: PublisherSink,
+    watch: ClientWatch,
   ) {
     this.context = context;
     this.identity = identity;
@@ -95,6 +97,8 @@ export class BrokerPublisher implements Publisher {
     this.publisherId = publisherId;
     this.channelNumber = channelNumber;
     this.writer = new QueueWriter(context, sink, 'client');
+    this.watch = watch;
+    watch.waiters.add(this.writer);
   }
 
   route(exchangeName: string, routingKey: string, topic: string | null = null): Route | Refusal {
@@ -186,6 +190,7 @@ export class BrokerPublisher implements Publisher {
   }
 
   close(): void {
+    this.watch.waiters.delete(this.writer);
     this.writer.close();
   }
 

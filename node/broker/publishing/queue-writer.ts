@@ -452,6 +452,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.tellFlow();
   }
 
+  /** See `Waiter`. */
+  waitingFor(): number | null {
+    return this.tracker.oldestToken;
+  }
+
   get hasPending(): boolean {
     return this.tracker.count > 0;
   }
