@@ -7,6 +7,7 @@
  * Afterwards, `Liveness` knows which nodes are alive, and `MembershipDriver` which nodes are members. The
  * broker uses `metadata` and `liveness`.
  */
+
 import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { RaftStore } from '../../storage/raft/raft-store-api.ts';
@@ -28,6 +29,7 @@ import { FeatureUpgrade } from './feature-upgrade.ts';
 import { Health, type HealthLimits } from './health.ts';
 import { Liveness } from './liveness.ts';
 import { MembershipDriver } from './membership-driver.ts';
+import { isCutOff, type Minority } from './minority.ts';
 
 export interface ClusterMemberEvents extends Pick<MetadataDriverEvents, 'onFatal' | 'onLeader' | 'log'>, VotersEvents {
   /** Called every few seconds while the node has no cluster, with the reason. */
@@ -218,6 +220,21 @@ export class ClusterMember {
       void this.stop();
     }
     return true;
+  }
+
+  /** Returns null while this node has links to a majority of the voters. */
+  minority(): Minority | null {
+    const reason = this.metadata.whyNoMajority;
+    if (reason === null) return null;
+    const { node, network } = this.options;
+    const isUnreachable = (nodeId: string): boolean => nodeId !== node.nodeId && network.linkOf(nodeId) === 0;
+    const endedIds = [...this.metadata.view.rows('nodes')]
+      .filter(
+        ({ nodeId, hasEnded }) => isUnreachable(nodeId) && (hasEnded === true || this.liveness.isPortClosed(nodeId)),
+      )
+      .map(({ nodeId }) => nodeId);
+    const voters = this.metadata.status?.membership.voters ?? [];
+    return { reason, endedIds, isCutOff: isCutOff(voters.length, voters.filter(isUnreachable), endedIds) };
   }
 
   /** Call it when the link with a node was closed, and its port refuses connections (`PortWatch`). */

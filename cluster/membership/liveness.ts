@@ -271,6 +271,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     else if (this.received !== null) this.answer(this.received);
   }
 
+  /** Returns whether the node's port has refused a connection since its last link. */
+  isPortClosed(nodeId: string): boolean {
+    return this.peers.get(nodeId)?.isPortClosed === true;
+  }
+
   onFrame(nodeId: string, link: number, frame: Uint8Array): void {
     switch (frame[0]) {
       case FrameKind.alive:

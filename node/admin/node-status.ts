@@ -33,12 +33,15 @@ export interface NodeStatus extends DescriptorStatus {
   readonly listeners: readonly ListenerStatus[];
   readonly clusterName: string;
   readonly isDrained: boolean;
+  /** Why clients should use another node, if this one is cut off from the majority. Otherwise empty. */
+  readonly cutOff: string;
   readonly tags: NodeTags;
 }
 
 /** Whether the node takes further clients. It is cheap to compute, because probes ask without a login. */
 export interface Admission {
   readonly isDrained: boolean;
+  readonly cutOff: NodeStatus['cutOff'];
   /** True if a port for AMQP is open. */
   readonly acceptsAmqp: boolean;
   /** The sockets of clients, and whether they have reached `connection_max`. */

@@ -6,6 +6,7 @@
  * one. Then run `load`, and then accept clients.
  */
 
+import type { Minority } from '../../cluster/membership/minority.ts';
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { type FeatureName, hasFeature } from '../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
@@ -59,6 +60,7 @@ import { EndedConnections } from './sessions/ended-connections.ts';
 import { NO_NODE_LIMITS, type NodeLimits } from './sessions/node-limits.ts';
 import { MetadataQueueOwner } from './sessions/queue-owner.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './sessions/session-context.ts';
+import { UnservedClients, WatchedClient } from './sessions/unserved.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
 import { InternalQueues } from './stored/internal-queues.ts';
 import { ReadBudget, type StreamContext } from './stream/read-budget.ts';
@@ -109,6 +111,8 @@ export interface BrokerParts {
   readonly nodeTimeoutMs: number;
   /** See `Liveness.isLeaseCurrent`. */
   readonly isLeaseCurrent: () => boolean;
+  /** Returns null while this node has a majority. Absent: it always has one. */
+  readonly minority?: () => Minority | null;
   /** Adds headers to what clients publish. Absent: none. */
   readonly stamp?: MessageStamp | null;
   /** Returns cryptographically strong random bytes. */
@@ -144,6 +148,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly stalled: StalledQueues;
+  private readonly unserved: UnservedClients;
   private readonly session: SessionContext;
   /** Null on a single node. */
   /** Creates and ends the replicated queues that this node leads. Null on a single node. */
@@ -183,6 +188,15 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
     const topology = this.topology;
     const ended = new EndedConnections(clock, deadlines, metadata, nodeId);
+    const owner = new MetadataQueueOwner(metadata, ended, parts.onNote);
+    this.unserved = new UnservedClients({
+      clock,
+      nodeId,
+      view: metadata.view,
+      minority: parts.minority ?? (() => null),
+      isDeleting: (queueId) => owner.isDeleting(queueId),
+    });
+    this.connections.watcher = this.unserved;
     const queueContext: StreamContext = {
       cluster: {
         nodeTimeoutMs: parts.nodeTimeoutMs,
@@ -197,7 +211,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       streams: parts.streams,
       positions: null,
       deadLetters: new DeadLetterPublisher(feeding, topology, router, this.meters, keptBytesMax),
-      owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
+      owner,
       deadlines,
       firstReads: new FirstReads(),
       hashSeed,
@@ -360,11 +374,21 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       }
       if (change.table === 'queues') this.countQueues(change.before, change.after);
       if (change.table === 'queues' && change.after !== null) this.leaderships?.answer(change.after.id);
+      if (change.table === 'queues' && change.before !== null && change.before.id !== change.after?.id) {
+        this.unserved.onQueueDeleted(change.before);
+      }
       if (change.after !== null) continue;
       if (change.table === 'queues' && change.before !== null) this.parts.remote?.forgetQueue(change.before.id);
       if (change.table === 'users') this.connections.closeOfUser(change.key, `user '${change.key}' is deleted`);
       if (change.table === 'vhosts') this.connections.closeOfVhost(change.key, `vhost '${change.key}' is down`);
     }
+  }
+
+  /** Ends the waits that the metadata cannot end without a majority. Call it at least every second. */
+  checkMajority(): void {
+    const minority = this.unserved.parts.minority();
+    for (const nodeId of minority?.endedIds ?? []) this.parts.remote?.onSeenEnded(nodeId);
+    this.unserved.check(minority);
   }
 
   private countQueues(before: QueueDefinition | null, after: QueueDefinition | null): void {
@@ -392,7 +416,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (!rights.mayEnterVhost(name)) {
       throw accessRefused(rights, `access to vhost '${name}' refused for user '${user}'`);
     }
-    return new BrokerSession(this.session, identity, vhost);
+    return new BrokerSession(this.session, identity, vhost, this.unserved.open(identity));
   }
 
   /**
@@ -405,7 +429,12 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       throw new Refusal('access-refused', `access to vhost '${vhost.name}' refused for user '${identity.user}'`);
     }
     const { nodeId, incarnation } = node ?? this.session;
-    return new BrokerSession({ ...this.session, nodeId, incarnation }, identity, vhost);
+    return new BrokerSession(
+      { ...this.session, nodeId, incarnation },
+      identity,
+      vhost,
+      new WatchedClient(this.unserved),
+    );
   }
 
   /** Creates a publisher for the broker's own messages. Each announcer has its own limits. */

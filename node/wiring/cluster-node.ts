@@ -267,6 +267,7 @@ export class ClusterNode {
       featureObstacles: (level) => this.member.featureUpgrade.obstacles(level),
       handOver: () => this.handOver(),
       isLeaseCurrent: () => this.member.liveness.isLeaseCurrent(this.parts.options.clock.monotonicMs()),
+      minority: () => this.member.minority(),
       shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),
       listener: () => ({
         interface: this.parts.settings.listen?.host ?? '[::]',

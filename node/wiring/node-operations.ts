@@ -171,10 +171,16 @@ function replicaRows(view: MetadataView, self: string, { replicas, questions }: 
   });
 }
 
-function admissionOf({ metadata, nodeId, frontEnds }: NodeParts): Admission {
+function cutOffText(peers: ClusterPeers | null): string {
+  const minority = peers?.minority();
+  return minority?.isCutOff === true ? minority.reason : '';
+}
+
+function admissionOf({ metadata, nodeId, frontEnds, peers }: NodeParts): Admission {
   const { count, limits } = frontEnds.context.room;
   return {
     isDrained: metadata.view.get('nodes', nodeId)?.drain !== undefined,
+    cutOff: cutOffText(peers),
     acceptsAmqp: frontEnds.isListening && frontEnds.status().some(({ protocol }) => /^amqp(\/ssl)?$/.test(protocol)),
     connections: count,
     isFull: count >= limits.connections,
@@ -212,6 +218,7 @@ function statusOf(parts: NodeParts): NodeStatus {
     listeners: parts.peers === null ? frontEnds.status() : [parts.peers.listener(), ...frontEnds.status()],
     clusterName: metadata.view.get('cluster', 'cluster')?.name ?? '',
     isDrained: metadata.view.get('nodes', nodeId)?.drain !== undefined,
+    cutOff: cutOffText(parts.peers),
     tags: parts.config.values.nodeTags,
   };
 }

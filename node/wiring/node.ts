@@ -71,7 +71,11 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   if (node.health !== null) {
     const patienceMs = WITHDRAWAL_STALLS * config.values.clusterDiskStallMaxMs;
     const withdrawal = new Withdrawal(frontEnds, node.health, node.warnings, patienceMs);
-    stops.add(referencedTimers.every(WITHDRAWAL_TICK_MS, () => void withdrawal.tick()));
+    const tick = (): void => {
+      node.broker.checkMajority();
+      void withdrawal.tick();
+    };
+    stops.add(referencedTimers.every(WITHDRAWAL_TICK_MS, tick));
   }
 
   const ports = portsOf(frontEnds.status(), admin?.port ?? null);

@@ -96,6 +96,7 @@ export async function loadBroker(
     remote,
     nodeTimeoutMs: values.clusterNodeTimeoutMs,
     isLeaseCurrent: () => node.peers?.isLeaseCurrent() ?? true,
+    minority: () => node.peers?.minority() ?? null,
     stamp: stampOf(values, name, () => clock.wallMs()),
     limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
     unsettledMax: unsettledMaxOf(Math.min(limitBytes, new HeapLimit().bytes(0))),

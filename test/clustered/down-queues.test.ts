@@ -39,7 +39,13 @@ test('a queue whose only node is down can be deleted, and its messages do not re
   await eventually(true, async () =>
     /is down or inaccessible/.test(await control(second, 'delete_queue', 'kept', '--if-empty').then(String, String)),
   );
-  const waiting = (await clientOf(context, second)).channel.assertQueue('kept', { durable: true });
+  const consumer = await clientOf(context, second);
+  assert.equal((await consumer.channel.assertQueue('kept', { durable: true })).messageCount, 0);
+  const waiting = take(consumer.channel, 'kept', 3);
+  for (const request of ['checkQueue', 'get', 'purgeQueue'] as const) {
+    const refused = (await consumer.model.createChannel()).on('error', () => {});
+    await assert.rejects(refused[request]('kept'), /404.*is down or inaccessible/);
+  }
 
   assert.deepEqual(await deleteOverHttp(second, 'kept?if-unused=true'), [400, null]);
   assert.deepEqual(await channel.deleteQueue('amqp'), { messageCount: 0 });
@@ -50,7 +56,11 @@ test('a queue whose only node is down can be deleted, and its messages do not re
   await channel.assertQueue('amqp', { durable: true });
   await publish(channel, 'amqp', ['new']);
   cluster.startEnded();
-  assert.equal((await waiting).messageCount, 3, 'a declaration waits for the node');
+  assert.deepEqual(
+    (await waiting).map(([body]) => body),
+    bodies(3),
+  );
+  await consumer.model.close();
   await eventually('amqp\trunning, kept\trunning', queues);
   assert.deepEqual(await deleteOverHttp(second, 'kept'), [204, '3']);
   assert.equal((await channel.checkQueue('amqp')).messageCount, 1);

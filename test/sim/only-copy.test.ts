@@ -1,9 +1,9 @@
 /** The consumers of a queue whose only copy is on a node that ends and returns (replication rule 59). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Commit, type CommitResult } from '../../node/amqp091/publishing/commit.ts';
+import { Commit } from '../../node/amqp091/publishing/commit.ts';
 import { TOLD } from './support/metadata-world.ts';
-import { Backlog, type Reader, SINGLE } from './support/sim-backlog.ts';
+import { Backlog, SINGLE } from './support/sim-backlog.ts';
 
 async function fromBeforeTheCluster(count: number): Promise<Backlog> {
   const life = await Backlog.beginAlone(SINGLE, count);
@@ -34,6 +34,23 @@ for (const [what, begin] of [
     }
     assert.deepEqual(reader.bodies, ['0', '1', '2', '3', '4', '5']);
   });
+
+  test(`${what} accepts a consumer at once while its node is silent or has ended`, async () => {
+    const life = await begin(2);
+    const { world, leader } = life;
+    const node = life.others[0]!;
+    const readers = [];
+    for (const fail of [() => life.cutOff(leader), () => leader.kill()]) {
+      fail();
+      await world.live(8000);
+      readers.push(life.reader(node).consume(1));
+      assert.deepEqual(readers.at(-1)!.replies, [{ type: 'subscribed' }]);
+      world.network.unblockAll();
+    }
+    await life.start();
+    await world.live(3000);
+    assert.deepEqual(readers.flatMap(({ bodies }) => bodies).sort(), ['0', '1']);
+  });
 }
 
 test('a waiting consumer is cancelled when the queue is deleted', async () => {
@@ -46,37 +63,16 @@ test('a waiting consumer is cancelled when the queue is deleted', async () => {
   assert.deepEqual(reader.cancelled, ['queue-deleted']);
 });
 
-/** Kills the node of the queue, and then commits the acknowledgement of two of its four messages. */
-async function commitWithoutNode(): Promise<{ life: Backlog; reader: Reader; results: CommitResult[] }> {
-  const life = await Backlog.begin(SINGLE, 4);
+test('a commit of acknowledgements fails at once if the node of their queue has ended', async () => {
+  const life = await Backlog.begin(SINGLE, 2);
   const node = life.others[0]!;
-  const reader = life.reader(node).consume(2);
-  await life.until(() => reader.deliveries.length === 2);
+  const reader = await life.read(node, 2);
   life.leader.kill();
   await life.world.live(3000);
   const { session, timers } = life.connect(node);
   const commit = new Commit(session, timers);
-  const results: CommitResult[] = [];
-  void commit.result.then((result) => results.push(result));
   reader.settleAll();
   commit.waitForBarrier(reader.queue);
   commit.seal();
-  return { life, reader, results };
-}
-
-test('a commit of acknowledgements waits for the node of their queue', async () => {
-  const { life, reader, results } = await commitWithoutNode();
-  await life.world.live(5000);
-  assert.deepEqual(results, []);
-  await life.start();
-  await life.until(() => results.length > 0 && reader.deliveries.length === 4);
-  assert.deepEqual([results, reader.bodies], [['committed'], ['0', '1', '2', '3']]);
-});
-
-test('a commit of acknowledgements fails after 70 s without the node', async () => {
-  const { life, results } = await commitWithoutNode();
-  await life.world.live(69_000);
-  assert.deepEqual(results, []);
-  await life.world.live(3000);
-  assert.deepEqual(results, ['partial']);
+  assert.equal(await commit.result, 'partial');
 });

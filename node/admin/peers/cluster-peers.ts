@@ -1,5 +1,6 @@
 /** The parts of a cluster member that admin operations use. A single node has none. Types only. */
 
+import type { Minority } from '../../../cluster/membership/minority.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
 import type { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
@@ -25,6 +26,8 @@ export interface ClusterPeers {
   shedLeaders(): Promise<void>;
   /** See `Liveness.isLeaseCurrent`. */
   isLeaseCurrent(): boolean;
+  /** Returns null while this node has a majority. */
+  minority(): Minority | null;
   /** Returns the listener for other nodes. */
   listener(): ListenerStatus;
 }

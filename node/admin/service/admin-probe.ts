@@ -28,7 +28,8 @@ export async function answerProbe(stream: ServerHttp2Stream, check: string, oper
 
 async function checkPorts(operations: Checked): Promise<string | null> {
   if (operations.process.appState !== 'running') return null;
-  const { listeners } = operations.node.status();
+  const { listeners, cutOff } = operations.node.status();
+  if (cutOff !== '') return null;
   // An address instead of "localhost", whose lookup would wait for the threads that a hanging disk blocks.
   const isOpen = await Promise.all(
     listeners.map((listener) => canConnect(hostOfListener(listener.interface, '127.0.0.1'), listener.port, CONNECT_MS)),

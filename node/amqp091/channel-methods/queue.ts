@@ -4,6 +4,7 @@
  *
  * Source: behaviours 63 to 78, 98, 127.
  */
+
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import {
   MethodId,
@@ -15,6 +16,7 @@ import {
 } from '../../../proto/amqp091/methods.generated.ts';
 import { REPLY_NAME } from '../../broker/front-end/reply-to.ts';
 import type { Queue, QueueReply } from '../../broker/queue/queue.ts';
+import { declaredCounts } from '../../network/consuming/leader-asker.ts';
 import type { Channel } from '../channel/channel.ts';
 import { channelError, noQueue } from '../method-errors.ts';
 
@@ -64,6 +66,8 @@ function askCounts(channel: Channel, method: QueueDeclare, queue: Queue, attempt
     methodId: MethodId.queueDeclare,
     queue,
     holder: null,
+    // A shovel that moves the present messages would end at once.
+    fallback: method.passive || channel.host.settings.isForMovers ? null : declaredCounts(queue),
     ask: (asked, sink, token) => asked.counts(sink, token),
     onReply: (reply) => {
       const isGone = reply.type === 'gone';

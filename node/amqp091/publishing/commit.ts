@@ -46,7 +46,6 @@ export class Commit {
       if (reply.type === 'refused') this.isPartial = true;
       this.countDown(); // stored, or the queue was deleted with its messages
     });
-    asker.waitsForReturn = true;
     asker.ask({ queue, ask: (leader, sink, token) => leader.barrier(sink, token) });
   }
 

@@ -33,9 +33,6 @@ export class Refusal extends Error {
 /** A permission that is denied only because a login backend did not answer. */
 export class UnansweredRefusal extends Refusal {}
 
-/** Refuses a request for a queue that can be used again when its node returns. */
-export class NodeDownRefusal extends Refusal {}
-
 /** Refuses to delete a queue with `if-unused` or `if-empty`. */
 export class UnmetCondition extends Refusal {
   readonly state: 'in use' | 'not empty';

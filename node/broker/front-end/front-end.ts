@@ -20,7 +20,7 @@ export interface BrokerForFrontEnds {
   /**
    * Opens the session of a client that has logged in.
    * @throws Refusal not-found (no such vhost), access-refused, limit-reached: texts as in behaviours 13, 14, 146, 147.
-   *   Unavailable during a migration.
+   *   Unavailable during a migration, and on a node that is cut off.
    */
   openSession(identity: Identity): Session;
   hasFeature(name: FeatureName): boolean;

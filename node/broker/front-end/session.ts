@@ -168,11 +168,29 @@ export interface Publisher {
   close(): void;
 }
 
+/** A publisher, consumer or request, which may have to wait for other nodes. */
+export interface Waiter {
+  /** Returns a number that stays the same until there is progress, or null if it does not wait. */
+  waitingFor(isStalled: (queue: Queue) => boolean): number | null;
+}
+
+/** Closes a connection that this node cannot serve (sessions/unserved.ts). */
+export interface ClientWatch {
+  readonly waiters: { add(waiter: Waiter): void; delete(waiter: Waiter): void };
+  /** Null while this node has a majority. */
+  readonly whyNoMajority: string | null;
+  /** Closes the connection, so that the client connects again. */
+  dismiss(text: string): void;
+  /** Call it when a consumer loses its queue. Closes the connection if the cause is that this node was away. */
+  onQueueDeleted(queue: Queue['definition']): void;
+}
+
 /** A protocol gets a session from `openSession` after the login, and must close it when the connection ends. */
 export interface Session {
   readonly identity: Identity;
   /** For the holders that are released. The protocol sets `closed` when the client ends its connection in good order. */
   releaseCause: ReleaseCause;
+  readonly watch: ClientWatch;
 
   declareExchange(request: DeclareExchange): Promise<void>;
   deleteExchange(name: string, ifUnused: boolean): Promise<void>;

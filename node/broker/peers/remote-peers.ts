@@ -49,6 +49,8 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   readonly nodeId: string;
   carrier: Carrier | null = null;
   isServing = false;
+  /** True if this node has seen the process end while the metadata could not record that. */
+  isSeenEnded = false;
   readonly replies = new RepliesOut(this, () => this.context());
   private readonly context: () => RemotePeersContext | null;
   private readonly queues = new Map<number, QueueClient>();
@@ -68,15 +70,16 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   get isDown(): boolean {
-    return this.carrier === null && this.context()?.isDown(this.nodeId) === true;
+    return this.carrier === null && (this.isSeenEnded || this.context()?.isDown(this.nodeId) === true);
   }
 
   get hasEnded(): boolean {
-    return this.isDown && this.context()?.isOnlySilent(this.nodeId) === false;
+    return this.isDown && (this.isSeenEnded || this.context()?.isOnlySilent(this.nodeId) === false);
   }
 
   attach(carrier: Carrier): void {
     this.carrier = carrier;
+    this.isSeenEnded = false;
     this.replies.repeat(carrier);
     for (const queue of this.queues.values()) queue.onLink();
     this.askWhetherItServes(carrier);
@@ -317,7 +320,19 @@ export class RemotePeers implements PeerListener {
     served?.end();
     if (isRemoved) this.served.delete(nodeId);
     this.leaders.get(nodeId)?.replies.clear();
-    // The node may also have been the last in-sync replica of a queue whose leader has ended before.
+    this.endWaits();
+  }
+
+  /** Called when a node has ended while there is no majority. Clients do not wait for it until it has a link again. */
+  onSeenEnded(nodeId: string): void {
+    const peer = this.peer(nodeId);
+    if (peer.carrier !== null || peer.isSeenEnded) return;
+    peer.isSeenEnded = true;
+    this.endWaits();
+  }
+
+  /** A node that has ended may also have been the last in-sync replica of a queue whose leader has ended before. */
+  private endWaits(): void {
     for (const leader of this.leaders.values()) if (leader.hasEnded) leader.onEnded();
   }
 

@@ -7,8 +7,8 @@
  * that were in flight are answered `moved`, and their callers repeat them.
  *
  * If the leader is down and no replica can take over, clients wait as long as one of these nodes is only silent. After
- * that, publishes are refused, and requests get an error that names the node. Consumers go on waiting. The queue can be
- * deleted in both states.
+ * that, publishes are refused, and requests get an error that names the node. Consumers go on waiting. In both states,
+ * new consumers are accepted, and the queue can be deleted.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 57, 59.
  */
@@ -135,6 +135,17 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   get isUnreachable(): boolean {
     return this.leader.carrier === null && this.definition.leader !== NO_LEADER && this.hasFeature('silent_nodes');
+  }
+
+  get hasLeaderEnded(): boolean {
+    return this.leader.hasEnded;
+  }
+
+  get isStalled(): boolean {
+    if (!this.isLeading) return !this.isUnavailable;
+    const lookAhead = this.led?.contents?.lookAhead;
+    if (lookAhead !== undefined) return !lookAhead.isLeading;
+    return this.definition.replication?.inSync.some((nodeId) => this.leaderOf(nodeId).carrier === null) ?? false;
   }
 
   private get isAway(): boolean {
@@ -320,12 +331,19 @@ export class QueueClient implements LiveQueue, FlowOwner {
   // Consuming
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    if (!this.canAsk(sink, token, request.holder, () => this.subscribe(request, consumer, sink, token))) return;
+    const isDeferred = consumer.waitsForLeader === true && this.maySubscribeLater(request);
+    if (!isDeferred) {
+      if (this.isGone(sink, token)) return;
+      if (!this.canAsk(sink, token, request.holder, () => this.subscribe(request, consumer, sink, token))) return;
+    }
     const holder = this.holders.open(request.holder);
     holder.request = request;
     holder.sink = consumer;
     holder.isFlowOpen = true;
+    if (isDeferred) {
+      sink.onQueueReply(this, token, { type: 'subscribed' });
+      return;
+    }
     this.holders.sendSubscribe(
       request.holder,
       holder,
@@ -333,6 +351,16 @@ export class QueueClient implements LiveQueue, FlowOwner {
         if (reply.type !== 'subscribed') this.holders.drop(request.holder);
       }),
     );
+  }
+
+  /**
+   * Returns true if no leader can be asked, and the consumer can wait like those that subscribed earlier. `resume` then
+   * sends it. Only a leader can grant exclusive access, and a queue that is not durable may not return.
+   */
+  private maySubscribeLater({ isExclusive, isCancelledOnFailover, description }: SubscribeRequest): boolean {
+    const { definition } = this;
+    if (this.isDeleted || !(this.leader.isDown || definition.leader === NO_LEADER)) return false;
+    return definition.isDurable && !isExclusive && !isCancelledOnFailover && !isTakenOver(definition, description.user);
   }
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {

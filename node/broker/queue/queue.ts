@@ -95,6 +95,8 @@ export interface ConsumerDescription {
 export type CancelReason = 'queue-deleted' | 'failover' | 'unavailable';
 
 export interface ConsumerSink {
+  /** True if a durable queue without a leader may accept the subscription, and begin it when it has one. */
+  readonly waitsForLeader?: boolean;
   /** Only a sink for the clients of a node has it. If true, that node settles deliveries with `isAutoAck` (rule 58). */
   readonly settlesOnArrival?: boolean;
   /** True if the client takes no more deliveries, although the queue may not know it yet. */
@@ -314,6 +316,10 @@ export interface Queue {
   readonly leaderName?: string | null | undefined;
   /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 59). */
   readonly isUnreachable?: boolean;
+  /** True if the leader's node is known to have ended, and no other node has taken over. */
+  readonly hasLeaderEnded?: boolean;
+  /** On a node without a majority: true if consumers get nothing here, but might on other nodes. */
+  readonly isStalled?: boolean;
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;

@@ -1,12 +1,17 @@
 /**
  * Implements `Session` for one client connection. Most calls are delegated to `declare/` and publish.ts. This class
  * tracks the number of open channels, and whether the connection may own exclusive queues.
+ *
+ * Libraries declare their queues and bindings once for each connection. So a declaration that fails only because of the
+ * state of the cluster closes the connection, which makes them try again.
  */
 
 import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { whenDecided } from '../../access/access.ts';
 import { notFound } from '../base/names.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { ClientEvents } from '../front-end/front-end.ts';
 import type { MessageStamp } from '../front-end/message-stamp.ts';
 import { isReplyName, REPLY_NAME } from '../front-end/reply-to.ts';
@@ -27,9 +32,14 @@ import { bind, unbind } from './declare/bindings.ts';
 import { declareExchange, deleteExchange } from './declare/declare-exchange.ts';
 import { declareQueue, namedRequest, queueForDeleting, queueForReading } from './declare/declare-queue.ts';
 import { checkRoom, type SessionContext } from './session-context.ts';
+import type { WatchedClient } from './unserved.ts';
+
+/** Slows down the clients that reconnect and declare again without a pause. */
+const DISMISSAL_DELAY_MS = 1000;
 
 export class BrokerSession implements Session {
   readonly identity: Identity;
+  readonly watch: WatchedClient;
   private readonly context: SessionContext;
   /** If the vhost is deleted, the connection is closed. */
   private readonly vhost: Vhost;
@@ -39,7 +49,8 @@ export class BrokerSession implements Session {
   private cause: ReleaseCause = 'abandoned';
   private readonly closeCount: number | undefined;
 
-  constructor(context: SessionContext, identity: Identity, vhost: Vhost) {
+  constructor(context: SessionContext, identity: Identity, vhost: Vhost, watch: WatchedClient) {
+    this.watch = watch;
     this.context = context;
     this.vhost = vhost;
     this.identity = identity;
@@ -47,6 +58,7 @@ export class BrokerSession implements Session {
   }
 
   get releaseCause(): ReleaseCause {
+    if (this.watch.isDismissed) return 'spared';
     return this.context.windDown?.closeCount === this.closeCount ? this.cause : 'spared';
   }
 
@@ -55,7 +67,7 @@ export class BrokerSession implements Session {
   }
 
   declareExchange(request: DeclareExchange): Promise<void> {
-    return whenDecided(() => declareExchange(this.context, this.identity, request));
+    return this.declare(() => declareExchange(this.context, this.identity, request));
   }
 
   deleteExchange(name: string, ifUnused: boolean): Promise<void> {
@@ -63,7 +75,7 @@ export class BrokerSession implements Session {
   }
 
   bind(request: BindingRequest): Promise<void> {
-    return whenDecided(() => bind(this.context, this.identity, request));
+    return this.declare(() => bind(this.context, this.identity, request));
   }
 
   unbind(request: BindingRequest): Promise<void> {
@@ -75,10 +87,56 @@ export class BrokerSession implements Session {
     if (isReplyName(request.name)) throw notFound('queue', request.name, this.identity.vhost);
     if (request.isExclusive) this.mayOwnQueues = true;
     const named = namedRequest(this.context, this.identity, request);
-    const queue = await whenDecided(() => declareQueue(this.context, this.identity, named, gone));
+    const queue = await this.declare(
+      () => declareQueue(this.context, this.identity, named, gone),
+      named.isPassive ? null : named.name,
+    );
+    if (!request.isPassive && this.isIrreplaceable(queue)) {
+      await this.dismiss(
+        `the node of ${resourceText('queue', named.name, this.identity.vhost)} is down or inaccessible`,
+      );
+    }
     // The connection ended during the declaration, so `close` may have missed this queue.
     if (this.isClosed && request.isExclusive) await this.context.ended.end(this.identity.connectionId);
     return queue;
+  }
+
+  private async declare<T>(run: () => Promise<T>, queueName: string | null = null): Promise<T> {
+    try {
+      return await whenDecided(run);
+    } catch (error) {
+      if (error instanceof Refusal && this.isTemporary(error, queueName)) await this.dismiss(error.message);
+      throw error;
+    }
+  }
+
+  /** Returns whether a refused declaration would succeed later, or on another node. */
+  private isTemporary({ kind }: Refusal, queueName: string | null): boolean {
+    const { alarms, ended } = this.context;
+    // A node that is low on memory needs the consumers of this connection.
+    if (kind === 'unavailable')
+      return !alarms.isMemoryCritical && (this.mayOwnQueues || this.watch.whyNoMajority !== null);
+    if (kind !== 'resource-locked' || queueName === null) return false;
+    // The exclusive queue probably belongs to the client's previous connection, and cannot be deleted yet.
+    const queue = this.vhost.queues.get(queueName)?.queue;
+    const ownerId = queue?.definition.owner?.connectionId ?? null;
+    return ownerId !== null && (queue?.isUnreachable === true || ended.isEnding(ownerId));
+  }
+
+  /** A queue that is not durable ends with its node. It cannot be replaced until a majority has recorded that. */
+  private isIrreplaceable({ definition, isUnreachable, hasLeaderEnded }: Queue): boolean {
+    if (definition.isDurable || isUnreachable !== true) return false;
+    return this.watch.whyNoMajority !== null || (hasLeaderEnded === true && definition.replication === null);
+  }
+
+  private async dismiss(text: string): Promise<void> {
+    if (this.watch.connection === null) return;
+    const { clock, deadlines } = this.context;
+    await new Promise((advance) => {
+      const pause = { deadlineIndex: -1, deadlineAtMs: Number.POSITIVE_INFINITY, advance };
+      deadlines.set(pause, clock.monotonicMs() + DISMISSAL_DELAY_MS);
+    });
+    this.watch.dismiss(text);
   }
 
   queueForReading(name: string): Queue {
@@ -102,7 +160,14 @@ export class BrokerSession implements Session {
   }
 
   createPublisher(sink: PublisherSink, channelNumber: number): Publisher {
-    return new BrokerPublisher(this.context, this.identity, this.context.nextPublisherId(), channelNumber, sink);
+    return new BrokerPublisher(
+      this.context,
+      this.identity,
+      this.context.nextPublisherId(),
+      channelNumber,
+      sink,
+      this.watch,
+    );
   }
 
   get caches(): CacheBudget {

@@ -7,6 +7,7 @@ import { ChurnSet } from '../../../proto/base/churn-set.ts';
 import {
   ChannelCounters,
   type ClientConnection,
+  type ClientEventListener,
   ClientEvents,
   ConnectionCounters,
   type ConnectionRegistry,
@@ -26,6 +27,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly expiring = new Set<ClientConnection>();
   private readonly churn: Churn;
   private readonly events: ClientEvents;
+  watcher: Pick<ClientEventListener, 'onConnection'> | null = null;
   /** Null while there are no statistics. */
   endedCounters: EndedCounters | null = null;
   /** The sums of the counters of closed connections and channels, for metrics. */
@@ -49,6 +51,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
     addTo(this.byVhost, connection.identity.vhost, connection);
     addTo(this.byUser, connection.identity.user, connection);
     if (connection.identity.rights.expiresAtMs !== Number.POSITIVE_INFINITY) this.expiring.add(connection);
+    this.watcher?.onConnection(connection, true);
     this.events.listener?.onConnection(connection, true);
   }
 
@@ -60,6 +63,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
     removeFrom(this.byVhost, connection.identity.vhost, connection);
     removeFrom(this.byUser, connection.identity.user, connection);
     this.expiring.delete(connection);
+    this.watcher?.onConnection(connection, false);
     this.events.listener?.onConnection(connection, false);
   }
 

@@ -17,6 +17,8 @@ export class MetadataQueueOwner implements QueueOwner {
   private readonly metadata: MetadataClient;
   private readonly ended: EndedConnections;
   private readonly onNote: (text: string) => void;
+  /** The number of unanswered deletions, by the id of the queue. */
+  private readonly deleting = new Map<number, number>();
 
   constructor(metadata: MetadataClient, ended: EndedConnections, onNote: (text: string) => void) {
     this.metadata = metadata;
@@ -25,7 +27,18 @@ export class MetadataQueueOwner implements QueueOwner {
   }
 
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void {
-    void this.delete(queue.definition, reason !== 'removed', onEnd);
+    this.countDeletion(queue.id, 1);
+    void this.delete(queue.definition, reason !== 'removed', onEnd).then(() => this.countDeletion(queue.id, -1));
+  }
+
+  isDeleting(queueId: number): boolean {
+    return this.deleting.has(queueId);
+  }
+
+  private countDeletion(queueId: number, by: number): void {
+    const count = (this.deleting.get(queueId) ?? 0) + by;
+    if (count === 0) this.deleting.delete(queueId);
+    else this.deleting.set(queueId, count);
   }
 
   hasEnded(owner: QueueDefinition['owner']): boolean {

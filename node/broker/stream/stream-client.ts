@@ -66,6 +66,14 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     return this.upstream.isUnreachable === true;
   }
 
+  get hasLeaderEnded(): boolean {
+    return this.upstream.hasLeaderEnded === true;
+  }
+
+  get isStalled(): boolean {
+    return this.upstream.isStalled === true;
+  }
+
   get settings(): QueueSettings {
     return this.upstream.settings;
   }

@@ -93,7 +93,11 @@ async function checkPorts(context: CommandContext): Promise<void> {
   const host = parsePeerAddress(findNode(options, world).address)?.host ?? 'localhost';
   const isHere = LOOPBACK.test(host);
   const nodeHost = isHere ? 'localhost' : host;
-  const all = messagesOf(await link.call('Status', {}), 'listeners');
+  const status = await link.call('Status', {});
+  // Readiness probes use this check. The ports of such a node stay open only for the queues that still work there.
+  const cutOff = textField(status, 'cutOff');
+  if (cutOff !== '') throw new CommandFailure(ExitCode.unavailable, `Node ${nodeName} is cut off: ${cutOff}`);
+  const all = messagesOf(status, 'listeners');
   const listeners = all.filter((listener) => isHere || !LOOPBACK.test(textField(listener, 'interface')));
   const patienceMs = (options.timeoutSeconds * 1000) / (listeners.length + 1);
   const isOpen = await Promise.all(

@@ -20,7 +20,11 @@ export function askQueue(
   timers: Timers,
   queue: Queue,
   ask: (queue: Queue, sink: QueueReplySink) => void,
-  { timeoutMs, retriesMax }: { readonly timeoutMs?: number; readonly retriesMax?: number } = {},
+  {
+    timeoutMs,
+    retriesMax,
+    fallback = null,
+  }: { readonly timeoutMs?: number; readonly retriesMax?: number; readonly fallback?: QueueReply | null } = {},
 ): Promise<QueueReply> {
   return new Promise((resolve) => {
     let timer: TimerHandle | null = null;
@@ -36,6 +40,6 @@ export function askQueue(
         resolve({ type: 'refused', refusal: new Refusal('unavailable', text) });
       });
     }
-    asker.findAndAsk({ queue, ask });
+    asker.findAndAsk({ queue, ask, fallback });
   });
 }

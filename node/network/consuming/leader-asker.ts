@@ -8,29 +8,39 @@
 
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Timers } from '../../base/timers.ts';
-import { NodeDownRefusal, Refusal } from '../../broker/base/refusal.ts';
-import type { Session } from '../../broker/front-end/session.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
+import type { Session, Waiter } from '../../broker/front-end/session.ts';
 import { type Queue, type QueueReply, type QueueReplySink, UNREACHABLE_MS_MAX } from '../../broker/queue/queue.ts';
 
 /** Repetitions of a question, and the pause between them. After about 5 s, the queue counts as unavailable. */
 const MOVED_RETRIES_MAX = 100;
 const MOVED_RETRY_MS = 50;
 
-export type QueueLookUp = Pick<Session, 'findAgain'>;
+export type QueueLookUp = Pick<Session, 'findAgain'> & Partial<Pick<Session, 'watch'>>;
 
 export interface LeaderQuestion {
   /** The object that is asked. The asker replaces it after a move. */
   queue: Queue;
+  /** The reply if the leader has ended, or none is found in time. Without it, the question is refused. */
+  readonly fallback?: QueueReply | null;
   /** Sends the question, once for each attempt. The token of an asker's first question is 0. */
   ask(queue: Queue, sink: QueueReplySink, token: number): void;
 }
 
-export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> implements QueueReplySink {
+const NO_COUNTS: QueueReply = { type: 'counts', counts: { ready: 0, unsettled: 0, consumers: 0 } };
+
+/**
+ * Returns the `fallback` for the counts of a queue that a client has declared. The metadata proves that a durable queue
+ * exists. A request for nothing but the counts must not use it: its caller might delete a queue that seems empty.
+ */
+export function declaredCounts({ definition }: Queue): QueueReply | null {
+  return definition.isDurable ? NO_COUNTS : null;
+}
+
+export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> implements QueueReplySink, Waiter {
   /** The question that has no answer yet. */
   question: Question | null = null;
   retriesMax = MOVED_RETRIES_MAX;
-  /** Whether a question also waits for a node that has ended. RabbitMQ's channels do so for about a minute. */
-  waitsForReturn = false;
   private readonly lookUp: QueueLookUp;
   private readonly timers: Timers;
   private readonly onAnswer: (reply: QueueReply, question: Question) => void;
@@ -50,7 +60,9 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   /** Asks a queue that the caller has just looked up. */
   ask(question: Question): void {
     this.question = question;
-    question.ask(question.queue, this, this.token);
+    if (question.fallback && question.queue.hasLeaderEnded === true) this.answer(question.fallback, question);
+    else question.ask(question.queue, this, this.token);
+    if (this.question !== null && !this.isStopped) this.lookUp.watch?.waiters.add(this);
   }
 
   /** Asks a queue that may have been replaced or deleted since its look-up. */
@@ -67,19 +79,18 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   /** Ends the asker for good. The open question is not repeated, and its answer is ignored. */
   stop(): void {
     this.isStopped = true;
+    this.lookUp.watch?.waiters.delete(this);
   }
 
   onQueueReply(_queue: Queue, token: number, reply: QueueReply): void {
     const { question } = this;
     if (question === null || token !== this.token || this.isStopped) return;
     if (reply.type === 'moved') this.askAgain(question);
-    else if (this.awaitsReturn(reply, question.queue)) this.waitForNode(question);
     else this.answer(reply, question);
   }
 
-  private awaitsReturn(reply: QueueReply, { definition }: Queue): boolean {
-    if (reply.type !== 'refused' || !(reply.refusal instanceof NodeDownRefusal)) return false;
-    return this.waitsForReturn && definition.type !== 'stream' && this.unreachableMs < UNREACHABLE_MS_MAX;
+  waitingFor(): number {
+    return this.token;
   }
 
   private waitForNode(question: Question): void {
@@ -92,6 +103,7 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
     this.movedCount = 0;
     this.unreachableMs = 0;
     this.token++;
+    this.lookUp.watch?.waiters.delete(this);
     this.onAnswer(reply, question);
   }
 
@@ -102,7 +114,7 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
     else {
       const { name, vhost } = question.queue.definition;
       const refusal = new Refusal('unavailable', `${resourceText('queue', name, vhost)} has no leader at the moment`);
-      this.answer({ type: 'refused', refusal }, question);
+      this.answer(question.fallback ?? { type: 'refused', refusal }, question);
     }
   }
 }

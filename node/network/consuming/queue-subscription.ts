@@ -10,7 +10,7 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Timers } from '../../base/timers.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
-import type { Session } from '../../broker/front-end/session.ts';
+import type { Session, Waiter } from '../../broker/front-end/session.ts';
 import type {
   CancelReason,
   ConsumerSink,
@@ -31,7 +31,7 @@ export type SubscriptionContext = Pick<FrontEndContext, 'broker' | 'timers'>;
 export type OwnRequest = Omit<SubscribeRequest, 'holder' | 'description' | keyof typeof DEFAULTS> &
   Partial<Pick<SubscribeRequest, 'description' | keyof typeof DEFAULTS>>;
 
-export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion {
+export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion, Waiter {
   readonly session: Session;
   readonly request: SubscribeRequest;
   readonly holder: HolderId;
@@ -55,6 +55,10 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion 
     this.queue = queue;
     this.holder = node.broker.nextHolderId();
     this.request = { holder: this.holder, ...DEFAULTS, description, ...own };
+  }
+
+  get waitsForLeader(): boolean {
+    return true;
   }
 
   /** Hot path. Deliveries can arrive before `subscribe` resolves, during a pause, and when `isEnded` is true. */
@@ -135,7 +139,19 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion 
     if (this.state !== 'active') return;
     this.state = 'subscribing';
     if (reason === 'failover' && !this.request.isCancelledOnFailover) this.askLeader((error) => this.onLost(error));
-    else this.onLost(this.lost(reason));
+    else {
+      if (reason === 'queue-deleted') this.onQueueDeleted();
+      if (!this.isEnded) this.onLost(this.lost(reason));
+    }
+  }
+
+  /** May close the connection. Called before `onLost`, because a library forgets a cancelled consumer. */
+  protected onQueueDeleted(): void {
+    this.session.watch.onQueueDeleted(this.queue.definition);
+  }
+
+  waitingFor(isStalled: (queue: Queue) => boolean): number | null {
+    return isStalled(this.queue) ? 0 : null;
   }
 
   /** Returns the queue as error messages name it. */
@@ -147,6 +163,7 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion 
   protected end(state: 'cancelled' | 'released'): void {
     this.state = state;
     this.isEnded = true;
+    this.session.watch.waiters.delete(this);
     this.endAsking?.();
     this.announce(false);
   }
@@ -169,6 +186,7 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion 
   /** Called each time the queue accepts `subscribe`. */
   protected activate(): void {
     this.state = 'active';
+    this.session.watch.waiters.add(this);
     this.announce(true);
     // After a failover, the queue may remember an earlier pause.
     if (!this.isFlowOpen) this.queue.setFlow(this.holder, true);

@@ -171,6 +171,11 @@ export class HttpConsumer extends QueueSubscription {
     this.close(error instanceof Refusal ? error : new Refusal('internal-error', 'an error of the node'));
   }
 
+  /** An HTTP client repeats a request that gets 503. */
+  override get waitsForLeader(): boolean {
+    return false;
+  }
+
   protected wantsDeliveries(): boolean {
     return this.unsentBytes < UNSENT_BYTES_MAX;
   }

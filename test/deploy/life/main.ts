@@ -10,6 +10,12 @@ const acts: readonly Act<StatefulSetLife>[] = [
   { key: 'restart', name: 'rolling restart', run: (life) => life.rolloutRestart() },
   { key: 'delete', name: 'all pods are deleted at once', isRepetition: true, run: (life) => life.deleteAll() },
   { key: 'power', name: 'all machines lose their power', run: (life) => life.loseAllPower() },
+  {
+    key: 'majority',
+    name: 'two of three pods hang, and are replaced',
+    isRepetition: true,
+    run: (life) => life.loseMajority(),
+  },
   ...COMMON_ACTS,
   {
     key: 'none',

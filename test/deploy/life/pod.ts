@@ -114,6 +114,11 @@ export class RunningPod {
     await this.end('SIGKILL', 10_000);
   }
 
+  /** Makes the pod silent without closing its ports. */
+  hang(): void {
+    signalInside(this.child, 'SIGSTOP');
+  }
+
   private start(): ChildProcess {
     const { plan, container, user } = this;
     const command = [...(container.command ?? plan.image.entrypoint), ...(container.args ?? [])];

@@ -99,6 +99,20 @@ export class StatefulSetLife implements Deployment {
     await this.ready();
   }
 
+  /** The first pod must stop being ready while the others are silent, and form a majority with their replacements. */
+  async loseMajority(): Promise<void> {
+    const lost = this.ordinals.slice(1);
+    for (const ordinal of lost) this.pods.get(ordinal)!.hang();
+    await patiently(READY_MS, async () => {
+      if (this.pods.get(0)!.isReady) throw new Error('a pod that is cut off is still ready');
+    });
+    for (const ordinal of lost) {
+      await this.pods.get(ordinal)!.kill();
+      this.start(ordinal);
+    }
+    await this.ready();
+  }
+
   /** Destroys a machine with its volume. The pod starts on another machine with an empty volume. */
   async loseVolume(ordinal: number): Promise<void> {
     await this.pods.get(ordinal)!.kill();

@@ -288,9 +288,16 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { test: 'broker/peers/silent-nodes.test.js' },
   },
   {
+    name: 'a node without a majority closes the connections that have waited a minute (rule 59)',
+    file: 'node/broker/sessions/unserved.js',
+    from: 'known?.mark === mark',
+    to: 'false',
+    by: { test: 'sim/unserved.test.js' },
+  },
+  {
     name: 'clients wait for the queues of a silent node (rule 59)',
     file: 'node/broker/peers/remote-peers.js',
-    from: 'this.isDown && this.context()?.isOnlySilent(this.nodeId) === false',
+    from: 'this.isDown && (this.isSeenEnded || this.context()?.isOnlySilent(this.nodeId) === false)',
     to: 'this.isDown',
     by: { test: 'sim/silences.test.js' },
   },

@@ -149,6 +149,7 @@ export class BrokerPart implements NodePart {
       messageTime: time,
       nodeTimeoutMs: NODE_TIMEOUT_MS,
       isLeaseCurrent: () => metadata.member.liveness.isLeaseCurrent(clock.monotonicMs()),
+      minority: () => metadata.member.minority(),
       turn,
       store: this.stores!.messages,
       streams: this.streams,
@@ -184,6 +185,7 @@ export class BrokerPart implements NodePart {
       };
       metadata.member.health.examine(symptoms, nowMs, metadata.member.pace.plannedMs);
       driver.tick();
+      broker.checkMajority();
     });
     this.advance();
     events.onServing(this);

@@ -18,6 +18,7 @@ export const SINGLE: QueuePlan = { ...BASE, type: 'classic', policy: null };
 
 /** A channel that uses one queue. */
 export class Reader extends FakeConsumer {
+  readonly waitsForLeader = true;
   readonly replies: QueueReply[] = [];
   readonly queue: Queue;
   private readonly connection: SimConnection;

@@ -1,4 +1,5 @@
 /** The management node's operations on queues. Clients depend on the exact types in the responses. */
+
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import { pairsOfTable } from '../../../../proto/amqp10/header-values.ts';
@@ -8,6 +9,7 @@ import { notFound } from '../../../broker/base/names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import type { Queue, QueueCounts, QueueReply, QueueReplySink } from '../../../broker/queue/queue.ts';
 import { askQueue } from '../../../network/consuming/ask-queue.ts';
+import { declaredCounts } from '../../../network/consuming/leader-asker.ts';
 import { declaredName, decodedName } from './addresses.ts';
 import { type ManagementClient, mapOf, RequestBody, type Response } from './management-request.ts';
 
@@ -53,7 +55,7 @@ export async function putQueue(client: ManagementClient, segment: string, conten
   let queue: Queue | null = null;
   for (let attempt = 0; attempt < DECLARE_ATTEMPTS_MAX; attempt++) {
     queue = await session.declareQueue(request, queue);
-    const body = await describe(client, queue);
+    const body = await describe(client, queue, declaredCounts(queue));
     if (body !== null) return { status: queue.id === existing?.id ? 200 : 201, body };
   }
   throw new Refusal('unavailable', `queue '${request.name}' was deleted ${DECLARE_ATTEMPTS_MAX} times meanwhile`);
@@ -77,8 +79,9 @@ async function ask(
   { session, context }: ManagementClient,
   queue: Queue,
   question: (queue: Queue, sink: QueueReplySink) => void,
+  fallback: QueueReply | null = null,
 ): Promise<QueueReply> {
-  const reply = await askQueue(session, context.timers, queue, question);
+  const reply = await askQueue(session, context.timers, queue, question, { fallback });
   if (reply.type === 'refused') throw reply.refusal;
   return reply;
 }
@@ -88,8 +91,8 @@ function messageCount(count: number): Response {
 }
 
 /** Returns null if the queue was deleted. */
-async function describe(client: ManagementClient, queue: Queue): Promise<Value> {
-  const reply = await ask(client, queue, (asked, sink) => asked.counts(sink, 0));
+async function describe(client: ManagementClient, queue: Queue, fallback: QueueReply | null = null): Promise<Value> {
+  const reply = await ask(client, queue, (asked, sink) => asked.counts(sink, 0), fallback);
   const { definition } = client.session.findAgain(queue) ?? queue;
   return reply.type === 'counts' ? queueMap(client, definition, reply.counts) : null;
 }

@@ -75,9 +75,11 @@ export const healthRoutes: readonly Route[] = [
       return failed(`target cluster size not reached: ${online} of ${target} nodes are online`, { online, target });
     },
   ),
-  probe('/api/health/checks/is-in-service', 'Checks that this node is not drained.', ({ node }) =>
-    node.admission().isDrained ? failed('this rabbit node is not currently available to serve') : json(OK),
-  ),
+  probe('/api/health/checks/is-in-service', 'Checks that this node is not drained or cut off.', ({ node }) => {
+    const { isDrained, cutOff } = node.admission();
+    if (isDrained) return failed('this rabbit node is not currently available to serve');
+    return cutOff === '' ? json(OK) : failed(cutOff);
+  }),
   probe(
     '/api/health/checks/below-node-connection-limit',
     'Checks that this node has fewer connections than connection_max.',
@@ -85,10 +87,11 @@ export const healthRoutes: readonly Route[] = [
   ),
   probe(
     '/api/health/checks/ready-to-serve-clients',
-    'Checks that this node is not drained, accepts AMQP clients, and has fewer connections than connection_max.',
+    'Checks that this node is not drained or cut off, accepts AMQP clients, and has fewer connections than connection_max.',
     ({ node }) => {
-      const { isDrained, acceptsAmqp, isFull, connections } = node.admission();
+      const { isDrained, cutOff, acceptsAmqp, isFull, connections } = node.admission();
       if (isDrained) return failed('the rabbit node is not currently available to serve');
+      if (cutOff !== '') return failed(cutOff);
       if (!acceptsAmqp) return failed('no active listeners for AMQP/AMQPS');
       return isFull ? failed(FULL, { connections }) : json(OK);
     },

@@ -3,11 +3,13 @@
  *
  * Source: MQTT 5, sections 3.8.4 and 3.10.4.
  */
+
 import { type MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { subackPacket, unsubackPacket } from '../../../../proto/mqtt/packet-writer.ts';
 import type { Subscribe, Unsubscribe } from '../../../../proto/mqtt/packets.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
 import { delay } from '../../../base/timers.ts';
+import { Refusal } from '../../../broker/base/refusal.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import { expectedError, isFailure } from '../reason-codes.ts';
 import type { MqttClient } from './client.ts';
@@ -37,7 +39,13 @@ export async function subscribe(
       isRetainAsPublished: isRetainAsPublished || isBridge,
       identifier: subscriptionId,
     };
-    const isNew = await client.session.subscribe(request);
+    const isNew = await client.session.subscribe(request).catch((error: unknown) => {
+      // Few clients repeat a refused subscription, but they subscribe again on a new connection.
+      const { watch } = client.broker;
+      const isUnavailable = error instanceof Refusal && error.kind === 'unavailable';
+      if (isUnavailable && watch.whyNoMajority !== null) watch.dismiss(error.message);
+      throw error;
+    });
     if (isValid && !isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays.push(request);
     return qos;
   });

@@ -54,6 +54,9 @@ export class QueueConsumer extends QueueSubscription {
     this.client.fail(`a delivery was not acknowledged within ${timeoutMs} ms (consumer_timeout)`);
   }
 
+  /** `onLost` disconnects the client in any case. */
+  protected override onQueueDeleted(): void {}
+
   protected onLost(error: unknown): void {
     this.client.connection.fail(error);
   }

@@ -36,6 +36,12 @@ export class Client extends SingleChannelClient {
     this.session = session;
     this.declarations = new Declarations(context.parts, context.node.timers, session);
     this.publishing = new Publishing(this);
+    session.watch.waiters.add({
+      waitingFor: (isStalled) => {
+        const users = [...this.subscriptions.values(), ...this.publishing.publishers.values()];
+        return users.some(({ stream }) => isStalled(stream)) ? 0 : null;
+      },
+    });
   }
 
   /**

@@ -1,0 +1,161 @@
+/**
+ * Closes the connections that this node cannot serve. Client libraries recover from a closed connection, but most of them
+ * ignore a cancelled consumer, a closed channel or a missing confirm. A connection is closed when:
+ *
+ * - the cluster has deleted a queue that it owns or consumes, because this node was away;
+ * - a declaration fails that would succeed later or on another node (broker-session.ts);
+ * - one of its publishes, requests or consumers has waited a minute while this node had no majority. A queue that ends
+ *   with this node counts as such a wait if the node is cut off, because the majority deletes it after that minute.
+ *
+ * Some libraries, such as Celery's, try their next address only if they cannot connect. So a node that is cut off also
+ * refuses the user of such a connection for a while.
+ *
+ * Waiting costs the data plane nothing: the waiters are polled, and only without a majority.
+ *
+ * Source: replication rule 59.
+ */
+
+import type { Minority } from '../../../cluster/membership/minority.ts';
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
+import type { Clock } from '../../../proto/base/clock.ts';
+import { LazySet } from '../../../proto/base/lazy-map.ts';
+import { resourceText } from '../../../proto/base/resource-text.ts';
+import { Refusal } from '../base/refusal.ts';
+import type { ClientConnection } from '../front-end/front-end.ts';
+import type { ClientWatch, Waiter } from '../front-end/session.ts';
+import type { Queue } from '../queue/queue.ts';
+
+/** Connections that one check closes. The next checks close the others, so that the event loop is not blocked. */
+const CLOSES_PER_CHECK_MAX = 1000;
+/** Longer than the usual pause before a client reconnects. */
+const REFUSAL_MS = 10_000;
+
+export interface UnservedParts {
+  readonly clock: Clock;
+  readonly nodeId: string;
+  readonly view: MetadataView;
+  /** Returns null while this node has a majority. */
+  minority(): Minority | null;
+  /** Returns whether this node has proposed the deletion of the queue. */
+  isDeleting(queueId: number): boolean;
+}
+
+interface Wait {
+  readonly mark: number;
+  readonly sinceMs: number;
+}
+
+export class WatchedClient implements ClientWatch {
+  readonly waiters = new LazySet<Waiter>();
+  /** Null for a session without a connection, and after its end. */
+  connection: ClientConnection | null = null;
+  isDismissed = false;
+  private readonly clients: UnservedClients;
+
+  constructor(clients: UnservedClients) {
+    this.clients = clients;
+  }
+
+  dismiss(text: string): void {
+    if (this.connection === null || this.isDismissed) return;
+    this.isDismissed = true;
+    this.clients.onDismissed(this.connection.identity.user);
+    this.connection.close(text);
+  }
+
+  get whyNoMajority(): string | null {
+    return this.clients.parts.minority()?.reason ?? null;
+  }
+
+  onQueueDeleted(queue: QueueDefinition): void {
+    if (!this.clients.isLost(queue)) return;
+    this.dismiss(`the cluster has deleted ${resourceText('queue', queue.name, queue.vhost)}`);
+  }
+}
+
+export class UnservedClients {
+  readonly parts: UnservedParts;
+  /** By the identity of their sessions, until the protocol registers the connection. Some never do. */
+  private readonly opened = new WeakMap<object, WatchedClient>();
+  private readonly byConnectionId = new Map<string, WatchedClient>();
+  /** What the last check has found. The wait of an exclusive queue has its id as the key. */
+  private waits = new Map<Waiter | number, Wait>();
+  /** By user. It applies only while the node is cut off. */
+  private readonly refusedUntilMs = new Map<string, number>();
+
+  constructor(parts: UnservedParts) {
+    this.parts = parts;
+  }
+
+  /** @throws Refusal unavailable if the client should use another node */
+  open(identity: ClientConnection['identity']): WatchedClient {
+    const minority = this.refusedUntilMs.has(identity.user) ? this.parts.minority() : null;
+    if (minority?.isCutOff === true) throw new Refusal('unavailable', minority.reason);
+    const client = new WatchedClient(this);
+    this.opened.set(identity, client);
+    return client;
+  }
+
+  onDismissed(user: string): void {
+    if (this.parts.minority() !== null) this.refusedUntilMs.set(user, this.parts.clock.monotonicMs() + REFUSAL_MS);
+  }
+
+  onConnection(connection: ClientConnection, isOpen: boolean): void {
+    const { identity } = connection;
+    const client = isOpen ? this.opened.get(identity) : this.byConnectionId.get(identity.connectionId);
+    if (client === undefined) return;
+    this.opened.delete(identity);
+    client.connection = isOpen ? connection : null;
+    if (isOpen) this.byConnectionId.set(identity.connectionId, client);
+    else this.byConnectionId.delete(identity.connectionId);
+  }
+
+  /** Tells the owner of an exclusive queue, which may have no consumer. */
+  onQueueDeleted(queue: QueueDefinition): void {
+    this.ownerOf(queue)?.onQueueDeleted(queue);
+  }
+
+  /** Returns whether a queue was just deleted because this node was away. Any other deletion passes its leader. */
+  isLost(queue: QueueDefinition): boolean {
+    const { view, nodeId } = this.parts;
+    if (this.parts.isDeleting(queue.id) || view.get('vhosts', queue.vhost) === null) return false;
+    return this.endsWithNode(queue) || view.get('nodes', nodeId)?.isUp === false;
+  }
+
+  /** Closes the connections that have waited too long. Call it about every second. */
+  check(minority: Minority | null): void {
+    const nowMs = this.parts.clock.monotonicMs();
+    for (const [user, untilMs] of this.refusedUntilMs) if (untilMs <= nowMs) this.refusedUntilMs.delete(user);
+    if (minority === null) {
+      this.waits.clear();
+      return;
+    }
+    const earlier = this.waits;
+    this.waits = new Map();
+    const due = new Set<WatchedClient>();
+    const note = (client: WatchedClient | undefined, key: Waiter | number, mark: number | null): void => {
+      if (client === undefined || client.isDismissed || mark === null) return;
+      const known = earlier.get(key);
+      const wait = known?.mark === mark ? known : { mark, sinceMs: nowMs };
+      this.waits.set(key, wait);
+      if (nowMs - wait.sinceMs >= SILENCE_MS_MAX && due.size < CLOSES_PER_CHECK_MAX) due.add(client);
+    };
+    const isStalled = (queue: Queue): boolean =>
+      queue.isStalled === true || (minority.isCutOff && this.endsWithNode(queue.definition));
+    for (const client of this.byConnectionId.values()) {
+      for (const waiter of client.waiters.values()) note(client, waiter, waiter.waitingFor(isStalled));
+    }
+    if (minority.isCutOff) for (const queue of this.parts.view.rows('queues')) note(this.ownerOf(queue), queue.id, 0);
+    for (const client of due) client.dismiss(minority.reason);
+  }
+
+  private ownerOf({ owner }: QueueDefinition): WatchedClient | undefined {
+    return this.byConnectionId.get(owner?.connectionId ?? '');
+  }
+
+  private endsWithNode({ owner, replication }: QueueDefinition): boolean {
+    return replication === null && owner?.nodeId === this.parts.nodeId;
+  }
+}

@@ -1,0 +1,149 @@
+/** A node closes the connections that it cannot serve, and no others (replication rule 59). */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isCutOff } from '../../cluster/membership/minority.ts';
+import { ConnectionCounters } from '../../node/broker/front-end/front-end.ts';
+import { askQueue } from '../../node/network/consuming/ask-queue.ts';
+import { declaredCounts } from '../../node/network/consuming/leader-asker.ts';
+import { QueueSubscription } from '../../node/network/consuming/queue-subscription.ts';
+import { Backlog, QUORUM, SINGLE } from './support/sim-backlog.ts';
+import type { SimConnection } from './support/sim-connection.ts';
+import type { SimNode } from './support/sim-node.ts';
+import { SimPulse } from './support/sim-pulse.ts';
+
+class Consumer extends QueueSubscription {
+  onDelivery(): void {}
+  onAckTimeout(): void {}
+  protected onLost(): void {}
+  protected wantsDeliveries(): boolean {
+    return true;
+  }
+}
+
+type Act = (connection: SimConnection) => unknown;
+
+const REQUEST = { consumerTag: 't', isAutoAck: true, prefetch: 0, ackTimeoutMs: 0 };
+const FLAGS = { isPassive: false, isDurable: false, isAutoDelete: false, arguments: [] };
+const consume =
+  (name: string): Act =>
+  (it) =>
+    new Consumer(it, it.session, it.find(name)!, REQUEST).subscribe();
+const publish =
+  (name: string): Act =>
+  (it) =>
+    new SimPulse(it, name, () => 0);
+const get =
+  (name: string): Act =>
+  (it) =>
+    askQueue(it.session, it.timers, it.find(name)!, (queue, sink) => queue.get(it.nextHolderId, true, sink, 0));
+const declare =
+  (name: string, isExclusive = true): Act =>
+  (it) =>
+    it.session.declareQueue({ ...FLAGS, name, isExclusive }).catch(() => {});
+
+/** Gives each act a connection. The result collects the names of those that the node closes. */
+function connect(life: Backlog, node: SimNode, acts: Record<string, Act>): string[] {
+  const closed: string[] = [];
+  for (const [name, act] of Object.entries(acts)) {
+    const connection = life.connect(node);
+    connection.broker.connections.add({
+      identity: connection.session.identity,
+      counters: new ConnectionCounters(),
+      status: () => assert.fail(),
+      channels: () => [].values(),
+      close: () => void closed.push(name),
+    });
+    act(connection);
+  }
+  return closed;
+}
+
+const minorityOf = (life: Backlog, node: SimNode) => life.world.partOf(node)!.member.minority();
+
+test('a node is cut off only if the unreachable nodes can be a working majority', () => {
+  const cases = [
+    [3, 'bc', '', true],
+    [3, 'bc', 'b', true],
+    [3, 'bc', 'bc', false],
+    [2, 'b', '', false],
+    [5, 'cde', '', true],
+  ] as const;
+  for (const [voters, away, ended, expected] of cases) assert.equal(isCutOff(voters, [...away], [...ended]), expected);
+});
+
+test('a node that is cut off closes after a minute the connections that wait', async () => {
+  const life = await Backlog.begin(QUORUM, 1);
+  const { world, leader: node } = life;
+  await life.declare({ ...SINGLE, name: 'here' }, node);
+  await life.declare({ ...SINGLE, name: 'there' }, life.others[0]!);
+  const owners = connect(life, node, { owner: declare('own') });
+  const consumers = connect(life, node, { jobs: consume('jobs'), here: consume('here'), there: consume('there') });
+  await world.live(500);
+  life.cutOff(node);
+  await life.until(() => minorityOf(life, node)?.isCutOff === true);
+  const publishers = connect(life, node, { jobs: publish('jobs'), here: publish('here'), there: publish('there') });
+  const askers = connect(life, node, { here: get('here'), there: get('there'), idle: () => {} });
+  await world.live(58_000);
+  assert.deepEqual([owners, consumers, publishers, askers].flat(), []);
+  await world.live(4000);
+  assert.deepEqual(
+    [owners, consumers.sort(), publishers, askers],
+    [['owner'], ['jobs', 'there'], ['jobs', 'there'], ['there']],
+  );
+  assert.throws(() => life.connect(node), /no majority/);
+  await world.live(10_000);
+  life.connect(node);
+});
+
+test('a node that has hung for a minute closes the connections whose queues are gone', async () => {
+  const life = await Backlog.begin(SINGLE, 0);
+  const { world, leader: node } = life;
+  const declarers = connect(life, node, {
+    owner: declare('own'),
+    deleter: declare('deleted'),
+    other: declare('plain', false),
+  });
+  await world.live(500);
+  const consumers = connect(life, node, { plain: consume('plain'), durable: consume('jobs') });
+  const deleted = await life.connect(life.others[0]!).session.findQueue('deleted');
+  deleted!.remove({ ifEmpty: false, ifUnused: false }, { onQueueReply() {} }, 0);
+  await world.live(500);
+  node.pause();
+  await world.live(63_000);
+  node.resume();
+  await world.live(3000);
+  assert.deepEqual([declarers, consumers], [['owner'], ['plain']]);
+});
+
+test('the last of three nodes does not wait for the others, and closes a connection that cannot declare', async () => {
+  const life = await Backlog.begin(SINGLE, 2);
+  const [first, second, last] = life.nodes as [SimNode, SimNode, SimNode];
+  connect(life, first, { plain: declare('plain', false) });
+  await life.world.live(500);
+  first.kill();
+  second.kill();
+  await life.world.live(2000);
+  assert.equal(minorityOf(life, last)?.isCutOff, false);
+  const [consumer, getter] = [life.reader(last).consume(), life.reader(last).get()];
+  assert.deepEqual(
+    [...consumer.replies, ...getter.replies].map(({ type }) => type),
+    ['subscribed', 'refused'],
+  );
+  const { session, timers } = life.connect(last);
+  const fallback = declaredCounts(consumer.queue);
+  assert.equal(
+    (await askQueue(session, timers, consumer.queue, (it, sink) => it.counts(sink, 0), { fallback })).type,
+    'counts',
+  );
+
+  const closed = connect(life, last, {
+    own: declare('own'),
+    new: declare('new', false),
+    plain: declare('plain', false),
+    jobs: consume('jobs'),
+  });
+  await life.world.live(62_000);
+  assert.deepEqual(closed.sort(), ['new', 'own', 'plain']);
+  await life.start();
+  await life.until(() => consumer.deliveries.length > 0);
+});
