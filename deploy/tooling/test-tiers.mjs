@@ -78,6 +78,8 @@ export const nightlyTests = [
   'clients-apt/migration-evidence',
   'clients-apt/oslo-messaging',
   'clients-apt/held-messages',
+  'clients-apt/java-prefetch',
+  'clients-apt/recovery',
   'clients-apt/work-queue-recipes',
   'deploy/help',
   'pack/git-install',
@@ -100,6 +102,7 @@ export const nightlyTests = [
   'clustered/second-copy',
   'clustered/stream-loss',
   'clustered/transient-queues',
+  'clustered/unserved',
   'plugins/http-publish/kill',
 
   // Real processes. Kept: host/process, pack/pack, fixtures/data-formats, and the same features inside the test process.
@@ -183,6 +186,7 @@ export const longTests = [
   'sim/older-copies',
   'sim/second-copy',
   'sim/silences',
+  'sim/unserved',
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
   'cli/tools/every-command',
