@@ -141,6 +141,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly internalQueues: InternalQueues;
   readonly exchangeQueues: ExchangeQueues;
   readonly windDown: WindDown;
+  readonly unserved: UnservedClients;
   /** Returns why a client must not publish or consume in its vhost at present, or null. A migration replaces it. */
   sessionRefusal: (identity: Identity) => Refusal | null = () => null;
   /** The vhosts of which this cluster has only a copy, by name. A migration replaces it. */
@@ -148,7 +149,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly stalled: StalledQueues;
-  private readonly unserved: UnservedClients;
   private readonly session: SessionContext;
   /** Null on a single node. */
   /** Creates and ends the replicated queues that this node leads. Null on a single node. */

@@ -171,16 +171,11 @@ function replicaRows(view: MetadataView, self: string, { replicas, questions }: 
   });
 }
 
-function cutOffText(peers: ClusterPeers | null): string {
-  const minority = peers?.minority();
-  return minority?.isCutOff === true ? minority.reason : '';
-}
-
-function admissionOf({ metadata, nodeId, frontEnds, peers }: NodeParts): Admission {
+function admissionOf({ metadata, nodeId, frontEnds, broker }: NodeParts): Admission {
   const { count, limits } = frontEnds.context.room;
   return {
     isDrained: metadata.view.get('nodes', nodeId)?.drain !== undefined,
-    cutOff: cutOffText(peers),
+    cutOff: broker.unserved.cutOff,
     acceptsAmqp: frontEnds.isListening && frontEnds.status().some(({ protocol }) => /^amqp(\/ssl)?$/.test(protocol)),
     connections: count,
     isFull: count >= limits.connections,
@@ -218,7 +213,7 @@ function statusOf(parts: NodeParts): NodeStatus {
     listeners: parts.peers === null ? frontEnds.status() : [parts.peers.listener(), ...frontEnds.status()],
     clusterName: metadata.view.get('cluster', 'cluster')?.name ?? '',
     isDrained: metadata.view.get('nodes', nodeId)?.drain !== undefined,
-    cutOff: cutOffText(parts.peers),
+    cutOff: broker.unserved.cutOff,
     tags: parts.config.values.nodeTags,
   };
 }

@@ -84,7 +84,7 @@ test('the clients of a node that is cut off go to other nodes, unless their queu
   waiting.channel.sendToQueue(...task('unconfirmed'));
 
   await patiently(RECOVERY_MS, () => assert.rejects(checkReady(nodes[0]), /is cut off: no majority/));
-  await checkReady(nodes[1]);
+  await patiently(RECOVERY_MS, () => checkReady(nodes[1]));
   assert.match(String(await closed), /320.*no majority/);
   await untilHeard(nodes[2], listeners, 'meanwhile');
   await partition;

@@ -143,8 +143,8 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   get isStalled(): boolean {
     if (!this.isLeading) return !this.isUnavailable;
-    const lookAhead = this.led?.contents?.lookAhead;
-    if (lookAhead !== undefined) return !lookAhead.isLeading;
+    const lookAhead = this.led?.contents?.lookAhead ?? null;
+    if (lookAhead !== null) return !lookAhead.isLeading;
     return this.definition.replication?.inSync.some((nodeId) => this.leaderOf(nodeId).carrier === null) ?? false;
   }
 

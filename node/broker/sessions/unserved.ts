@@ -31,6 +31,8 @@ import type { Queue } from '../queue/queue.ts';
 const CLOSES_PER_CHECK_MAX = 1000;
 /** Longer than the usual pause before a client reconnects. */
 const REFUSAL_MS = 10_000;
+/** Links also break for a moment on an overloaded machine, which must not send its clients away. */
+const CUT_OFF_MS_MIN = 3000;
 
 export interface UnservedParts {
   readonly clock: Clock;
@@ -77,6 +79,9 @@ export class WatchedClient implements ClientWatch {
 
 export class UnservedClients {
   readonly parts: UnservedParts;
+  /** Names the unreachable nodes if this node has been cut off for `CUT_OFF_MS_MIN`. Otherwise empty. */
+  cutOff = '';
+  private cutOffSinceMs = Number.POSITIVE_INFINITY;
   /** By the identity of their sessions, until the protocol registers the connection. Some never do. */
   private readonly opened = new WeakMap<object, WatchedClient>();
   private readonly byConnectionId = new Map<string, WatchedClient>();
@@ -91,15 +96,14 @@ export class UnservedClients {
 
   /** @throws Refusal unavailable if the client should use another node */
   open(identity: ClientConnection['identity']): WatchedClient {
-    const minority = this.refusedUntilMs.has(identity.user) ? this.parts.minority() : null;
-    if (minority?.isCutOff === true) throw new Refusal('unavailable', minority.reason);
+    if (this.cutOff !== '' && this.refusedUntilMs.has(identity.user)) throw new Refusal('unavailable', this.cutOff);
     const client = new WatchedClient(this);
     this.opened.set(identity, client);
     return client;
   }
 
   onDismissed(user: string): void {
-    if (this.parts.minority() !== null) this.refusedUntilMs.set(user, this.parts.clock.monotonicMs() + REFUSAL_MS);
+    if (this.cutOff !== '') this.refusedUntilMs.set(user, this.parts.clock.monotonicMs() + REFUSAL_MS);
   }
 
   onConnection(connection: ClientConnection, isOpen: boolean): void {
@@ -128,6 +132,8 @@ export class UnservedClients {
   check(minority: Minority | null): void {
     const nowMs = this.parts.clock.monotonicMs();
     for (const [user, untilMs] of this.refusedUntilMs) if (untilMs <= nowMs) this.refusedUntilMs.delete(user);
+    this.cutOffSinceMs = minority?.isCutOff === true ? Math.min(this.cutOffSinceMs, nowMs) : Number.POSITIVE_INFINITY;
+    this.cutOff = minority !== null && nowMs - this.cutOffSinceMs >= CUT_OFF_MS_MIN ? minority.reason : '';
     if (minority === null) {
       this.waits.clear();
       return;
