@@ -33,8 +33,10 @@ find_data() {
 
 if [ "${opens_data:-}" = true ]; then data=$(choose_data "$@"); else data=$(find_data); fi
 
-# Compose files often mount the cookie where RabbitMQ expects it. A cookie in the data directory takes precedence.
+# Compose files often mount the cookie where RabbitMQ expects it.
 cookie=/var/lib/rabbitmq/.erlang.cookie
-if [ -z "${RABBITMQ_ERLANG_COOKIE:-}" ] && [ ! -e "$data/.erlang.cookie" ] && [ -f $cookie ] && [ -r $cookie ]; then
+# Only in the default places does the node's own cookie take precedence.
+case $data in /var/lib/rabbitmq/warren | /var/lib/rabbitmq/mnesia/warren) own=$data ;; *) own=/var/lib/warren ;; esac
+if [ -z "${RABBITMQ_ERLANG_COOKIE:-}" ] && [ ! -e $own/.erlang.cookie ] && [ -f $cookie ] && [ -r $cookie ]; then
   case $(stat -L -c %a $cookie) in *00) export RABBITMQ_ERLANG_COOKIE="$(cat $cookie)" ;; esac
 fi
