@@ -151,11 +151,11 @@ test('a queue on a paused node stops no other queue of a fanout, and explain nam
     channel.sendToQueue('source', Buffer.alloc(1));
     for (let i = 0; i < 3000; i++) channel.publish('amq.fanout', '', Buffer.alloc(2000));
     assert.equal((await channel.checkQueue('near')).messageCount, 3000);
-    const far = `queue 'far' in vhost '/' on node '${paused.name}'`;
+    const far = `queue 'far' in vhost '/' on node '${paused.nodeName}'`;
     await eventually(true, async () => (await sentences('queue/%2F/source')).includes(`Dead letters wait for ${far}`));
     for (let i = 0; i < 70; i++) channel.sendToQueue('far', Buffer.alloc(1_000_000));
     const connections: { name: string; node: string }[] = await api.ok('GET', '/api/connections');
-    const name = encodeURIComponent(connections.find(({ node }) => node === healthy.name)!.name);
+    const name = encodeURIComponent(connections.find(({ node }) => node === healthy.nodeName)!.name);
     await eventually(true, async () => (await sentences(`connection/${name}`)).includes(`back-pressure from ${far}`));
   } finally {
     process.kill(paused.pid, 'SIGCONT');

@@ -253,3 +253,20 @@ longTest('a lone leader delivers more messages to another node than that node ke
   const reader = life.reader(life.nodes[2]!).consume(0, true);
   await life.until(() => reader.deliveries.length >= count);
 });
+
+for (const publisherIndex of [0, 2]) {
+  longTest(`megabytes of new messages from node ${publisherIndex} are delivered without the mirror`, async () => {
+    const [life, leader, mirror] = await begin(3, 0);
+    const reader = life.reader(leader).consume();
+    powerLoss(life, mirror);
+    for (let i = 0; i < 100; i++) {
+      life.publish(5, life.nodes[publisherIndex]!, 0, 2, TWO.name, 10_000);
+      await life.world.live(50);
+      reader.settleAll();
+    }
+    assert.deepEqual([reader.deliveries.length, life.confirmedCount], [500, 0]);
+    life.world.network.unblockAll();
+    await life.start();
+    await life.until(() => life.confirmedCount === 500);
+  });
+}

@@ -171,7 +171,7 @@ export interface Publisher {
 /** A publisher, consumer or request, which may have to wait for other nodes. */
 export interface Waiter {
   /** Returns a number that stays the same until there is progress, or null if it does not wait. */
-  waitingFor(isStalled: (queue: Queue) => boolean): number | null;
+  waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null;
 }
 
 /** Closes a connection that this node cannot serve (sessions/unserved.ts). */

@@ -65,6 +65,10 @@ export class PublishFlow implements WatchedQueue, Flushable {
     return this.state === 'flowing';
   }
 
+  get isStalled(): boolean {
+    return this.state === 'stalled';
+  }
+
   /** Called after a publish was added. Hot path. @param isFull that of the queue */
   onAdded(message: Message, sink: PublishSink, isPending: boolean, isFull: boolean): void {
     if (isPending && this.kept !== null) this.keep(this.kept, message, sink);

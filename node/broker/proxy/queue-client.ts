@@ -141,10 +141,15 @@ export class QueueClient implements LiveQueue, FlowOwner {
     return this.leader.hasEnded;
   }
 
-  get isStalled(): boolean {
+  get waitsForNodes(): boolean {
     if (!this.isLeading) return !this.isUnavailable;
     const lookAhead = this.led?.contents?.lookAhead ?? null;
     if (lookAhead !== null) return !lookAhead.isLeading;
+    return this.lacksMember;
+  }
+
+  /** True if this node has no link to a member of the in-sync set. */
+  private get lacksMember(): boolean {
     return this.definition.replication?.inSync.some((nodeId) => this.leaderOf(nodeId).carrier === null) ?? false;
   }
 
@@ -239,7 +244,9 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   private canSend(path: QueuePath): boolean {
-    return !(this.isProbing || this.isLeaderFull || this.publishes.isWindowFull) && path.isOpen;
+    if (this.isProbing || this.isLeaderFull || !path.isOpen) return false;
+    const mayBeLone = this.flow.isStalled && this.definition.type === 'classic' && this.lacksMember;
+    return !this.publishes.isWindowFull(mayBeLone && this.hasFeature('lone_leaders'));
   }
 
   sendKept(): void {

@@ -17,6 +17,9 @@ import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts'
  */
 const PENDING_COUNT_MAX = 16_384;
 const PENDING_BYTES_MAX = 1024 * 1024;
+/** What is sent to a leader that delivers messages without answering them (rule 64). It keeps them in memory. */
+const LONE_COUNT_MAX = 32_768;
+const LONE_BYTES_MAX = 32 * 1024 * 1024;
 
 const SLOTS_MIN = 8;
 const SLOTS_KEPT_WHEN_EMPTY = 1024;
@@ -78,9 +81,9 @@ export class RemotePublishes {
   }
 
   /** Like `isFull`, but only the publishes that were sent count. */
-  get isWindowFull(): boolean {
-    const sentCount = this.unsentSequence - this.firstSequence;
-    return this.bytes - this.unsentBytes > PENDING_BYTES_MAX || sentCount > PENDING_COUNT_MAX;
+  isWindowFull(isLeaderLone: boolean): boolean {
+    if (this.unsentSequence - this.firstSequence > (isLeaderLone ? LONE_COUNT_MAX : PENDING_COUNT_MAX)) return true;
+    return this.bytes - this.unsentBytes > (isLeaderLone ? LONE_BYTES_MAX : PENDING_BYTES_MAX);
   }
 
   get hasUnsent(): boolean {

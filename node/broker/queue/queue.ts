@@ -319,7 +319,7 @@ export interface Queue {
   /** True if the leader's node is known to have ended, and no other node has taken over. */
   readonly hasLeaderEnded?: boolean;
   /** On a node without a majority: true if consumers get nothing here, but might on other nodes. */
-  readonly isStalled?: boolean;
+  readonly waitsForNodes?: boolean;
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;

@@ -148,10 +148,10 @@ export class UnservedClients {
       this.waits.set(key, wait);
       if (nowMs - wait.sinceMs >= SILENCE_MS_MAX && due.size < CLOSES_PER_CHECK_MAX) due.add(client);
     };
-    const isStalled = (queue: Queue): boolean =>
-      queue.isStalled === true || (minority.isCutOff && this.endsWithNode(queue.definition));
+    const waitsForNodes = (queue: Queue): boolean =>
+      queue.waitsForNodes === true || (minority.isCutOff && this.endsWithNode(queue.definition));
     for (const client of this.byConnectionId.values()) {
-      for (const waiter of client.waiters.values()) note(client, waiter, waiter.waitingFor(isStalled));
+      for (const waiter of client.waiters.values()) note(client, waiter, waiter.waitingFor(waitsForNodes));
     }
     if (minority.isCutOff) for (const queue of this.parts.view.rows('queues')) note(this.ownerOf(queue), queue.id, 0);
     for (const client of due) client.dismiss(minority.reason);

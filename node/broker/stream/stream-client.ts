@@ -70,8 +70,8 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     return this.upstream.hasLeaderEnded === true;
   }
 
-  get isStalled(): boolean {
-    return this.upstream.isStalled === true;
+  get waitsForNodes(): boolean {
+    return this.upstream.waitsForNodes === true;
   }
 
   get settings(): QueueSettings {
