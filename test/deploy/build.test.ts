@@ -8,6 +8,11 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
+/** Returns a program that makes one call of a module of the tooling. */
+function calling(module: string, call: string): string {
+  return `import(${JSON.stringify(`./deploy/tooling/${module}`)}).then((module) => module.${call})`;
+}
+
 function project() {
   const root = temporaryFolder('build');
   for (const path of ['package.json', 'tsconfig.json', 'deploy/tooling']) {
@@ -18,7 +23,7 @@ function project() {
   const write = (name: string, text: string): void => writeFileSync(join(root, `node/${name}.ts`), text);
   write('a', 'export const a: number = 1;');
   write('b', 'export const b: number = 1;');
-  const program = "import('./deploy/tooling/build-steps.mjs').then(({ update }) => update([]))";
+  const program = calling('build-steps.mjs', 'update([])');
   return {
     ...{ root, write },
     built: (name: string) => join(root, `dist/node/${name}.js`),
@@ -50,7 +55,7 @@ test('a syntax error fails each build until it is corrected', () => {
 test('watching repeats a run after a change', async (context) => {
   const { root, write } = project();
   const run = JSON.stringify(['-p', "fs.existsSync('node/new.ts')"]);
-  const program = `import('./deploy/tooling/test-build.mjs').then(({ watch }) => watch(${run}))`;
+  const program = calling('test-build.mjs', `watch(${run})`);
   const watcher = spawn(process.execPath, ['-e', program], { cwd: root });
   context.after(() => watcher.kill());
   const results: string[] = [];
