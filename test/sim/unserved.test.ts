@@ -81,14 +81,19 @@ test('a node that is cut off closes after a minute the connections that wait', a
   await world.live(500);
   life.cutOff(node);
   await life.until(() => minorityOf(life, node)?.isCutOff === true);
-  const publishers = connect(life, node, { jobs: publish('jobs'), here: publish('here'), there: publish('there') });
+  const publishers = connect(life, node, {
+    jobs: publish('jobs'),
+    here: publish('here'),
+    there: publish('there'),
+    own: publish('own'),
+  });
   const askers = connect(life, node, { here: get('here'), there: get('there'), idle: () => {} });
   await world.live(58_000);
   assert.deepEqual([owners, consumers, publishers, askers].flat(), []);
   await world.live(4000);
   assert.deepEqual(
     [owners, consumers.sort(), publishers, askers],
-    [['owner'], ['jobs', 'there'], ['jobs', 'there'], ['there']],
+    [['owner'], ['jobs', 'there'], ['jobs', 'there', 'own'], ['there']],
   );
   assert.throws(() => life.connect(node), /no majority/);
   await world.live(10_000);

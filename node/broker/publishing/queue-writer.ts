@@ -452,8 +452,15 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.tellFlow();
   }
 
-  /** See `Waiter`. */
-  waitingFor(): number | null {
+  /**
+   * See `Waiter`. A queue that ends with this node confirms without other nodes. But a node that is cut off closes its
+   * consumers, so its publishers must leave with them, or nobody would get their messages.
+   */
+  waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null {
+    for (const { destination } of this.targets.values()) {
+      const isLocal = destination.queue.waitsForNodes === undefined;
+      if (isLocal && !destination.isGone && waitsForNodes(destination.queue)) return 0;
+    }
     return this.tracker.oldestToken;
   }
 
