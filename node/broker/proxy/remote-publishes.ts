@@ -17,7 +17,7 @@ import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts'
  */
 const PENDING_COUNT_MAX = 16_384;
 const PENDING_BYTES_MAX = 1024 * 1024;
-/** What is sent to a leader that delivers messages without answering them (rule 64). It keeps them in memory. */
+/** Limits of the unanswered publishes to a leader whose mirror is away (rule 64). The leader keeps them in memory. */
 const LONE_COUNT_MAX = 32_768;
 const LONE_BYTES_MAX = 32 * 1024 * 1024;
 

@@ -454,7 +454,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
 
   /**
    * See `Waiter`. A queue that ends with this node confirms without other nodes. But a node that is cut off closes its
-   * consumers, so its publishers must leave with them, or nobody would get their messages.
+   * consumers, so it must close the publishers too. Their confirmed messages would otherwise be lost.
    */
   waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null {
     for (const { destination } of this.targets.values()) {

@@ -6,7 +6,7 @@
 export const PROTOCOLS = ['amqp091', 'amqp10', 'mqtt', 'stomp'] as const;
 export type Protocol = (typeof PROTOCOLS)[number];
 
-/** What is shared, and the protocols with which it is tried. */
+/** The shared resources, and the protocols that are tested for each. */
 const SHARED = {
   /** Another connection to its node floods the troubled queue. That also happens for the kinds up to `shovel`. */
   node: PROTOCOLS,
