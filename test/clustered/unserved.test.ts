@@ -8,7 +8,15 @@ import { NodeClient, take } from '../plugins/amqp10/nodes/client.ts';
 import { Peer } from '../plugins/amqp10/wire/peer.ts';
 import { RawStompClient } from '../support/stomp/client.ts';
 import { eventually } from '../support/wait-for.ts';
-import { clientOf, control, LocalCluster, type LocalNode, PATIENT_CLUSTER, publish } from './support/local-cluster.ts';
+import {
+  bodies,
+  clientOf,
+  control,
+  LocalCluster,
+  type LocalNode,
+  PATIENT_CLUSTER,
+  publish,
+} from './support/local-cluster.ts';
 
 async function readiness(node: LocalNode): Promise<readonly boolean[]> {
   const ask = async (name: string) =>
@@ -69,4 +77,30 @@ test('a node without a majority', async (context) => {
     await received;
     assert.deepEqual(await stomp.bodies(1), ['stomp']);
   });
+});
+
+test('MQTT and a shovel serve a healthy queue while their first message waits for a dead node', async (context) => {
+  const cluster = new LocalCluster(context);
+  const [first, , last] = (await cluster.start(...PATIENT_CLUSTER)) as readonly [LocalNode, LocalNode, LocalNode];
+  const { channel } = await clientOf(context, last);
+  await (await clientOf(context, first)).channel.assertQueue('away');
+  for (const name of ['healthy', 'source']) await channel.assertQueue(name);
+  for (const name of ['away', 'healthy']) await channel.bindQueue(name, 'amq.topic', name);
+  await channel.bindQueue('source', 'amq.fanout', '');
+  const countOf = async (name: string) => (await channel.assertQueue(name)).messageCount;
+  await cluster.end(first, 'SIGKILL');
+
+  const mqtt = await connectAsync({ host: '127.0.0.1', port: last.ports.mqtt, reconnectPeriod: 0 });
+  context.after(() => void mqtt.end(true));
+  const waiting = bodies(6).map(() => mqtt.publishAsync('away', Buffer.alloc(1024 * 1024), { qos: 1 }));
+  for (const body of bodies(10)) await mqtt.publishAsync('healthy', body, { qos: 1 });
+
+  for (const key of ['away', ...Array(10).fill('healthy')]) channel.publish('amq.fanout', key, Buffer.from(key));
+  const ends = { 'src-uri': 'amqp://', 'src-queue': 'source', 'dest-uri': 'amqp://', 'dest-exchange': 'amq.topic' };
+  await control(last, 'set_parameter', 'shovel', 'both', JSON.stringify({ ...ends, 'src-prefetch-count': 4 }));
+  await eventually(20, () => countOf('healthy'));
+
+  await cluster.restarted(first);
+  await Promise.all(waiting);
+  await eventually(7, () => countOf('away'));
 });

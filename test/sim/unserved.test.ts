@@ -100,6 +100,29 @@ test('a node that is cut off closes after a minute the connections that wait', a
   life.connect(node);
 });
 
+test('after a long partition, only the publishes arrive that no client will repeat, and a queue in use has not expired', async () => {
+  const life = await Backlog.begin(QUORUM, 0);
+  const { world, leader: node } = life;
+  const other = life.others[0]!;
+  await life.declare({ ...SINGLE, name: 'expiring', arguments: [['x-expires', 2000]] }, node);
+  connect(life, other, { consumer: consume('expiring') });
+  await world.live(500);
+  life.cutOff(node);
+  await life.until(() => minorityOf(life, node)?.isCutOff === true);
+  await world.live(1000);
+  const publishWith =
+    (ignoresResults: boolean): Act =>
+    (it) =>
+      Object.assign(publish('jobs')(it) as object, { ignoresResults });
+  const closed = connect(life, node, { confirms: publishWith(false), plain: publishWith(true) });
+  const reader = life.reader(other).consume();
+  await world.live(66_000);
+  world.network.unblockAll();
+  await world.live(20_000);
+  assert.deepEqual([closed, reader.deliveries.length], [['confirms', 'plain'], 1]);
+  assert.notEqual(world.definitionOf('expiring'), null);
+});
+
 test('a node that has hung for a minute closes the connections whose queues are gone', async () => {
   const life = await Backlog.begin(SINGLE, 0);
   const { world, leader: node } = life;
@@ -124,6 +147,8 @@ test('the last of three nodes does not wait for the others, and closes a connect
   const life = await Backlog.begin(SINGLE, 2);
   const [first, second, last] = life.nodes as [SimNode, SimNode, SimNode];
   connect(life, first, { plain: declare('plain', false) });
+  await life.world.live(500);
+  const listeners = connect(life, last, { plain: consume('plain') });
   await life.world.live(500);
   first.kill();
   second.kill();
@@ -151,4 +176,5 @@ test('the last of three nodes does not wait for the others, and closes a connect
   assert.deepEqual(closed.sort(), ['new', 'own', 'plain']);
   await life.start();
   await life.until(() => consumer.deliveries.length > 0);
+  assert.deepEqual(listeners, ['plain'], 'the consumer of a queue that has ended with the majority is closed');
 });

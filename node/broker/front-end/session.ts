@@ -172,6 +172,8 @@ export interface Publisher {
 export interface Waiter {
   /** Returns a number that stays the same until there is progress, or null if it does not wait. */
   waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null;
+  /** Called before its connection is closed because it has waited too long. */
+  onSentAway?(): void;
 }
 
 /** Closes a connection that this node cannot serve (sessions/unserved.ts). */

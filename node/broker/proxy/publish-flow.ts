@@ -29,7 +29,12 @@ export interface FlowOwner extends Queue {
   readonly isFull: boolean;
   /** Sends kept publishes until `isFull`. */
   sendKept(): void;
+  /** If no node can lead the queue, refuses the publishes that may not wait. */
+  onLeaderDown(): void;
 }
+
+/** Takes the place of a client that needs no answer. That client is never paused, and its connection can be freed. */
+const NOBODY: PublishSink = { onPublished() {}, onFlow() {}, mayWait: () => true };
 
 interface KeptPublish {
   readonly sequence: number;
@@ -52,6 +57,7 @@ export class PublishFlow implements WatchedQueue, Flushable {
   /** What publishers may add while the queue catches up. */
   private creditBytes = 0;
   private isWatched = false;
+  private hasClosedSink = false;
   private checkedSequence = 0;
   private idleChecks = 0;
 
@@ -78,6 +84,38 @@ export class PublishFlow implements WatchedQueue, Flushable {
     sink.onFlow(this.queue, false);
   }
 
+  /** Keeps a message for a queue that may be away for days. Returns false if other queues would have too little room. */
+  keepForNobody(message: Message): boolean {
+    if (this.node.isHalfFull) return false;
+    if (!this.isStalled) this.stall();
+    this.publishes.add(message, NOBODY, 0, null);
+    this.onAdded(message, NOBODY, true, false);
+    return true;
+  }
+
+  /** The next check looks for its publishes, so that thousands of clients that close together cause only one search. */
+  onSinkClosed(): void {
+    this.hasClosedSink = true;
+  }
+
+  /** Called after publishes were refused, which need not be the oldest ones. That is no progress of the queue. */
+  onRefused(): void {
+    const { kept, publishes } = this;
+    if (kept === null) return;
+    this.checkedSequence = publishes.oldestSequence;
+    for (let count = kept.length; count > 0; count--) {
+      const publish = kept.shift()!;
+      if (publishes.unanswered(publish.sequence) === null) this.free(publish);
+      else kept.push(publish);
+    }
+    const waiting = publishes.sinks();
+    for (const [sink] of [...this.keptBytes.entries()].filter(([sink]) => !waiting.has(sink))) {
+      this.keptBytes.delete(sink);
+      sink.onStalled?.(this.queue, false);
+      if (this.paused.delete(sink)) sink.onFlow(this.queue, true);
+    }
+  }
+
   /** Called after answers, and whenever the queue may have room again. */
   onRoom(answeredBytes = 0): void {
     if (this.kept === null) this.resume();
@@ -101,6 +139,10 @@ export class PublishFlow implements WatchedQueue, Flushable {
   }
 
   check(): void {
+    if (this.hasClosedSink) {
+      this.hasClosedSink = false;
+      this.queue.onLeaderDown();
+    }
     const { oldestSequence } = this.publishes;
     this.flush(); // other queues may have freed memory
     this.idleChecks = oldestSequence === this.checkedSequence ? this.idleChecks + 1 : 0;
@@ -137,6 +179,7 @@ export class PublishFlow implements WatchedQueue, Flushable {
 
   private stall(): void {
     this.state = 'stalled';
+    this.checkedSequence = this.publishes.oldestSequence;
     this.kept ??= new RingQueue();
     for (const sink of this.publishes.sinks()) this.count(sink, 0);
     this.resume();
@@ -159,11 +202,12 @@ export class PublishFlow implements WatchedQueue, Flushable {
   }
 
   private release(kept: RingQueue<KeptPublish>, belowSequence: number): void {
-    while (kept.length > 0 && kept.at(0).sequence < belowSequence) {
-      const { message, sink } = kept.shift()!;
-      this.node.release(message);
-      this.count(sink, -message.memoryBytes);
-    }
+    while (kept.length > 0 && kept.at(0).sequence < belowSequence) this.free(kept.shift()!);
+  }
+
+  private free({ message, sink }: KeptPublish): void {
+    this.node.release(message);
+    this.count(sink, -message.memoryBytes);
   }
 
   private count(sink: PublishSink, bytes: number): void {

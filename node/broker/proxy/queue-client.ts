@@ -7,8 +7,8 @@
  * that were in flight are answered `moved`, and their callers repeat them.
  *
  * If the leader is down and no replica can take over, clients wait as long as one of these nodes is only silent. After
- * that, publishes are refused, and requests get an error that names the node. Consumers go on waiting. In both states,
- * new consumers are accepted, and the queue can be deleted.
+ * that, requests get an error that names the node, and publishes are refused if their client can handle that. Consumers
+ * go on waiting. In both states, new consumers are accepted, and the queue can be deleted.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35, 57, 59.
  */
@@ -223,13 +223,30 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isDeleted) return PublishOutcome.gone;
-    if (this.isUnavailable) return PublishOutcome.unavailable;
+    if (this.isUnavailable && sink.mayWait?.(message) !== true) {
+      const isKept = sink.ignoresResults === true && this.mayArriveLate(message) && this.flow.keepForNobody(message);
+      return isKept ? PublishOutcome.accepted : PublishOutcome.unavailable;
+    }
     const path = this.pathFor(message.bodyBytes);
     if (path !== null && !this.isProbing) this.probeIfUnsure();
     const isKept = this.isProbing || (!this.flow.isFlowing && this.keepsBack(path, sink));
     const isAccepted = this.publishes.add(message, sink, token, isKept ? null : path);
     this.flow.onAdded(message, sink, !isAccepted, this.isFullOn(path));
     return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+  }
+
+  /**
+   * A client without confirms cannot tell that a durable queue is down, because its declaration succeeds. So its messages
+   * wait for the queue, unless they have a time to live, which would begin only at their arrival.
+   */
+  private mayArriveLate({ expirationMs }: Message): boolean {
+    const { definition, settings } = this;
+    if (expirationMs >= 0 || settings.messageTtlMs !== null) return false;
+    return definition.isDurable && definition.owner === null && !isTakenOver(definition, null);
+  }
+
+  onSinkClosed(): void {
+    if (this.isUnavailable) this.flow.onSinkClosed();
   }
 
   /**
@@ -330,7 +347,8 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   private endPublishes(outcome: PublishOutcome): void {
-    this.publishes.endAll(outcome);
+    this.publishes.end(outcome);
+    this.flow.onRefused();
     this.isLeaderFull = false;
     this.letGo();
   }
@@ -558,7 +576,6 @@ export class QueueClient implements LiveQueue, FlowOwner {
     this.letGo();
   }
 
-  /** Fails publishes if no node can lead the queue. */
   onLeaderDown(): void {
     if (!this.isUnavailable) return;
     this.endPublishes(PublishOutcome.unavailable);

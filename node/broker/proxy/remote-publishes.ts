@@ -146,11 +146,16 @@ export class RemotePublishes {
     return Math.max(0, bytes - this.bytes);
   }
 
-  /** Answers all pending publishes with `outcome`. */
-  endAll(outcome: PublishOutcome): void {
-    while (this.span > 0) this.tell(this.firstSequence, outcome);
-    this.unsentSequence = this.nextSequence;
-    this.unsentBytes = 0;
+  /** Answers the pending publishes with `outcome`. Those that may wait do not get `unavailable`. */
+  end(outcome: PublishOutcome): void {
+    for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
+      const message = this.unanswered(sequence);
+      if (message === null) continue;
+      if (outcome === PublishOutcome.unavailable && this.sinkOf(sequence)?.mayWait?.(message) === true) continue;
+      if (sequence >= this.unsentSequence) this.unsentBytes -= message.memoryBytes;
+      this.tell(sequence, outcome);
+    }
+    this.unsentSequence = Math.max(this.unsentSequence, this.firstSequence);
   }
 
   /** Called when the link or the leader is lost. `onContinued` ends the wait. */
@@ -179,7 +184,13 @@ export class RemotePublishes {
 
   sendNext(writer: QueueRequestHandler, isRepeated = false): void {
     this.unsentBytes -= this.nextUnsent?.memoryBytes ?? 0;
-    this.send(writer, this.unsentSequence++, isRepeated);
+    const sequence = this.unsentSequence++;
+    if (this.sinkOf(sequence)?.isSentAway === true) this.tell(sequence, PublishOutcome.unavailable);
+    else this.send(writer, sequence, isRepeated);
+  }
+
+  private sinkOf(sequence: number): PublishSink | null {
+    return this.slots.sinks[sequence & this.slots.mask] ?? null;
   }
 
   private send(writer: QueueRequestHandler, sequence: number, isRepeated: boolean): void {
@@ -189,7 +200,7 @@ export class RemotePublishes {
     writer.onPublish(this.queue.id, sequence, isRepeated, message, isSecond);
   }
 
-  private unanswered(sequence: number): Message | null {
+  unanswered(sequence: number): Message | null {
     if (sequence < this.firstSequence || sequence >= this.nextSequence) return null;
     return this.slots.messages[sequence & this.slots.mask] ?? null;
   }

@@ -26,6 +26,7 @@ export class StalledQueues implements DeadlineItem {
   deadlineAtMs = 0;
   freeBytes: number;
   readonly turn: TurnQueue;
+  private readonly bytesMax: number;
   private readonly clock: Clock;
   private readonly deadlines: Deadlines;
   private watched: WatchedQueue[] = [];
@@ -36,7 +37,12 @@ export class StalledQueues implements DeadlineItem {
     this.clock = context.clock;
     this.turn = context.turn;
     this.deadlines = context.deadlines;
+    this.bytesMax = bytesMax;
     this.freeBytes = bytesMax;
+  }
+
+  get isHalfFull(): boolean {
+    return this.freeBytes * 2 <= this.bytesMax;
   }
 
   watch(queue: WatchedQueue): void {

@@ -18,7 +18,6 @@ const SLOTS_MIN = 8;
 /** Read-only arrays that all trackers share until their first `open`, because many channels never publish. */
 const NO_TOKENS = new Float64Array(0);
 const NO_COUNTS = new Int32Array(0);
-const NO_FLAGS = new Uint8Array(0);
 const NO_MESSAGES: null[] = new Array<null>(1).fill(null);
 const NO_SLOTS_MASK = -1;
 /** Number of answers for a publish to one queue: the queue's answer, and the extra one of `QueueWriter.write`. */
@@ -27,7 +26,8 @@ const PLAIN_ANSWERS = 2;
 export class ConfirmTracker {
   private tokens = NO_TOKENS;
   private remaining = NO_COUNTS;
-  private rejected = NO_FLAGS;
+  /** The queues that have the message or may still take it. A rejection sets it to 0. */
+  private takers = NO_COUNTS;
   private messages: (Message | null)[] = NO_MESSAGES;
   private mask = NO_SLOTS_MASK;
   private head = 0;
@@ -66,14 +66,14 @@ export class ConfirmTracker {
   }
 
   /** Adds a token that needs `answers` answers. The token must be greater than all earlier tokens. */
-  open(token: number, message: Message, answers: number): void {
+  open(token: number, message: Message, answers: number, queueCount = 1): void {
     invariant(token > this.lastToken, 'the tokens of a publisher rise');
     if (this.span > this.mask) this.makeRoom();
     const slot = (this.head + this.span) & this.mask;
     this.span++;
     this.tokens[slot] = token;
     this.remaining[slot] = answers;
-    this.rejected[slot] = 0;
+    this.takers[slot] = queueCount;
     this.messages[slot] = message;
     this.lastToken = token;
     this.live++;
@@ -92,13 +92,18 @@ export class ConfirmTracker {
   /** Counts an answer. Returns true if it was the last one: the caller then reads `wasRejected` and calls `close`. */
   answer(token: number, isRejected: boolean): boolean {
     const slot = this.slotOf(token);
-    if (isRejected) this.rejected[slot] = 1;
+    if (isRejected) this.takers[slot] = 0;
     if (this.remaining[slot]! > PLAIN_ANSWERS) this.countCopies(slot, -1);
     return --this.remaining[slot]! === 0;
   }
 
+  /** Notes queues whose failure rejects the message only if no other queue takes it. */
+  omit(token: number, queueCount: number): void {
+    this.takers[this.slotOf(token)]! -= queueCount;
+  }
+
   wasRejected(token: number): boolean {
-    return this.rejected[this.slotOf(token)] === 1;
+    return this.takers[this.slotOf(token)]! <= 0;
   }
 
   message(token: number): Message {
@@ -159,7 +164,7 @@ export class ConfirmTracker {
     const slots = this.live * 2 > this.mask ? Math.max(SLOTS_MIN, (this.mask + 1) * 2) : this.mask + 1;
     const tokens = new Float64Array(slots);
     const remaining = new Int32Array(slots);
-    const rejected = new Uint8Array(slots);
+    const takers = new Int32Array(slots);
     const messages = new Array<Message | null>(slots).fill(null);
     let to = 0;
     for (let i = 0; i < this.span; i++) {
@@ -167,12 +172,12 @@ export class ConfirmTracker {
       if (this.messages[from] === null) continue;
       tokens[to] = this.tokens[from]!;
       remaining[to] = this.remaining[from]!;
-      rejected[to] = this.rejected[from]!;
+      takers[to] = this.takers[from]!;
       messages[to++] = this.messages[from]!;
     }
     this.tokens = tokens;
     this.remaining = remaining;
-    this.rejected = rejected;
+    this.takers = takers;
     this.messages = messages;
     this.mask = slots - 1;
     this.head = 0;

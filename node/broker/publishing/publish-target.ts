@@ -9,6 +9,7 @@ import { queueText } from '../../../proto/base/resource-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
+import type { Queue } from '../queue/queue.ts';
 
 export interface HeldPublish {
   readonly token: number;
@@ -66,12 +67,8 @@ export class PublishTarget {
 
   /** Names the queue and its node, for operators. */
   describe(): string {
-    const { definition, leaderName, isUnreachable } = this.destination.queue;
-    const text = queueText(definition);
-    if (this.alarm !== null) return `${text} (${this.alarm})`;
-    if (leaderName === undefined) return text;
-    if (leaderName === null) return `${text}, which has no leader`;
-    return `${text} on node '${leaderName}'${isUnreachable === true ? ', which cannot be reached' : ''}`;
+    const { queue } = this.destination;
+    return this.alarm === null ? queueWithNode(queue) : `${queueText(queue.definition)} (${this.alarm})`;
   }
 
   /** Buffers a publish for the new leader. Searches from the end, where most tokens belong. */
@@ -82,4 +79,11 @@ export class PublishTarget {
     if (index === this.buffered.length) this.buffered.push({ token, message });
     else this.buffered.insert(index, { token, message });
   }
+}
+
+export function queueWithNode({ definition, leaderName, isUnreachable }: Queue): string {
+  const text = queueText(definition);
+  if (leaderName === undefined) return text;
+  if (leaderName === null) return `${text}, which has no leader`;
+  return `${text} on node '${leaderName}'${isUnreachable === true ? ', which cannot be reached' : ''}`;
 }

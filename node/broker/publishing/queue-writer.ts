@@ -73,6 +73,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   isDirty = false;
   deadlineIndex = -1;
   deadlineAtMs = 0;
+  isSentAway = false;
   private readonly context: QueueWriterContext;
   private readonly sink: PublisherSink;
   private readonly role: 'client' | 'patient' | 'broker';
@@ -127,15 +128,18 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     if (targets.length > 1) this.hasFanOut = true;
     let isPending = false;
     let isRejected = false;
+    let endedCount = 0;
     for (let i = 0; i < targets.length; i++) {
       const outcome = this.give(targets[i]!, message, token);
       if (outcome === PublishOutcome.pending) {
         // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
-        else this.tracker.open(token, message, 2);
+        else this.tracker.open(token, message, 2, targets.length);
         isPending = true;
       } else if (outcome === PublishOutcome.rejected) isRejected = true;
+      else if (outcome === PublishOutcome.unavailable && ++endedCount === targets.length) isRejected = true;
     }
+    if (isPending && endedCount > 0) this.tracker.omit(token, endedCount);
     if (isPending && !this.tracker.answer(token, isRejected)) {
       if (!this.isOverLimit) this.checkLimit();
       if (this.tracker.isAtMost) this.hurry(targets);
@@ -159,6 +163,9 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   close(): void {
     this.isClosed = true;
     this.replyNodeId = null;
+    for (const { outstanding, destination } of this.targets.values()) {
+      if (outstanding > 0) destination.queue.onSinkClosed?.();
+    }
     this.tellBlock();
     if (this.block !== null && this.isSurplus && this.context.peerAlarms.isFull) this.discardHeld(this.block);
     this.updateWatch();
@@ -176,7 +183,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       this.setMoved(target);
     } else {
       target.attempts = 0;
-      this.answered(token, told === PublishOutcome.rejected);
+      this.answered(token, told);
     }
     if (target.isMoved && target.outstanding === 0) this.retryLater(target);
   }
@@ -197,6 +204,10 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
 
   get isTransactional(): boolean {
     return this.sink.isTransactional === true;
+  }
+
+  get ignoresResults(): boolean {
+    return this.sink.ignoresResults === true;
   }
 
   /** The target that has paused the publisher, or else the one with the most pending publishes. */
@@ -251,8 +262,9 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     return destination.isBestEffort && this.role !== 'patient' && this.context.bestEffort !== null;
   }
 
-  private answered(token: number, isRejected: boolean): void {
-    if (!this.tracker.answer(token, isRejected)) {
+  private answered(token: number, outcome: PublishOutcome): void {
+    if (outcome === PublishOutcome.unavailable) this.tracker.omit(token, 1);
+    if (!this.tracker.answer(token, outcome === PublishOutcome.rejected)) {
       if (this.isOverLimit) this.checkLimit();
       return;
     }
@@ -303,7 +315,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       }
       if (outcome === PublishOutcome.pending) continue;
       target.attempts = 0;
-      this.answered(buffered.token, outcome === PublishOutcome.rejected);
+      this.answered(buffered.token, outcome);
     }
     target.isMoved = false;
     target.isAway = false;
@@ -318,7 +330,8 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     return isRefusal(outcome) ? this.afterRefusal(target, outcome, message) : outcome;
   }
 
-  private mayWait(message: Message): boolean {
+  mayWait(message: Message): boolean {
+    if (this.isClosed) return false;
     return this.sink.isMover === true || (this.sink.waitsForLeaders === true && message.isPersistent);
   }
 
@@ -333,12 +346,18 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     return sink.isMover === true && this.hasFanOut && !this.isClosed ? PublishOutcome.moved : outcome;
   }
 
-  /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */
+  /**
+   * Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. For a queue that has
+   * ended with its owner, it stays `unavailable`. That rejects the message only if no other queue takes it, because a
+   * repetition could only give the others a second copy.
+   */
   private whileAway(target: PublishTarget, message: Message): PublishOutcome {
-    if (!this.isClosed && this.mayWait(message)) {
+    if (this.mayWait(message)) {
       target.isAway = true;
       return PublishOutcome.moved;
     }
+    const isExclusive = (target.destination.queue.definition.owner?.connectionId ?? null) !== null;
+    if (isExclusive && this.role === 'client' && !this.isSentAway) return PublishOutcome.unavailable;
     let { count, bytes } = this.tracker;
     for (const blocked of this.blockedTargets.values()) {
       count -= blocked.heldCount;
@@ -412,7 +431,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   private discardHeld({ what }: PeerBlock): void {
     this.context.peerAlarms.reportLoss(what);
     for (const target of [...this.blockedTargets.values()]) {
-      while (target.buffered.length > 0) this.answered(target.buffered.shift()!.token, true);
+      while (target.buffered.length > 0) this.answered(target.buffered.shift()!.token, PublishOutcome.rejected);
       this.free(target);
     }
     this.tellBlock();
@@ -446,7 +465,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   }
 
   private pauseForClose(publishers: Set<PausedPublisher>): void {
-    if (this.role !== 'client' || this.sink.ignoresResults === true || publishers.has(this)) return;
+    if (this.role !== 'client' || this.ignoresResults || publishers.has(this)) return;
     publishers.add(this);
     this.closedTargets++;
     this.tellFlow();
@@ -462,6 +481,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       if (isLocal && !destination.isGone && waitsForNodes(destination.queue)) return 0;
     }
     return this.tracker.oldestToken;
+  }
+
+  /** Only a client that gets the result of every message knows what to repeat. A transaction must stay whole. */
+  onSentAway(): void {
+    this.isSentAway = this.sink.ignoresResults === false && !this.isTransactional;
   }
 
   get hasPending(): boolean {

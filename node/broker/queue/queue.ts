@@ -44,6 +44,12 @@ export type PublishOutcome = (typeof PublishOutcome)[keyof typeof PublishOutcome
 export interface PublishSink {
   /** True if the publishes of one turn must be stored together. */
   readonly isTransactional?: boolean;
+  /** True if the client would not learn of a refusal. */
+  readonly ignoresResults?: boolean;
+  /** True if the client was disconnected so that it repeats its publishes on another node. Unsent ones are dropped. */
+  readonly isSentAway?: boolean;
+  /** Returns true if the message must wait for a queue whose nodes have ended, instead of getting `unavailable`. */
+  mayWait?(message: Message): boolean;
   /** Receives the result of a publish that was `pending`. */
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void;
   /**
@@ -325,6 +331,8 @@ export interface Queue {
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;
   /** Asks for a commit without delay, because a publisher may be waiting. Only QueueClient needs this call. */
   hurry?(): void;
+  /** Says that a sink with unanswered publishes has closed, which can change its `mayWait`. */
+  onSinkClosed?(): void;
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void;
   /** Ends a subscription. The holder keeps its unsettled messages and can still settle them. */

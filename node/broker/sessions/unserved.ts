@@ -2,7 +2,7 @@
  * Closes the connections that this node cannot serve. Client libraries recover from a closed connection, but most of them
  * ignore a cancelled consumer, a closed channel or a missing confirm. A connection is closed when:
  *
- * - the cluster has deleted a queue that it owns or consumes, because this node was away;
+ * - the cluster has deleted a queue that it owns or consumes, because this node was away or the majority had ended;
  * - a declaration fails that would succeed later or on another node (broker-session.ts);
  * - one of its publishes, requests or consumers has waited a minute while this node had no majority. A queue that ends
  *   with this node counts as such a wait if the node is cut off, because the majority deletes it after that minute.
@@ -17,6 +17,7 @@
 
 import type { Minority } from '../../../cluster/membership/minority.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { NO_LEADER } from '../../../cluster/metadata/election.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
@@ -33,6 +34,8 @@ const CLOSES_PER_CHECK_MAX = 1000;
 const REFUSAL_MS = 10_000;
 /** Links also break for a moment on an overloaded machine, which must not send its clients away. */
 const CUT_OFF_MS_MIN = 3000;
+/** The time after the return of the majority in which nodes and their consumers report again. */
+export const RECOVERY_MS = 15_000;
 
 export interface UnservedParts {
   readonly clock: Clock;
@@ -87,6 +90,8 @@ export class UnservedClients {
   private readonly byConnectionId = new Map<string, WatchedClient>();
   /** What the last check has found. The wait of an exclusive queue has its id as the key. */
   private waits = new Map<Waiter | number, Wait>();
+  /** The nodes that had ended while this node had no majority. Their queues are deleted soon after it is back. */
+  private ended = { nodeIds: [] as readonly string[], untilMs: 0 };
   /** By user. It applies only while the node is cut off. */
   private readonly refusedUntilMs = new Map<string, number>();
 
@@ -121,11 +126,16 @@ export class UnservedClients {
     this.ownerOf(queue)?.onQueueDeleted(queue);
   }
 
-  /** Returns whether a queue was just deleted because this node was away. Any other deletion passes its leader. */
+  /** Returns whether a queue was just deleted because nodes were away. Any other deletion passes its leader. */
   isLost(queue: QueueDefinition): boolean {
     const { view, nodeId } = this.parts;
     if (this.parts.isDeleting(queue.id) || view.get('vhosts', queue.vhost) === null) return false;
-    return this.endsWithNode(queue) || view.get('nodes', nodeId)?.isUp === false;
+    return this.endsWithNode(queue) || view.get('nodes', nodeId)?.isUp === false || this.hasEndedWithMajority(queue);
+  }
+
+  private hasEndedWithMajority({ isDurable, leader }: QueueDefinition): boolean {
+    if (isDurable || this.parts.clock.monotonicMs() >= this.ended.untilMs) return false;
+    return leader === NO_LEADER || this.ended.nodeIds.includes(leader);
   }
 
   /** Closes the connections that have waited too long. Call it about every second. */
@@ -138,6 +148,7 @@ export class UnservedClients {
       this.waits.clear();
       return;
     }
+    this.ended = { nodeIds: minority.endedIds, untilMs: nowMs + RECOVERY_MS };
     const earlier = this.waits;
     this.waits = new Map();
     const due = new Set<WatchedClient>();
@@ -154,7 +165,10 @@ export class UnservedClients {
       for (const waiter of client.waiters.values()) note(client, waiter, waiter.waitingFor(waitsForNodes));
     }
     if (minority.isCutOff) for (const queue of this.parts.view.rows('queues')) note(this.ownerOf(queue), queue.id, 0);
-    for (const client of due) client.dismiss(minority.reason);
+    for (const client of due) {
+      for (const waiter of client.waiters.values()) waiter.onSentAway?.();
+      client.dismiss(minority.reason);
+    }
   }
 
   private ownerOf({ owner }: QueueDefinition): WatchedClient | undefined {

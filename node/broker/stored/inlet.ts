@@ -65,6 +65,10 @@ export class Inlet extends UnusableQueue {
     this.found?.queue.hurry?.();
   }
 
+  onSinkClosed(): void {
+    this.found?.queue.onSinkClosed?.();
+  }
+
   private relayTo(sink: PublishSink): PublishSink {
     let relay = this.relays.get(sink);
     if (relay === undefined) {
@@ -72,6 +76,7 @@ export class Inlet extends UnusableQueue {
         onPublished: (_queue, token, outcome) => sink.onPublished(this, token, this.translate(outcome)),
         onFlow: (_queue, isOpen) => sink.onFlow(this, isOpen),
         onStalled: (_queue, isStalled) => sink.onStalled?.(this, isStalled),
+        mayWait: (message) => sink.mayWait?.(message) === true,
       };
       this.relays.set(sink, relay);
     }

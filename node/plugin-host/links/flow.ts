@@ -37,6 +37,8 @@ const PREFETCH_DEFAULT = 1000;
 const CALM_CONFIRMS = 100;
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
+/** When a confirm takes this long, the messages for other queues stop waiting for it. */
+const LATE_MS = 500;
 /** A flow counts as blocked when a confirm takes this long. */
 const STUCK_MS = 5000;
 /** Pause between two checks of a missing lease. */
@@ -177,6 +179,12 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
     queueMicrotask(this.guardedStep);
   }
 
+  /** True if a confirm is late, and the next messages may go to other queues. */
+  private get hasLateQueue(): boolean {
+    const isRouted = this.options.toQueue === undefined && this.outlet instanceof ChannelOutlet;
+    return isRouted && !this.isRefused && this.oldestUnconfirmedMs >= LATE_MS;
+  }
+
   private get nowMs(): number {
     return this.run.context.broker.clock.monotonicMs();
   }
@@ -235,7 +243,7 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
     else if (!intake.isResizable) return;
     else if (this.wasBlocked || this.state !== 'sending') {
       if (prefetch > 1 && this.unacknowledged.length < prefetch) intake.resize(1);
-    } else if (this.hasConfirm) {
+    } else if (this.hasConfirm || this.hasLateQueue) {
       const fit = Math.max(1, Math.min(most, Math.floor(WINDOW_BYTES / this.averageBytes)));
       const mayGrow = this.inFlightMax > 0 && this.unconfirmed.size < fit && fit > prefetch;
       if (2 * fit <= prefetch || (mayGrow && fit >= Math.min(2 * prefetch, most))) intake.resize(fit);
@@ -248,20 +256,26 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
     // During a change of the consumer, an acknowledgement would give credit to one that is about to go.
     while (!this.intake.isResizing && unacknowledged.peek()?.isDone === true) deliveryTag = unacknowledged.shift()!.tag;
     if (deliveryTag > 0) this.intake.acknowledge(deliveryTag, true);
+    if (!this.intake.isResizing && this.hasLateQueue) this.acknowledgeSingly();
     if (confirmedCount === 0) return;
     this.confirmedCount = 0;
     this.run.count('forwarded', confirmedCount);
     this.options.onForwarded?.(confirmedCount);
   }
 
-  private pause(): void {
-    const { unacknowledged, unsent } = this;
-    // Confirmed messages behind a refused one must not wait for it.
+  /** Confirmed messages behind a refused or late one must not wait for it, because they would use up the prefetch. */
+  private acknowledgeSingly(): void {
+    const { unacknowledged } = this;
     for (let count = unacknowledged.length; count > 0; count--) {
       const held = unacknowledged.shift()!;
       if (held.isDone) this.intake.acknowledge(held.tag, false);
       else unacknowledged.push(held);
     }
+  }
+
+  private pause(): void {
+    const { unsent } = this;
+    this.acknowledgeSingly();
     unsent.clear();
     for (const held of this.unconfirmed) unsent.push(held);
     this.state = 'pausing';

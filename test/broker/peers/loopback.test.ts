@@ -32,7 +32,7 @@ test('each publish gets one answer: as the result if it is accepted at once, oth
 
   assert.deepEqual([publish(10), publish(20), publish(40), told.length], [true, true, false, 0]);
   turns.shift()!();
-  publishes.endAll(PublishOutcome.gone);
+  publishes.end(PublishOutcome.gone);
   assert.deepEqual(told, [
     [30, PublishOutcome.accepted],
     [40, PublishOutcome.rejected],

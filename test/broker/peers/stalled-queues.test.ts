@@ -20,6 +20,8 @@ const BODY_BYTES = 2048;
 /** A publisher that obeys back-pressure. Its messages are numbered. */
 class Sender extends RecordingSink {
   isTransactional = false;
+  ignoresResults = false;
+  isMover = false;
   count = 0;
   readonly publisher: Publisher;
 
@@ -64,6 +66,15 @@ async function scene(keptBytesMax = 32 * MIB) {
   return {
     ...{ two, declare, bind, wait },
     status: (name: string) => worldOf(name).broker.topology.vhosts.get('/')!.queues.get(name)!.queue.status(),
+    end(): void {
+      for (const type of ['node-down', 'end-life'] as const) two.apply({ type, nodeId: NODE_A, incarnation: 1 });
+      wait();
+    },
+    bringBack(): void {
+      two.apply({ type: 'node-up', nodeId: NODE_A, incarnation: 1 });
+      two.connect();
+      wait();
+    },
     /** Returns a publisher with `count` messages for the stalled queue, or fewer if it was paused. */
     stall(count: number, key = 'far', exchange = ''): Sender {
       const sender = new Sender(two);
@@ -163,6 +174,60 @@ for (const request of ['count', 'transaction'] as const) {
     assert.equal(status('far').ready, sender.count);
   });
 }
+
+test('messages without confirms wait for an ended node in half of the limit, and never pause their publisher', async () => {
+  const { two, declare, end, bringBack, status } = await scene(8 * MIB);
+  await declare('far-expiring', { 'x-message-ttl': 60_000 });
+  end();
+  const sender = Object.assign(new Sender(two), { ignoresResults: true });
+  new Sender(two).send(5000, 'far');
+  assert.deepEqual([sender.send(10, 'far-expiring'), sender.send(5000, 'far')], [10, 5000]);
+  sender.publisher.close();
+  end();
+  bringBack();
+  const { readyBytes } = status('far');
+  assert.ok(readyBytes > 3 * MIB && readyBytes < 4 * MIB, `${readyBytes} bytes`);
+  assert.equal(status('far-expiring').ready, 0);
+});
+
+test('publishers that wait for an ended node share the limit, and one that closes frees its share', async () => {
+  const { two, end, bringBack, status, wait } = await scene(8 * MIB);
+  const mover = () => Object.assign(new Sender(two), { isMover: true });
+  const staying = mover();
+  staying.send(1, 'far');
+  end();
+  const counts = [1, 2].map(() => {
+    const leaving = mover();
+    leaving.send(Infinity, 'far');
+    leaving.publisher.close();
+    wait();
+    return leaving.count;
+  });
+  assert.ok(counts[0] === counts[1] && counts[0]! * BODY_BYTES < 4 * MIB, `${counts}`);
+  staying.send(1, 'far');
+  bringBack();
+  assert.deepEqual([status('far').ready, staying.done.flat()], [2, [1, true, 2, true]]);
+});
+
+test('the end of an exclusive queue rejects only the messages that no other queue has taken', async () => {
+  const { two, bind, stall, end } = await scene();
+  for (const name of ['own-1', 'own-2']) {
+    const session = two.a.session();
+    await session.declareQueue(queueRequest(name, { isExclusive: true }));
+    for (const source of ['amq.fanout', 'amq.direct'])
+      await session.bind({ source, destination: name, destinationKind: 'queue', routingKey: '', arguments: [] });
+  }
+  await bind('near', 'amq.fanout');
+  const senders = [stall(1, '', 'amq.fanout'), stall(1, '', 'amq.direct')];
+  end();
+  assert.deepEqual(
+    senders.map(({ done }) => done.flat()),
+    [
+      [1, true],
+      [1, false],
+    ],
+  );
+});
 
 const expiringTo = (key: string) => ({
   'x-message-ttl': 1,

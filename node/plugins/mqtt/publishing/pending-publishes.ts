@@ -1,6 +1,7 @@
 /**
  * The publishes of one client that wait for queues or for the retained messages. Answers arrive in any order, but
- * MQTT acknowledges in the order of publishing (MQTT 5, section 4.6).
+ * MQTT acknowledges in the order of publishing (MQTT 5, section 4.6). As in RabbitMQ, a PUBACK does not wait for the
+ * messages of a queue that has stopped answering.
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { Qos } from '../../../../proto/mqtt/packets.ts';
@@ -38,5 +39,16 @@ export class PendingPublishes {
   /** Removes and returns the oldest publish if it has all its answers. */
   takeComplete(): PendingPublish | null {
     return this.ring.peek()?.missingAnswers === 0 ? this.ring.shift() : null;
+  }
+
+  /** Removes and returns the complete publishes from this token on, except those of QoS 2. */
+  takeOvertaking(firstToken: number): readonly PendingPublish[] {
+    const { ring } = this;
+    const later: PendingPublish[] = [];
+    while ((ring.peekLast()?.token ?? -1) >= firstToken) later.push(ring.pop()!);
+    const complete: PendingPublish[] = [];
+    for (const publish of later.reverse())
+      (publish.missingAnswers === 0 && publish.qos < 2 ? complete : ring).push(publish);
+    return complete;
   }
 }

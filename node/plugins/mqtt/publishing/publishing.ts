@@ -9,6 +9,7 @@
  */
 import { LazySet } from '../../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
+import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { type AckType, PacketType, type PublishView, type Qos, type Will } from '../../../../proto/mqtt/packets.ts';
@@ -31,10 +32,12 @@ import { TopicRoutes } from './topic-routes.ts';
  * Memory limit for unanswered publishes. Above it, new publishes wait. Clients before MQTT 5 have no receive maximum.
  */
 const PENDING_BYTES_MAX = 4 * 1024 * 1024;
-/** The limit while a queue is stalled. Answers are sent in order, so it also counts the messages for other queues. */
+/** The limit while a queue is stalled. A PUBREC keeps its order, so it can also count messages for other queues. */
 const STALLED_BYTES_MAX = 64 * 1024 * 1024;
 
-export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublishing {
+export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublishing, Flushable {
+  readonly turnStage = TurnStage.queues;
+  isDirty = false;
   readonly publisher: Publisher;
   peerBlock: PeerBlock | null = null;
   private readonly client: MqttClient;
@@ -49,6 +52,8 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
   private lastToken = 0;
   private isFlowOpen = true;
   private hasStalledQueue = false;
+  /** The lowest token that may be complete behind a publish to a stalled queue. */
+  private overtakingFrom = Number.POSITIVE_INFINITY;
   private isExactlyOnceOpen = true;
 
   constructor(client: MqttClient) {
@@ -165,7 +170,9 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
 
   onQueueStalled(isAny: boolean): void {
     this.hasStalledQueue = isAny;
-    if (isAny) this.client.requests.proceed();
+    if (!isAny) return;
+    this.letOvertake(0);
+    this.client.requests.proceed();
   }
 
   onBlocked(block: PeerBlock | null): void {
@@ -194,13 +201,30 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
     publish.missingAnswers--;
     while (!this.client.connection.isEnded) {
       const complete = this.pending.takeComplete();
-      if (complete === null) return;
-      this.releaseBytes(complete.bytes);
-      if (complete.qos === 1) {
-        this.awaitingPubackCount--;
-        this.acknowledge(PacketType.puback, complete.packetId, complete.reasonCode);
-      } else if (complete.qos === 2) this.client.exactlyOnce.onForwarded(complete.packetId, complete.reasonCode);
+      if (complete === null) break;
+      this.finish(complete);
     }
+    if (this.hasStalledQueue && this.pending.find(publish.token) !== null) this.letOvertake(publish.token);
+  }
+
+  /** Plans one search for all answers of this turn. */
+  private letOvertake(token: number): void {
+    this.overtakingFrom = Math.min(this.overtakingFrom, token);
+    this.client.context.node.broker.turn.markDirty(this);
+  }
+
+  flush(): void {
+    const complete = this.pending.takeOvertaking(this.overtakingFrom);
+    this.overtakingFrom = Number.POSITIVE_INFINITY;
+    for (const publish of complete) if (!this.client.connection.isEnded) this.finish(publish);
+  }
+
+  private finish({ qos, packetId, reasonCode, bytes }: PendingPublish): void {
+    this.releaseBytes(bytes);
+    if (qos === 1) {
+      this.awaitingPubackCount--;
+      this.acknowledge(PacketType.puback, packetId, reasonCode);
+    } else if (qos === 2) this.client.exactlyOnce.onForwarded(packetId, reasonCode);
   }
 
   private acknowledge(type: AckType, packetId: number, reasonCode: number): void {

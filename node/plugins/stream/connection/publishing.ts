@@ -16,6 +16,7 @@ import type { PeerAlarmWatcher } from '../../../broker/alarms/peer-alarms.ts';
 import type { Refusal } from '../../../broker/base/refusal.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
 import { permissionRefusal } from '../../../broker/publishing/permissions.ts';
+import { queueWithNode } from '../../../broker/publishing/publish-target.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';
 import { APPEND_ENTRIES_MAX, type Stream } from '../../../broker/stream/stream.ts';
 import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';
@@ -119,10 +120,18 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher, Prober {
     const neededCredits = wasThrottled ? Math.min(unblockingCredits, unconfirmedMax) : 1;
     const isThrottled = this.paused.size > 0 || unconfirmedMax - this.unconfirmedCount < neededCredits;
     if (isThrottled === wasThrottled) return;
-    const what = 'back-pressure from a stream';
+    const what = isThrottled ? this.pauseReason : '';
     this.throttle = isThrottled ? { what, sinceMs: context.node.broker.clock.wallMs() } : null;
     if (isThrottled) connection.input.pause('flow', what);
     else connection.input.resume('flow');
+  }
+
+  /** Names the stream that has asked for a pause, or else the one with the most unconfirmed messages. */
+  private get pauseReason(): string {
+    const waitingOf = ({ published, confirmed, errored }: Publisher): number => published - confirmed - errored;
+    const candidates = [...(this.paused.size > 0 ? this.paused : this.publishers.values())];
+    const [slowest] = candidates.sort((a, b) => waitingOf(b) - waitingOf(a));
+    return `back-pressure from ${slowest === undefined ? 'a stream' : queueWithNode(slowest.stream)}`;
   }
 
   /** Writes PublishConfirm for lists of ids. Hot path. */
