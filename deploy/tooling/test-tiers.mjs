@@ -1,24 +1,14 @@
-// The test files of `npm test -- --long`. They are listed here so that `npm test` takes less than five minutes on
+// The test files of `npm test -- --long`. They are listed here so that `npm test` takes about three minutes on
 // two cores. Each feature of the broker must keep a test in `npm test`. `.ci/run` also runs the long tests with
 // `--sample`, and `.ci/nightly` runs them with all files and cases.
 //
 // An entry is a path below test/ without `.test.ts`. test.mjs fails if an entry has no file.
 
 /** Files that run in both commands: with a sample of their cases in `npm test`. See test/support/case-count.ts. */
-export const sampledTests = [
-  'admin/backup/round-trip',
-  'crash/kill',
-  'crash/plug',
-  'deploy/entry-point',
-  'fuzz/parsers',
-  'fuzz/sessions',
-  'sim/jobs',
-  'sim/lone-leaders',
-  'storage/database/damage',
-];
+export const sampledTests = ['crash/kill'];
 
 /** Files of `npm test` that need a process of their own, because they measure its heap or count its timers. */
-export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 'storage/messages/backlog'];
+export const isolatedTests = ['cli/grpc-link'];
 
 /** Long files that `--sample` leaves out. Each repeats a kind of check of which `.ci/run` has another form. */
 export const nightlyTests = [
@@ -169,6 +159,18 @@ export const longTests = [
   'limits/memory-alarm',
   'storage/messages/kill',
 
+  // Many cases, of which `--sample` takes a few, and measurements of the heap.
+  'admin/backup/round-trip',
+  'crash/plug',
+  'deploy/entry-point',
+  'fuzz/parsers',
+  'fuzz/sessions',
+  'sim/jobs',
+  'sim/lone-leaders',
+  'storage/database/damage',
+  'plugins/stomp/failures/memory',
+  'storage/messages/backlog',
+
   // Images, packages and benchmarks.
   'bench/bench',
   'deploy/debian',
@@ -223,7 +225,7 @@ export const longTests = [
   'plugins/stomp/cluster',
   'plugins/stream/cluster',
 
-  // Details of features that have other files in `npm test`.
+  // Details of features, like `detailTests`.
   'plugins/mqtt/retained',
   'plugins/mqtt/delivery',
   'plugins/mqtt/session',
@@ -260,4 +262,123 @@ export const longTests = [
   'logging/message-bodies',
   'access/authors',
   'cluster/transport/peer-lossy',
+];
+
+/**
+ * Long files that take a few seconds, for details of features that have other files in `npm test`. They share a process
+ * with others of their folder, and always run all their cases.
+ */
+export const detailTests = [
+  'access/every-listener',
+  'access/limits',
+  'admin/backup/access',
+  'admin/backup/backup',
+  'admin/definitions-files',
+  'admin/drops',
+  'admin/explain/explain-links',
+  'admin/retry-delayed',
+  'admin/streams',
+  'admin/task-views',
+  'admin/unread-retries',
+  'admin/vhost-defaults',
+  'admin/work-queues',
+  'broker/dead-letter/dead-letter',
+  'broker/peers/delivery-limits',
+  'broker/peers/fan-out',
+  'broker/peers/kept-deliveries',
+  'broker/peers/large-messages',
+  'broker/relaxed-redeclaration',
+  'broker/stream/read-budget',
+  'broker/unusable-definitions',
+  'cli/control-characters',
+  'cli/messages',
+  'cli/pre-stop',
+  'cli/run',
+  'cli/tools/effects',
+  'clients/amqplib',
+  'clients/work-queues-page',
+  'cluster/membership/health',
+  'cluster/raft-driver/metadata-driver',
+  'cluster/replication/idempotency-keys',
+  'cluster/replication/scattered-backlog',
+  'cluster/transport/peer-links-broken',
+  'cluster/transport/peer-socket',
+  'config/listeners',
+  'conformance/amqp091/frames',
+  'conformance/amqp091/handshake',
+  'conformance/mqtt/mqtt-js',
+  'deploy/manifest-types',
+  'host/data-version',
+  'http/browsers',
+  'limits/waiting-input',
+  'logging/node',
+  'network/retries',
+  'network/tls/https',
+  'network/tls/node-tls',
+  'network/tls/pem-files',
+  'perf/ledger',
+  'plugin-host/auth-backend',
+  'plugin-host/directory',
+  'plugin-host/exchange-types',
+  'plugin-host/links/broken-broker',
+  'plugin-host/mistakes',
+  'plugin-host/settings',
+  'plugin-host/tasks/queues',
+  'plugins/amqp10/messages/bodies',
+  'plugins/amqp10/wire/login',
+  'plugins/amqp10/wire/refusal',
+  'plugins/delayed/exchange',
+  'plugins/email/incoming',
+  'plugins/federation/definitions',
+  'plugins/http-consume/access',
+  'plugins/http-consume/consuming',
+  'plugins/http-publish/access',
+  'plugins/management/administration/definitions',
+  'plugins/management/messages/peek',
+  'plugins/management/messages/publish-get',
+  'plugins/management/messages/transfers',
+  'plugins/management/sessions/login',
+  'plugins/management/visibility',
+  'plugins/migration/protection',
+  'plugins/migration/relay-protocols',
+  'plugins/migration/versions',
+  'plugins/mqtt/connection',
+  'plugins/mqtt/dots',
+  'plugins/oauth2/token-connections',
+  'plugins/opentelemetry/spans',
+  'plugins/prometheus/dashboards',
+  'plugins/shovel/forwarding',
+  'plugins/stomp/amqp-rules',
+  'plugins/stomp/connection',
+  'plugins/stomp/delivery',
+  'plugins/stomp/publishing',
+  'plugins/stream/operators',
+  'plugins/stream/requests',
+  'proto/frame-parser',
+  'proto/peer/member-frames',
+  'sim/delivery-bounds',
+  'sim/gate',
+  'sim/liveness',
+  'sim/membership',
+  'sim/only-copy',
+  'sim/piggyback',
+  'sim/replaced-leaders',
+  'sim/replica-moves',
+  'sim/slow-leaders',
+  'sim/stored-returns',
+  'sim/stream-groups',
+  'sim/transient-queues',
+  'sim/waiting-publishes',
+  'sim/wind-down',
+  'storage/database/journal',
+  'storage/directory/data-dir',
+  'storage/level-files/torn-manifest',
+  'storage/messages/large-bodies',
+  'storage/messages/message-store-model',
+  'storage/raft/raft-damage',
+  'storage/replicas/replica-adoption',
+  'storage/segments/model',
+  'storage/spool/spool',
+  'wiring/policy-ttl',
+  'wiring/vhost-names',
 ];

@@ -24,7 +24,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { buildFor, buildModules, watch } from './test-build.mjs';
-import { isolatedTests, longTests, nightlyTests, sampledTests } from './test-tiers.mjs';
+import { detailTests, isolatedTests, longTests, nightlyTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const idleCheckMs = 1000;
@@ -39,7 +39,8 @@ const onRequestFolders = ['clients-apt', 'image', 'quiet', 'ui', 'upgrade', 'win
 const installingFolders = ['deploy', 'pack', 'upgrade'];
 const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);
 const [nightlyFiles, sampledFiles, isolatedFiles] = [nightlyTests, sampledTests, isolatedTests].map(fileNamesOf);
-const longFiles = [...nightlyFiles, ...fileNamesOf(longTests)];
+const detailFiles = fileNamesOf(detailTests);
+const longFiles = [...nightlyFiles, ...fileNamesOf(longTests), ...detailFiles];
 const isWindows = process.platform === 'win32';
 
 const { only, folder, isLong, isSample, isListing, isBuilding, isWatching } = readArguments();
@@ -95,10 +96,10 @@ function groupsOf(files) {
 
 // The groups do not depend on timing, so `--only FOLDER/` repeats a failure that depends on an earlier file.
 function groupOf(file) {
-  const [top, below] = file.split('/');
+  const [top] = file.split('/');
   const isListed = [longFiles, sampledFiles, isolatedFiles].some((listed) => listed.includes(file));
-  if (isListed || onRequestFolders.includes(top)) return file;
-  return top === 'plugins' || top === 'conformance' ? `${top}/${below}` : top;
+  if ((isListed && !detailFiles.includes(file)) || onRequestFolders.includes(top)) return file;
+  return top;
 }
 
 async function runAll() {
@@ -171,7 +172,7 @@ function record(file, { passed, failed, skipped }, fileStartedAt, output, ending
 
 // Starts a process group. Processes that the tests leave running (brokers, clients) end with the group.
 function startProcess(group) {
-  const hasAllCases = !isSample && (isLong || !sampledFiles.includes(group[0]));
+  const hasAllCases = detailFiles.includes(group[0]) || (!isSample && (isLong || !sampledFiles.includes(group[0])));
   const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: hasAllCases ? '1' : '0' };
   delete environment.NODE_TEST_CONTEXT;
   // Node.js needs up to 100 ms at every start to read these certificates.

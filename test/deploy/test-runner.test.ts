@@ -78,7 +78,8 @@ function runCopy(sources: readonly string[]): { stdout: string; status: number |
   for (const path of ['package.json', 'deploy/tooling', 'dist/test/support/runner']) {
     cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
   }
-  const tiers = 'export const isolatedTests = [], longTests = [], nightlyTests = [], sampledTests = [];';
+  const tiers =
+    'export const detailTests = [], isolatedTests = [], longTests = [], nightlyTests = [], sampledTests = [];';
   writeFileSync(join(root, 'deploy/tooling/test-tiers.mjs'), tiers);
   for (const [index, source] of sources.entries()) {
     const imports = "import { after, describe, test } from 'node:test';";
