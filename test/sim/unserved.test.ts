@@ -110,10 +110,11 @@ test('after a long partition, only the publishes arrive that no client will repe
   life.cutOff(node);
   await life.until(() => minorityOf(life, node)?.isCutOff === true);
   await world.live(1000);
+  // A pulse that misses its confirm sends only one message.
   const publishWith =
     (ignoresResults: boolean): Act =>
     (it) =>
-      Object.assign(publish('jobs')(it) as object, { ignoresResults });
+      Object.assign(publish('jobs')(it) as object, { ignoresResults, onPublishDone() {} });
   const closed = connect(life, node, { confirms: publishWith(false), plain: publishWith(true) });
   const reader = life.reader(other).consume();
   await world.live(66_000);
