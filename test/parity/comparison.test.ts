@@ -18,6 +18,8 @@ const AUTO_DELETE = 'all-always@2.auto-delete.priorities.persistent@1.acks@1';
 const SILENT_LEADER = 'all-synced@1.not-durable.plain.transient@3.acks@3';
 const BACKLOG = 'nodes-synced@2.durable.plain.persistent@2.backlog@2';
 const BYSTANDER = 'bystander.fanout.amqp091';
+const STOMP = 'bystander.connection.stomp';
+const REFUSED = { publisherClosed: 1, confirmWait: 20 };
 const CLOSED = { consumerClosed: 1 };
 const ABANDONED = { vanished: 1, publisherClosed: 1, confirmWait: 76 };
 
@@ -82,6 +84,9 @@ const cases: readonly Case[] = [
   ['a silent leader may deliver late', 'pause-20s', SILENT_LEADER, { deliveryWait: 20 }, { confirmWait: 20 }, []],
   ['it must not wait longer', 'pause-20s', SILENT_LEADER, { deliveryWait: 30 }, { confirmWait: 20 }, ['deliveryWait']],
   ['the death of the only copy must not cancel its consumer', 'kill', ONE_COPY, { cancelled: 1 }, {}, ['cancelled']],
+  ['a nack may replace a refused declaration', 'stop', ONE_COPY, { nacked: 3 }, REFUSED, []],
+  ['a queue with a running replica must not nack', 'stop', TWO_COPIES, { nacked: 3 }, REFUSED, ['nacked']],
+  ['a receipt may wait, but no delivery', 'pause-20s', STOMP, { confirmWait: 20, gap: 20 }, {}, ['gap']],
   ['late and marked is better than lost', 'partition-75s', NO_ACKS, { deliveryWait: 75, marked: 70 }, { lost: 70 }, []],
 ];
 

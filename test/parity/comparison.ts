@@ -9,7 +9,7 @@ import { PREFETCH, PUBLISH_MS } from './application.ts';
 import { type Case, isBystander, isQueue } from './cells.ts';
 import type { Event } from './events.ts';
 import { MEASURES, type Measure, type Outcome } from './ledger.ts';
-import type { QueueCase } from './queues.ts';
+import { nodesOf, type QueueCase } from './queues.ts';
 
 export interface Cell<Kind extends Case = Case> {
   readonly event: Event;
@@ -30,15 +30,17 @@ const IN_TRANSIT = 2;
 const WAIT_NOISE = 6;
 /** The same for a bystander whose connection lasts. It needs no failover. */
 const BYSTANDER_NOISE = 1;
+/** The seconds after which a silent node counts as ended. */
+const SILENCE = 60;
 
 interface Difference {
   /** The first column of its row in docs/getting-started/differences.md. */
   readonly subject: string;
   /** Returns the value that the difference explains, which is 0 for other cells and measures. */
-  limitOf(cell: Cell<QueueCase>, measure: Measure, rabbit: Outcome): number;
+  limitOf(cell: Cell, measure: Measure, rabbit: Outcome): number;
 }
 
-/** Where Warren is worse on purpose. No difference excuses a bystander, or a leader that has only lost a mirror. */
+/** Where Warren is worse on purpose. No difference excuses the deliveries of a bystander, or a leader that has only lost a mirror. */
 export const differences: readonly Difference[] = [
   {
     subject: 'the leader of a replicated queue is silent for seconds',
@@ -53,10 +55,31 @@ export const differences: readonly Difference[] = [
     limitOf: (cell, measure, rabbit) =>
       isLeaderSilent(cell) && measure === 'deliveryWait' ? rabbit.confirmWait + WAIT_NOISE : 0,
   },
+  {
+    // RabbitMQ's publisher gets no nack only because its connection or its declaration is refused.
+    subject: 'a client connects while the nodes of its durable queue are down',
+    limitOf: (cell, measure, rabbit) =>
+      measure === 'nacked' && hasNoNodeLeft(cell) && rabbit.publisherClosed > 0 ? (1000 * rabbit.confirmWait) / PUBLISH_MS : 0,
+  },
+  {
+    subject: 'a STOMP receipt while an earlier message waits for its queue',
+    limitOf: ({ queue }, measure) => (isStompNeighbour(queue) && measure === 'confirmWait' ? SILENCE + WAIT_NOISE : 0),
+  },
 ];
 
-function isLeaderSilent({ event, queue }: Cell<QueueCase>): boolean {
-  return event.silences === true && queue.leader === 1 && queue.copies !== 'one';
+function hasNoNodeLeft({ event, queue }: Cell): boolean {
+  if (!isQueue(queue) || !event.interrupts || (queue.life !== 'durable' && queue.life !== 'expires')) return false;
+  return queue.copies === 'one' || (event.name === 'majority-loss' && !nodesOf(queue).includes(3));
+}
+
+/** Returns whether a bystander's STOMP connection also sends to the troubled queue. */
+function isStompNeighbour(queue: Case): boolean {
+  return isBystander(queue) && queue.protocol === 'stomp' && queue.shares.endsWith('connection');
+}
+
+function isLeaderSilent(cell: Cell): cell is Cell<QueueCase> {
+  const { event, queue } = cell;
+  return event.silences === true && isQueue(queue) && queue.leader === 1 && queue.copies !== 'one';
 }
 
 /**
@@ -64,9 +87,8 @@ function isLeaderSilent({ event, queue }: Cell<QueueCase>): boolean {
  * @param extraNoise seconds that a busy machine may add to each wait
  */
 export function compare(cell: Cell, warren: Outcome, rabbit: Outcome, extraNoise = 0): readonly Excess[] {
-  const { event, queue } = cell;
   const excuseOf = (measure: Measure): Difference | undefined =>
-    differences.find((one) => isQueue(queue) && warren[measure] <= one.limitOf({ event, queue }, measure, rabbit));
+    differences.find((one) => warren[measure] <= one.limitOf(cell, measure, rabbit));
   return MEASURES.filter((measure) => warren[measure] > limitOf(cell, measure, rabbit, extraNoise)).map((measure) => ({
     measure,
     warren: warren[measure],
@@ -106,6 +128,8 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome, extr
     case 'channelClosed':
       return 2 * unrecovered;
     case 'consumerClosed':
+      // Both brokers close STOMP for each refused message, so the count only shows how fast the client is let in again.
+      if (isStompNeighbour(queue) && rabbit.consumerClosed > 0) return Infinity;
       return 2 * (rabbit.consumerClosed + unrecovered);
     default:
       return 2 * rabbit[measure] + luck;
