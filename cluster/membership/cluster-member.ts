@@ -13,6 +13,7 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { RaftStore } from '../../storage/raft/raft-store-api.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import { type DiskStart, formerDiskText, isOlderCopy, lostWritesText, olderCopyText } from '../metadata/disk-starts.ts';
+import { hasFeature } from '../metadata/features.ts';
 import { CLUSTER_KEY } from '../metadata/keys.ts';
 import type { PeerIdentity, PeerNetwork } from '../peer-network.ts';
 import { MetadataDriver } from '../raft-driver/metadata-driver.ts';
@@ -38,6 +39,8 @@ export interface ClusterMemberEvents extends Pick<MetadataDriverEvents, 'onFatal
 
 /** The maximum number of ticks that `stepDown` waits. A nearby member takes over in a few milliseconds. */
 const STEP_DOWN_TICKS = 500 / TICK_MS;
+/** The same for `resign`. It covers a tick of a resting controller, a repeated request and slow disks. */
+const RESIGN_TICKS = 2000 / TICK_MS;
 /** Ticks between two attempts of a sick controller to step down. The log accepts no command during an attempt. */
 const STEP_DOWN_AGAIN_TICKS = 3000 / TICK_MS;
 /**
@@ -288,18 +291,43 @@ export class ClusterMember {
    * Hands the role of the controller to another member before this node stops. Otherwise, the metadata could
    * not change until the next election.
    *
-   * @param done called when another node is the controller, or after half a second
+   * @param done called when another node is the controller, or after a time limit
    */
   stepDown(done: () => void): void {
-    const { metadata, membership, options } = this;
-    if (!metadata.isController) {
+    let isAsked = false;
+    this.waitUntil(STEP_DOWN_TICKS, done, () => {
+      if (!this.metadata.isController) return true;
+      // A node that has just returned may have no vote yet.
+      if (!isAsked) isAsked = this.membership.letOthersLead();
+      return false;
+    });
+  }
+
+  /**
+   * Gives up this node's vote if there is only one other voter, which can then work alone (rule 66). Call it after
+   * `stepDown`, and only if the member stops afterwards.
+   */
+  resign(done: () => void): void {
+    const { metadata, options } = this;
+    const isOver = (): boolean => {
+      const voters = metadata.status?.membership.voters ?? [];
+      const isOneOfTwo = voters.length === 2 && voters.includes(options.node.nodeId);
+      return !isOneOfTwo || metadata.isController || metadata.whyNoMajority !== null;
+    };
+    if (this.isRegistered && hasFeature(metadata.view, 'resigning_voters') && !isOver()) {
+      this.membership.resign();
+      this.waitUntil(RESIGN_TICKS, done, isOver);
+    } else done();
+  }
+
+  private waitUntil(ticksMax: number, done: () => void, isOver: () => boolean): void {
+    if (isOver()) {
       done();
       return;
     }
-    membership.letOthersLead();
-    let ticksLeft = STEP_DOWN_TICKS;
-    const stop = options.timers.every(TICK_MS, () => {
-      if (metadata.isController && --ticksLeft > 0) return;
+    let ticksLeft = ticksMax;
+    const stop = this.options.timers.every(TICK_MS, () => {
+      if (!isOver() && --ticksLeft > 0) return;
       stop();
       done();
     });

@@ -6,7 +6,7 @@
  * of controller, nodes repeat their requests, and the rest follows from the metadata. The proposals of this class are
  * checked again in `apply` and in `changedMembership`.
  *
- * Source: docs/internals/replication.md, rule 18; docs/operating/clustering.md, "Taking a node out".
+ * Source: docs/internals/replication.md, rules 18 and 66; docs/operating/clustering.md, "Taking a node out".
  */
 import type { MemberOutcome, MemberRequestFrame } from '../../proto/peer/member-frames.ts';
 import type { Command } from '../metadata/commands.ts';
@@ -40,6 +40,8 @@ export class MemberReconciler {
   private readonly appliedIndexOf: (nodeId: string) => number;
   private readonly joining = new Map<string, Wish>();
   private readonly leaving = new Map<string, Wish>();
+  /** The incarnations of the nodes that are stopping and want no vote. */
+  private readonly resigned = new Map<string, number>();
   /** Ids whose row was removed since this process started. */
   private readonly gone = new Set<string>();
   private readonly sinceTick = new Map<string, number>();
@@ -72,6 +74,7 @@ export class MemberReconciler {
     if (this.ticks === 0) return;
     this.joining.clear();
     this.leaving.clear();
+    this.resigned.clear();
     this.sinceTick.clear();
     this.isProposing = false;
     this.ticks = 0;
@@ -117,6 +120,12 @@ export class MemberReconciler {
     this.leaving.set(nodeId, { request, answer, atTick: this.ticks });
   }
 
+  resign({ nodeId }: MemberRequestFrame, answer: Answer): void {
+    const row = this.driver.view.get('nodes', nodeId);
+    if (row !== null) this.resigned.set(nodeId, row.incarnation);
+    answer('done', '');
+  }
+
   /** Returns whether a linked node is neither a member nor about to become one. */
   isStranger(nodeId: string, belonged: boolean): boolean {
     if (!belonged && !this.gone.has(nodeId)) return false;
@@ -131,7 +140,7 @@ export class MemberReconciler {
     if (status === null || this.isProposing || !this.isSettled(status)) return;
     this.forgetOldWishes();
     if (this.handOver(status) || this.removeNext(status) || this.admitNext()) return;
-    if (this.promoteNext(status)) return;
+    if (this.promoteNext(status) || this.demoteNext(status)) return;
     this.removeOrphan(status);
   }
 
@@ -157,14 +166,15 @@ export class MemberReconciler {
     return mustGo;
   }
 
-  /** Asks the linked voter with the longest log to become the leader. */
-  letOthersLead({ voters }: RaftStatus['membership'], isFit = (_nodeId: string) => true): void {
+  /** Asks the linked voter with the longest log to become the leader. Returns false if there is none. */
+  letOthersLead({ voters }: RaftStatus['membership'], isFit = (_nodeId: string) => true): boolean {
     let best = '';
     for (const voter of voters.filter(isFit)) {
       if (voter === this.nodeId || this.network.linkOf(voter) === 0 || this.leaving.has(voter)) continue;
       if (best === '' || this.driver.matchOf(voter) > this.driver.matchOf(best)) best = voter;
     }
     if (best !== '') this.driver.transferLeadership(best);
+    return best !== '';
   }
 
   private removeNext({ membership }: RaftStatus): boolean {
@@ -225,11 +235,23 @@ export class MemberReconciler {
     const ready = membership.learners.find((nodeId) => {
       const row = this.driver.view.get('nodes', nodeId);
       if (row === null || row.kind !== 'disc' || row.isUp === false || this.network.linkOf(nodeId) === 0) return false;
-      return this.driver.matchOf(nodeId) + PROMOTION_LAG_MAX >= committedIndex;
+      return !this.hasResigned(nodeId) && this.driver.matchOf(nodeId) + PROMOTION_LAG_MAX >= committedIndex;
     });
     if (ready === undefined) return false;
     this.driver.proposeMembership({ type: 'add-voter', nodeId: ready });
     return true;
+  }
+
+  /** Rule 66. */
+  private demoteNext({ membership: { voters } }: RaftStatus): boolean {
+    const other = voters.length === 2 ? voters.find((nodeId) => nodeId !== this.nodeId) : undefined;
+    if (other === undefined || !this.hasResigned(other)) return false;
+    this.driver.proposeMembership({ type: 'add-learner', nodeId: other });
+    return true;
+  }
+
+  private hasResigned(nodeId: string): boolean {
+    return this.resigned.get(nodeId) === (this.driver.view.get('nodes', nodeId)?.incarnation ?? -1);
   }
 
   /** Removes a row without a raft member: the node registered while it was being removed. */

@@ -5,6 +5,7 @@
  *   join      removes the old disk of that name (if it is not connected) -> learner -> registers -> disc node: voter
  *   remove    a node that is down: first from the table, then from raft
  *   leave     the asking node itself, before it is reset. A controller hands over first
+ *   resign    one of two voters, before it stops: voter -> learner. Its next incarnation becomes a voter again
  *
  * Members are disk ids (rule 18). The operator's commands use these operations: `join_cluster` is an empty
  * disk with configured peers (`Discovery`, then `join`). `forget_cluster_node` is `remove`. `reset` is
@@ -130,10 +131,15 @@ export class MembershipDriver implements PeerListener, FrameHandler {
     this.ask('leave', this.node, this.ticks + DEADLINE_TICKS, done);
   }
 
-  /** Hands the role of the controller to a linked member before this node stops. */
-  letOthersLead(isFit?: (nodeId: string) => boolean): void {
+  /** Asks the controller to take this node's vote. The members of raft show the result. */
+  resign(): void {
+    this.ask('resign', this.node, this.ticks + DEADLINE_TICKS, () => {});
+  }
+
+  /** Hands the role of the controller to a linked voter. Returns false if there is none. */
+  letOthersLead(isFit?: (nodeId: string) => boolean): boolean {
     const { status } = this.driver;
-    if (status !== null) this.reconciler.letOthersLead(status.membership, isFit);
+    return status !== null && this.reconciler.letOthersLead(status.membership, isFit);
   }
 
   /** Call it every 50 ms. */
@@ -241,6 +247,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
       return;
     }
     if (request.operation === 'join') this.reconciler.join(request, answer);
+    else if (request.operation === 'resign') this.reconciler.resign(request, answer);
     else this.reconciler.remove(request, answer);
   }
 

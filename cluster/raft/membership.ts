@@ -3,7 +3,7 @@
  * applied, because the raft port (port.ts) empties its configuration if it gets an invalid change.
  *
  * Members change one at a time. A new one starts as a learner, and is promoted when it has caught up. A
- * change begins only after the previous one was applied.
+ * voter can become a learner again. A change begins only after the previous one was applied.
  *
  * Source: etcd raft, confchange; behaviour of the port.
  */
@@ -21,9 +21,9 @@ export function changedMembership(membership: Membership, change: MembershipChan
   if (nodeId === '') return 'a member needs an id';
   switch (change.type) {
     case 'add-learner':
-      if (voters.includes(nodeId)) return `${nodeId} votes already and can't become a learner`;
+      if (voters.length === 1 && voters[0] === nodeId) return `${nodeId} is the last voter`;
       if (learners.includes(nodeId)) return `${nodeId} is a learner already`;
-      return { voters, learners: [...learners, nodeId] };
+      return { voters: without(voters, nodeId), learners: [...learners, nodeId] };
     case 'add-voter':
       if (voters.includes(nodeId)) return `${nodeId} votes already`;
       // Only the founder votes without having been a learner, because there is nobody to copy the log from.

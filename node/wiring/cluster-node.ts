@@ -268,6 +268,7 @@ export class ClusterNode {
       handOver: () => this.handOver(),
       isLeaseCurrent: () => this.member.liveness.isLeaseCurrent(this.parts.options.clock.monotonicMs()),
       minority: () => this.member.minority(),
+      hasVote: (nodeId) => this.member.metadata.status?.membership.voters.includes(nodeId) === true,
       shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),
       listener: () => ({
         interface: this.parts.settings.listen?.host ?? '[::]',
@@ -287,6 +288,7 @@ export class ClusterNode {
 
   async stop(): Promise<void> {
     this.searchOver.abort();
+    await new Promise<void>((resolve) => this.member.resign(resolve));
     this.stopChecks?.();
     this.ports.stop();
     this.replication.stop();

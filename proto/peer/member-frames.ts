@@ -119,7 +119,8 @@ export const MemberRequestFrame = frame(FrameKind.memberRequest, 'request of a m
    * made.
    */
   isRepetition: flag,
-  operation: oneOf('operation', ['join', 'remove', 'leave']),
+  /** `resign` needs the feature `resigning_voters`. */
+  operation: oneOf('operation', ['join', 'remove', 'leave', 'resign']),
   nodeId: text,
   name: text,
   kind: nodeKind,

@@ -276,3 +276,59 @@ test('a controller that stops normally first hands over, so that changes continu
   world.runUntil(() => isDone(change), 400, 'a change without the one that stopped');
   assert.equal(change.error, null);
 });
+
+function stop(world: MetadataWorld, node: SimNode): void {
+  const { member } = world.partOf(node)!;
+  member.stepDown(() => member.resign(() => node.post(0, () => node.kill())));
+}
+
+test('of two nodes, the one that stops last works alone, and the other one waits for it', () => {
+  for (const index of [0, 1]) {
+    const { world, nodes } = cluster(2);
+    const [first, last] = [nodes[index]!, nodes[1 - index]!];
+    for (const node of [first, last]) {
+      stop(world, node);
+      world.runUntil(() => !node.isRunning, 1000, 'the stop');
+    }
+    world.start(first, nodes);
+    assert.throws(() => world.runUntil(() => world.partOf(first)?.isServing === true, 5000, 'serving'), /serving/);
+    first.kill();
+    world.start(last, nodes);
+    world.runUntil(() => world.partOf(last)?.isServing === true, 5000, 'serving');
+    const change = declare(world, last, 'q');
+    world.runUntil(() => isDone(change), 2000, 'a change');
+    world.start(first, nodes);
+    world.runUntil(() => world.isAtRest(nodes), 5000, 'two voters');
+    assert.deepEqual([change.error, hasQueue(world, first, 'q')], [null, true]);
+  }
+});
+
+test('of three nodes, one that stops keeps its vote', () => {
+  const { world, nodes } = cluster(3);
+  stop(world, nodes[0]!);
+  world.runUntil(() => !nodes[0]!.isRunning, 1000, 'the stop');
+  assert.equal(world.partOf(nodes[1]!)!.member.metadata.status!.membership.voters.length, 3);
+});
+
+test('two nodes keep every change, however their stops and crashes overlap', () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const { world, nodes } = cluster(2, seed);
+    const changes = new Map<string, Outcome>();
+    for (let round = 0; round < 6; round++) {
+      for (const node of nodes) {
+        const name = `${node.name} ${round}`;
+        const whileRunning = (act: () => unknown): void => node.post(world.random.below(400), act);
+        whileRunning(() => stop(world, node));
+        whileRunning(() => changes.set(name, declare(world, node, name)));
+        if (world.random.oneIn(3)) whileRunning(() => node.losePower());
+      }
+      world.run(400);
+      world.runUntil(() => nodes.every((node) => !node.isRunning), 3000, 'the stops');
+      for (const node of nodes) world.start(node, nodes);
+      world.runUntil(() => world.isAtRest(nodes), 10_000, `two voters with seed ${seed}`);
+    }
+    world.checkAtRest(nodes);
+    const lost = [...changes].filter(([name, { reply }]) => reply !== null && !hasQueue(world, nodes[0]!, name));
+    assert.deepEqual(lost, []);
+  }
+});

@@ -35,6 +35,8 @@ export interface MemberStatus {
   readonly isRunning: boolean;
   /** A drained member does not become the leader of any queue until it is revived or restarts. */
   readonly isDrained: boolean;
+  /** Set for a disc node that was stopped and has given up its vote (replication rule 66). */
+  readonly hasResigned?: true;
   /** Null if the member did not answer. */
   readonly report: MemberReport | null;
 }
@@ -119,7 +121,10 @@ export class ClusterOperations {
     const { nodeId, name, kind, drain } = node;
     const member = { name, kind, isRunning: true, isDrained: drain !== undefined };
     if (nodeId === this.nodeId) return { ...member, report: this.own() };
-    if (!this.isRunning(node)) return { ...member, isRunning: false, report: null };
+    if (!this.isRunning(node)) {
+      const hasResigned = kind === 'disc' && this.peers?.hasVote(nodeId) === false;
+      return { ...member, isRunning: false, ...(hasResigned && { hasResigned }), report: null };
+    }
     const answer = (await this.peers?.questions.ask(nodeId, { about: 'node' })) ?? null;
     return { ...member, report: answer === null ? null : reportOf(answer) };
   }

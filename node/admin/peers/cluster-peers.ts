@@ -22,6 +22,7 @@ export interface ClusterPeers {
   featureObstacles(level: number): readonly string[];
   /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */
   handOver(): Promise<void>;
+  hasVote(nodeId: string): boolean;
   /** Transfers the leaderships of queues where possible. This node continues to lead the other queues. */
   shedLeaders(): Promise<void>;
   /** See `Liveness.isLeaseCurrent`. */

@@ -195,7 +195,7 @@ test('members change one at a time, and the last one stays', () => {
   const three: Membership = { voters: ['a', 'b'], learners: ['c'] };
   const cases = [
     ['add-learner', 'd', { voters: ['a', 'b'], learners: ['c', 'd'] }],
-    ['add-learner', 'a', "a votes already and can't become a learner"],
+    ['add-learner', 'a', { voters: ['b'], learners: ['c', 'a'] }],
     ['add-learner', 'c', 'c is a learner already'],
     ['add-learner', '', 'a member needs an id'],
     ['add-voter', 'c', { voters: ['a', 'b', 'c'], learners: [] }],

@@ -95,10 +95,11 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
  * without a majority.
  */
 function votesOf(members: readonly MemberStatus[]): { readonly spare: number; readonly tally: string } {
-  const voters = members.filter(({ kind }) => kind === 'disc');
-  const running = voters.filter(({ isRunning }) => isRunning).length;
+  const discs = members.filter(({ kind }) => kind === 'disc');
+  const running = discs.filter(({ isRunning }) => isRunning).length;
+  const voterCount = discs.filter(({ hasResigned }) => hasResigned !== true).length;
   return {
-    spare: running - Math.floor(voters.length / 2) - 1,
-    tally: `${running} of ${count(voters.length, 'disc node')} running`,
+    spare: running - Math.floor(voterCount / 2) - 1,
+    tally: `${running} of ${count(discs.length, 'disc node')} running`,
   };
 }
