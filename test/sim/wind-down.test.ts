@@ -112,6 +112,20 @@ test('clients that stay open continue afterwards, and a consumer that keeps its 
   assert.deepEqual([reader.deliveries.length, client.pauses, client.isPaused], [20, 1, false]);
 });
 
+test('messages that wait for their queue when the end begins still reach the consumers of the node', async () => {
+  const life = await Backlog.begin(QUORUM, 0);
+  const node = life.others[0]!;
+  const reader = life.reader(node).consume();
+  await life.world.live(100);
+  for (const one of life.nodes) one.diskDelayMs = 100;
+  life.publish(5, node);
+  let counts: number[] = [];
+  await windDown(life, node, () => {
+    counts = [life.confirmedCount, reader.deliveries.length];
+  });
+  assert.deepEqual(counts, [5, 5]);
+});
+
 test('a leader that does not answer delays the end by 3 s, and no publisher is paused for it', async () => {
   const life = await Backlog.begin(MIRRORED, 0);
   const node = life.others[0]!;

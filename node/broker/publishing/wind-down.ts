@@ -2,7 +2,7 @@
  * Lets the clients of a node finish their work before it closes their connections, for a stop or for maintenance. A
  * client would otherwise publish a stored message again elsewhere, or get a message again that it had just received.
  *
- *   pause consumers -> barrier -> wait for acks -> pause publishers -> barrier -> close the connections -> barrier
+ *   barrier -> pause consumers -> barrier -> wait for acks -> pause publishers -> barrier -> close them all -> barrier
  *
  * A barrier ends when the leaders have committed all that this node has sent. Each wait has a time limit. Publishers
  * that expect no confirms are never paused, because their unread messages would be lost.
@@ -41,10 +41,12 @@ export class WindDown {
 
   /** @param close closes the connections */
   async run(close: () => Promise<void>): Promise<void> {
+    // Messages that have waited for a hand-over are still delivered. If all nodes stop, the transient ones end with them.
+    let isCommitting = await this.barrier();
     const used = this.usedQueues();
     // An auto-delete queue ends with its consumers, and would lose the messages that arrive during the pause.
     for (const { holders, definition } of used) if (!definition.isAutoDelete) holders.setPaused(true);
-    const isCommitting = await this.barrier();
+    isCommitting &&= await this.barrier();
     await this.until(ACKS_MS_MAX, () => !used.some(({ holders }) => holders.hasUnsettled));
     if (isCommitting) {
       const publishers = this.publishers ?? new Set();
