@@ -26,7 +26,7 @@ const RECOVERY_MS = 1000;
 export interface PermitUser {
   /** True while the next leader would repeat unfinished work, such as dead letters in transit. */
   readonly isBusy: boolean;
-  /** True while a consumer or a basic.get waits for a commit. */
+  /** True while a consumer, a basic.get or a dead letter waits for a commit. */
   readonly isStarving: boolean;
   /** Called regularly while a lone bound applies, with the stored position of this node. */
   onStoredAlone(position: number): void;

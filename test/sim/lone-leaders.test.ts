@@ -9,10 +9,16 @@ import { test } from 'node:test';
 import { UNANSWERED_SETTLES_MAX } from '../../node/broker/proxy/remote-holders.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { longTest } from '../support/case-count.ts';
+import type { QueuePlan } from './support/ledger.ts';
 import { Backlog, MIRRORED, type Reader } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';
 
 const TWO = { ...MIRRORED, policy: { 'ha-mode': 'nodes', 'ha-params': ['a@h', 'b@h'], 'ha-sync-mode': 'automatic' } };
+const RETRY_ARGUMENTS: QueuePlan['arguments'] = [
+  ['x-message-ttl', 50],
+  ['x-dead-letter-exchange', ''],
+  ['x-dead-letter-routing-key', TWO.name],
+];
 const COUNT = 200;
 const STEP_MS = 20;
 
@@ -32,7 +38,8 @@ function kill(_life: Backlog, node: SimNode): void {
 
 function stop(life: Backlog, node: SimNode): void {
   const { driver, metadata } = life.world.brokerOf(node)!;
-  driver.handOver(() => metadata.member.stepDown(() => node.post(0, () => node.kill())));
+  const { member } = metadata;
+  driver.handOver(() => member.stepDown(() => member.resign(() => node.post(0, () => node.kill()))));
 }
 
 function hangingDisk(_life: Backlog, node: SimNode): void {
@@ -138,6 +145,23 @@ for (const nodeCount of [2, 3]) {
     assert.ok(count >= 10 && count <= 10 + 22, `${count} are marked`);
   });
 
+  test(`${name}: a retry loop goes on without the mirror, and its repetitions are marked`, async () => {
+    const [life, leader, mirror] = await begin(nodeCount, 0);
+    await life.declare({ ...TWO, name: 'retry', arguments: RETRY_ARGUMENTS }, leader);
+    const reader = life.reader(life.nodes[2] ?? leader);
+    const step = consuming(reader, () => life.publish(1, life.nodes[2] ?? leader, 0, 2, 'retry'));
+    life.world.after(300, () => life.cutOff(mirror));
+    const gapMs = await longestGapMs(life, 3000, step);
+    assert.ok(gapMs < 1200, `${gapMs} ms`);
+    leader.losePower();
+    life.world.network.unblockAll();
+    await life.start();
+    const next = life.reader(mirror).consume();
+    await life.world.live(3000);
+    const unmarked = [...reader.deliveries, ...next.deliveries].filter(({ isRedelivered }) => !isRedelivered);
+    assert.equal(new Set(unmarked.map(({ body }) => body)).size, unmarked.length);
+  });
+
   for (const event of [powerLoss, kill, stop]) {
     test(`${name}, ${event.name} of the leader: a mirror that was never away marks no backlog`, async () => {
       const [life, leader] = await begin(nodeCount);
@@ -175,6 +199,22 @@ test('of two nodes, either delivers within a second what the other hands over in
     assert.ok(gapMs < 1000, `${gapMs} ms`);
     assert.deepEqual(reader.marked, []);
   }
+});
+
+test('of two nodes, either confirms within a second after the other has stopped, also in a rolling restart', async () => {
+  const [life] = await begin(2, 0);
+  for (const index of [0, 1, 0]) {
+    const [leaving, staying] = [life.nodes[index]!, life.nodes[1 - index]!];
+    life.world.after(400, () => stop(life, leaving));
+    const gapMs = await longestGapMs(life, 3000, () => {
+      life.publish(1, staying);
+      return life.confirmedCount;
+    });
+    assert.ok(gapMs < 1000, `${gapMs} ms`);
+    await life.start();
+    await life.until(() => life.world.definitionOf(TWO.name)!.replication!.inSync.length === 2);
+  }
+  assert.deepEqual((await life.read(life.nodes[0]!, life.confirmedCount)).marked, []);
 });
 
 test('a leader that is cut off from two other nodes uses no lone bound', async () => {
@@ -260,7 +300,7 @@ for (const publisherIndex of [0, 2]) {
     const reader = life.reader(leader).consume();
     powerLoss(life, mirror);
     for (let i = 0; i < 100; i++) {
-      life.publish(5, life.nodes[publisherIndex]!, 0, 2, TWO.name, 10_000);
+      life.publish(5, life.nodes[publisherIndex]!, 0, 2, TWO.name, 6000); // the simulated limit is 4 MB
       await life.world.live(50);
       reader.settleAll();
     }

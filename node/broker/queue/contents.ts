@@ -263,7 +263,13 @@ export class Contents implements QueueLogListener, DyingOwner {
     return item !== null && !this.needsCommit(item);
   }
 
-  /** Makes such messages ready. A large one must be on this node's disk, which has the log up to `position`. */
+  /** True if a dead letter waits for a commit, or if a message does that may expire into one. */
+  get isDeathWaiting(): boolean {
+    if (this.settings.deadLetterExchange === null) return false;
+    return this.dying.isCommitting || (this.hasEarly && this.eviction.hasDeadlines);
+  }
+
+  /** Makes the messages of `hasEarly` ready. A large one must be on this node's disk, which has the log up to `position`. */
   releaseEarly(position: number): void {
     while (this.hasEarly) {
       const item = this.uncommitted!.peek()!;

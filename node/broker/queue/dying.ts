@@ -50,7 +50,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   /**
    * Messages that are not committed yet. They are dead-lettered only after their commit, because a publish that is
    * repeated after a failover would otherwise be dead-lettered twice. Like deliveries, they also wait for the bound, and
-   * while this node may have been replaced (rules 36 and 57).
+   * while this node may have been replaced (rules 36 and 57). A lone leader does not wait for the commit (rule 64).
    */
   private uncommitted: QueuedMessage[] = [];
   /** Created at first use. */
@@ -103,6 +103,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return length >= DYING_COUNT_MAX || (length > 0 && this.totalBytes >= DYING_BYTES_MAX);
   }
 
+  get isCommitting(): boolean {
+    return this.uncommitted.length > 0;
+  }
+
   get isInFlight(): boolean {
     return this.count > this.revivingCount;
   }
@@ -113,7 +117,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   }
 
   private mayEnter(item: QueuedMessage): boolean {
-    return !isUncommitted(item) && this.owner.lookAhead?.includes(item) !== false;
+    const { lookAhead } = this.owner;
+    return (!isUncommitted(item) || lookAhead?.permit.isLone === true) && lookAhead?.includes(item) !== false;
   }
 
   get flow(): DeadLetterFlow | null {

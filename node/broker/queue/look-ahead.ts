@@ -24,6 +24,7 @@ interface LookingQueue extends Queue {
   readonly contents: {
     isBusy: boolean;
     hasEarly: boolean;
+    isDeathWaiting: boolean;
     isAllReady: boolean;
     log: QueueLog;
     lanes: ReadyLanes;
@@ -85,7 +86,7 @@ export class LookAhead implements PermitUser {
 
   get isStarving(): boolean {
     const { contents, scheduler, waiters } = this.queue;
-    if (waiters.hasHolderQuestions) return true;
+    if (waiters.hasHolderQuestions || contents.isDeathWaiting) return true;
     if (!scheduler.isAnyFree && !waiters.hasGets) return false;
     return this.isHoldingBack || contents.hasEarly || this.isOpening;
   }

@@ -123,6 +123,20 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
     by: LONE,
   },
   {
+    name: 'a lone leader sends dead letters before their commit (rule 64)',
+    file: 'node/broker/queue/dying.js',
+    from: 'lookAhead?.permit.isLone === true',
+    to: 'false',
+    by: LONE,
+  },
+  {
+    name: 'one of two nodes gives up its vote before it stops (rule 66)',
+    file: 'cluster/membership/cluster-member.js',
+    from: 'this.membership.resign();',
+    to: ';',
+    by: LONE,
+  },
+  {
     name: 'a node pauses its consumers before it closes their connections (rule 60)',
     file: 'node/broker/publishing/wind-down.js',
     from: 'holders.setPaused(true);',
