@@ -18,6 +18,8 @@ const AUTO_DELETE = 'all-always@2.auto-delete.priorities.persistent@1.acks@1';
 const SILENT_LEADER = 'all-synced@1.not-durable.plain.transient@3.acks@3';
 const BACKLOG = 'nodes-synced@2.durable.plain.persistent@2.backlog@2';
 const BYSTANDER = 'bystander.fanout.amqp091';
+const LONE = 'nodes-synced@1.durable.plain.persistent@3.backlog@3';
+const SHOVEL = 'bystander.shovel.amqp091';
 const STOMP = 'bystander.connection.stomp';
 const REFUSED = { publisherClosed: 1, confirmWait: 20 };
 const CLOSED = { consumerClosed: 1 };
@@ -86,6 +88,10 @@ const cases: readonly Case[] = [
   ['the death of the only copy must not cancel its consumer', 'kill', ONE_COPY, { cancelled: 1 }, {}, ['cancelled']],
   ['a nack may replace a refused declaration', 'stop', ONE_COPY, { nacked: 3 }, REFUSED, []],
   ['a queue with a running replica must not nack', 'stop', TWO_COPIES, { nacked: 3 }, REFUSED, ['nacked']],
+  ['a mirror that was away may mark all', 'pause-then-kill', LONE, { marked: 500 }, {}, []],
+  ['a mirror that was never away must not', 'kill', LONE, { marked: 500 }, {}, ['marked']],
+  ['a shovel may wait for a majority', 'majority-loss', SHOVEL, { gap: 25 }, {}, []],
+  ['it must not wait for one node', 'power-loss', SHOVEL, { gap: 25 }, {}, ['gap']],
   ['a receipt may wait, but no delivery', 'pause-20s', STOMP, { confirmWait: 20, gap: 20 }, {}, ['gap']],
   ['late and marked is better than lost', 'partition-75s', NO_ACKS, { deliveryWait: 75, marked: 70 }, { lost: 70 }, []],
 ];

@@ -7,7 +7,7 @@
  */
 import { PREFETCH, PUBLISH_MS } from './application.ts';
 import { type Case, isBystander, isQueue } from './cells.ts';
-import type { Event } from './events.ts';
+import { type Event, STEP_MS } from './events.ts';
 import { MEASURES, type Measure, type Outcome } from './ledger.ts';
 import { nodesOf, type QueueCase } from './queues.ts';
 
@@ -40,14 +40,31 @@ interface Difference {
   limitOf(cell: Cell, measure: Measure, rabbit: Outcome): number;
 }
 
-/** Where Warren is worse on purpose. No difference excuses the deliveries of a bystander, or a leader that has only lost a mirror. */
+/** Where Warren is worse on purpose. No difference excuses a leader that has only lost a mirror. */
 export const differences: readonly Difference[] = [
   {
     subject: 'the leader of a replicated queue is silent for seconds',
     limitOf: (cell, measure) => {
       if (!isLeaderSilent(cell)) return 0;
       if (measure === 'repeated') return IN_TRANSIT;
-      return measure === 'marked' && cell.queue.consumers !== 'none' ? 2 * PREFETCH : 0;
+      const hasTakers = cell.queue.consumers !== 'none' || cell.queue.feature === 'dead-letters';
+      return measure === 'marked' && hasTakers ? 2 * PREFETCH : 0;
+    },
+  },
+  {
+    subject: 'a leader fails while it delivers without its mirror',
+    limitOf: (cell, measure) => {
+      if (cell.event.name !== 'pause-then-kill' || !isLeaderSilent(cell) || nodesOf(cell.queue).length > 2) return 0;
+      if (measure === 'repeated') return STEP_MS / PUBLISH_MS;
+      return measure === 'marked' ? Infinity : 0;
+    },
+  },
+  {
+    subject: 'a shovel on a node without a majority',
+    limitOf: ({ event, queue }, measure) => {
+      const lacksMajority = event.name === 'majority-loss' || event.name === 'two-nodes-power-loss';
+      const isWait = measure === 'gap' || measure === 'deliveryWait';
+      return lacksMajority && isWait && isBystander(queue) && queue.shares === 'shovel' ? SILENCE : 0;
     },
   },
   {
@@ -59,7 +76,9 @@ export const differences: readonly Difference[] = [
     // RabbitMQ's publisher gets no nack only because its connection or its declaration is refused.
     subject: 'a client connects while the nodes of its durable queue are down',
     limitOf: (cell, measure, rabbit) =>
-      measure === 'nacked' && hasNoNodeLeft(cell) && rabbit.publisherClosed > 0 ? (1000 * rabbit.confirmWait) / PUBLISH_MS : 0,
+      measure === 'nacked' && hasNoNodeLeft(cell) && rabbit.publisherClosed > 0
+        ? (1000 * rabbit.confirmWait) / PUBLISH_MS
+        : 0,
   },
   {
     subject: 'a STOMP receipt while an earlier message waits for its queue',
@@ -117,7 +136,9 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome, extr
       // A queue has ended while publishes waited on a cut-off node. RabbitMQ closes their channel without a confirm, so
       // its client must publish them again too. Any answer but a nack would lose them.
       const isAbandoned = event.silences && rabbit.vanished > 0 && rabbit.publisherClosed > 0;
-      const abandoned = isAbandoned ? (1000 * rabbit.confirmWait) / PUBLISH_MS : 0;
+      // A publisher that returns before the owner of an exclusive queue gets all its waiting messages back.
+      const isEarly = isQueue(queue) && queue.life === 'exclusive' && rabbit.vanished > 0 && rabbit.publisherClosed > 0;
+      const abandoned = isAbandoned || isEarly ? (1000 * rabbit.confirmWait) / PUBLISH_MS : 0;
       // The publisher backs off, so the count only shows how many messages waited for the first nack.
       return rabbit.nacked > 0 ? Infinity : lost + luck + abandoned;
     }

@@ -29,7 +29,7 @@ export interface Event {
 /** The time for which a node stays away. It is well above the tolerance for waits, so a queue that needs it fails. */
 const ABSENCE_MS = 15_000;
 /** The time between two steps, in which mirrors synchronise. */
-const STEP_MS = 5000;
+export const STEP_MS = 5000;
 const POWERLESS_MS = 40_000;
 const MINORITY_MS = 20_000;
 const SPIKE_SYNC_MS = 300;
