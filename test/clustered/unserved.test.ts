@@ -97,6 +97,7 @@ test('MQTT and a shovel serve a healthy queue while their first message waits fo
 
   for (const key of ['away', ...Array(10).fill('healthy')]) channel.publish('amq.fanout', key, Buffer.from(key));
   const ends = { 'src-uri': 'amqp://', 'src-queue': 'source', 'dest-uri': 'amqp://', 'dest-exchange': 'amq.topic' };
+  await control(last, 'plugins', 'enable', 'rabbitmq_shovel');
   await control(last, 'set_parameter', 'shovel', 'both', JSON.stringify({ ...ends, 'src-prefetch-count': 4 }));
   await eventually(20, () => countOf('healthy'));
 

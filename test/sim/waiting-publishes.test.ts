@@ -147,8 +147,9 @@ test('a message that expires during a pause of its leader is not marked when tha
   const { leader, nodes, world } = life;
   await life.declare(deadPlan(), nodes[2]!);
   leader.pause();
-  await world.live(5000);
-  nodes[1]!.kill();
+  await world.live(2000);
+  nodes[1]!.kill(); // it has taken over, but has made no dead letter yet
+  await world.live(3000);
   leader.resume();
   await world.live(3000);
   await life.start();

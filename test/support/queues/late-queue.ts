@@ -90,6 +90,12 @@ export class LateQueue extends WrappedQueue implements LiveQueue {
     this.ask(sink, (outer) => this.inner.barrier(outer, token));
   }
 
+  /** As with a real proxy, consumers learn of the deletion in the turn in which their node applies it. */
+  override onDeleted(): void {
+    super.onDeleted();
+    this.answers.runAll();
+  }
+
   private ask(sink: QueueReplySink, call: (outer: QueueReplySink) => void): void {
     this.requests.add(() => call(this.outerReplySink(this, sink, this.emit)));
   }

@@ -31,6 +31,10 @@ export class Outbox implements Flushable {
     this.turn.markDirty(this);
   }
 
+  runAll(): void {
+    for (const { run } of this.items.splice(0)) run();
+  }
+
   flush(): void {
     this.turnNumber++;
     let due = 0;
