@@ -7,6 +7,7 @@ import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { entryBytes, writeEntry } from '../../proto/entry/entry-codec.ts';
 import { PART_LANE, partEntryCount } from '../../proto/entry/part-entry.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
+import { POSITION_MAX } from '../../storage/database/message-keys.ts';
 import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
 import { LaneReading } from './lane-reading.ts';
@@ -15,6 +16,8 @@ import { LaneReading } from './lane-reading.ts';
 const CLAIM_READ_BYTES = 512 * 1024;
 /** Maximum number of unneeded messages that are read in order to avoid a second read. */
 const RUN_GAP_MAX = 256;
+/** The ranges of live messages that one purge operation settles: about 10 ms of work on each replica. */
+export const PURGED_RANGES_MAX = 16_384;
 
 /** Encodes a message with the publisher and sequence that it had for this queue. A start reads them from the entry. */
 export function entryOf(leader: LeaderLog, item: QueuedMessage, publisherId: number, sequence: number): Buffer {
@@ -61,6 +64,22 @@ export interface LaneSpan {
 }
 
 /**
+ * Divides the spans of a purge into those of the next operation and the rest. A large message stays together with its
+ * parts, because the purge may end between two operations.
+ */
+export function nextPurgeSlice(log: ReplicaLog, spans: readonly LaneSpan[]): [slice: LaneSpan[], rest: LaneSpan[]] {
+  let end = log.sliceEnd?.(Math.min(...spans.map(({ first }) => first)), PURGED_RANGES_MAX) ?? Infinity;
+  if (end < Infinity) {
+    const parts = log.live(POSITION_MAX, PART_LANE, end);
+    if (parts.has(end)) end = parts.last(0) + 1;
+  }
+  return [
+    spans.filter(({ first }) => first <= end).map((span) => ({ ...span, last: Math.min(span.last, end) })),
+    spans.filter(({ last }) => last > end).map((span) => ({ ...span, first: Math.max(span.first, end + 1) })),
+  ];
+}
+
+/**
  * Returns the ranges that settle the messages of the spans, except those in `kept`. The lanes of a purge must be given
  * together: then only a message that stays divides a range. One lane alone needs a range for each of its messages.
  */
@@ -69,11 +88,15 @@ export function purgedRanges(log: ReplicaLog, spans: readonly LaneSpan[], kept: 
   const last = ranges.last(ranges.rangeCount - 1);
   const parts = log.live(last, PART_LANE);
   for (const { first } of spans) ranges.add(startWithParts(parts, first), first);
-  const staying = [kept.cursor()];
+  const from = ranges.first(0);
+  // Kept messages that were settled meanwhile must not divide the ranges.
+  const staying = [
+    (kept.isEmpty ? kept : PositionSet.intersection(log.live(last, null, from).cursor(), kept)).cursor(),
+  ];
   for (const { lane, count } of log.lanes()) {
     if (lane === PART_LANE || count === 0) continue;
     const purged = PositionSet.of(spans.flatMap((span) => (span.lane === lane ? [span.first, span.last] : [])));
-    for (const gap = purged.gapCursor(0, last); gap.hasRange; gap.next()) {
+    for (const gap = purged.gapCursor(from, last); gap.hasRange; gap.next()) {
       staying.push(log.live(gap.last, lane, gap.first).cursor());
     }
   }
@@ -93,11 +116,11 @@ function removeWithParts(ranges: PositionSet, messages: PositionSet, parts: Posi
   }
 }
 
-/** Sees a message with its properties, but possibly without its whole body. */
-export type Inspect = (item: QueuedMessage) => void;
+/** Gets a message with its properties, but possibly without its whole body. It must not keep the content. */
+export type OnFound = (item: QueuedMessage) => void;
 
 /**
- * Finds the live messages at these positions, without their content.
+ * Finds the live messages at these positions, some in each turn.
  * @param isEnded stops the search; `done` is then not called
  */
 export function findMessages(
@@ -105,25 +128,19 @@ export function findMessages(
   addresses: AddressCache,
   positions: PositionSet,
   isEnded: () => boolean,
-  done: (items: readonly QueuedMessage[]) => void,
-  inspect?: Inspect,
+  onFound: OnFound,
+  done: () => void,
 ): void {
-  const found: QueuedMessage[] = [];
   const runs = joinedRuns(positions);
   const next = (): void => {
     const run = runs.shift();
     if (isEnded()) return;
     if (run === undefined) {
-      done(found);
+      done();
       return;
     }
     const reading = new LaneReading(leader, addresses, Infinity, CLAIM_READ_BYTES, (items, isEnd) => {
-      for (const item of items) {
-        if (!positions.has(item.position)) continue;
-        inspect?.(item);
-        item.message = null;
-        found.push(item);
-      }
+      for (const item of items) if (positions.has(item.position) && !isEnded()) onFound(item);
       if (!isEnd && reading.readThrough < run.last) runs.unshift({ first: reading.readThrough + 1, last: run.last });
       next();
     });

@@ -43,8 +43,9 @@ import {
   entryOf,
   findMessages,
   firstPositionOf,
-  type Inspect,
   type LaneSpan,
+  nextPurgeSlice,
+  type OnFound,
   purgedRanges,
   settleOrphans,
 } from './log-entries.ts';
@@ -95,8 +96,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** True if messages were appended in this turn. Settles are then sent with them. */
   private hasPublished = false;
   private isSettlingPersistent = false;
-  /** Purged ranges that are not in the log yet, as pairs of first and last position. */
+  /** Purged messages that are not in the log yet. A scattered backlog needs many operations, one for each commit. */
   private purging: LaneSpan[] = [];
+  private purgedAt = -1;
   private readonly barriers = new LogBarriers();
   /** True if a client waits for a barrier that has no position yet. */
   private isBarrierAwaited = false;
@@ -390,14 +392,13 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /**
    * Looks up messages that clients held under the former leader. The messages that are still live stay with their
    * holders.
-   * @param done receives their positions, without content. Before that, `inspect` sees each one with its properties
    */
-  claim(positions: PositionSet, done: (items: readonly QueuedMessage[]) => void, inspect?: Inspect): void {
-    const onFound = (found: readonly QueuedMessage[]): void => {
-      for (const { position } of found) this.claimed.add(position, position);
-      done(found);
+  claim(positions: PositionSet, onFound: OnFound, done: () => void): void {
+    const onLive: OnFound = (item) => {
+      this.claimed.add(item.position, item.position);
+      onFound(item);
     };
-    findMessages(this.leader, this.addresses, positions, () => this.isEnded, onFound, inspect);
+    findMessages(this.leader, this.addresses, positions, () => this.isEnded, onLive, done);
   }
 
   barrier(barrier: LogBarrier, token: number, isPatient = false): void {
@@ -449,7 +450,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   private placeBarriers(): void {
-    this.barriers.place(this.leader.nextPosition - 1, this.leader.watermark);
+    if (this.purging.length === 0) this.barriers.place(this.leader.nextPosition - 1, this.leader.watermark);
   }
 
   private appendSettles(): void {
@@ -464,12 +465,15 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   private appendPurges(): void {
-    if (this.purging.length === 0) return;
-    const ranges = purgedRanges(this.leader.replica.log, this.purging, this.claimed);
+    if (this.purging.length === 0 || this.purgedAt > this.leader.watermark) return;
+    const { log } = this.leader.replica;
+    const [slice, rest] = nextPurgeSlice(log, this.purging);
+    const ranges = purgedRanges(log, slice, this.claimed);
     for (let i = 0; i < ranges.length; i += 2 * OPERATION_PAIRS_MAX) {
-      this.leader.purge(true, ranges.slice(i, i + 2 * OPERATION_PAIRS_MAX));
+      this.purgedAt = this.leader.purge(true, ranges.slice(i, i + 2 * OPERATION_PAIRS_MAX));
     }
-    this.purging = [];
+    this.purging = rest;
+    if (ranges.length === 0 && rest.length > 0) this.turn.markDirty(this);
   }
 
   onCommitted(watermark: number): void {
@@ -482,7 +486,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     }
     this.returns?.onCommitted(watermark);
     if (watermark >= this.sliceEnd) this.slicedBytes = 0;
-    if (this.waiting.length > 0 || this.deferred.length > 0 || this.hasUnsent) this.turn.markDirty(this);
+    if (this.waiting.length > 0 || this.deferred.length > 0 || this.hasUnsent || this.purging.length > 0)
+      this.turn.markDirty(this);
     this.permit.onCommitted(watermark);
     this.listener?.onStored(watermark);
     this.barriers.tell(this.leader.watermark);

@@ -53,6 +53,12 @@ export class RunMap {
     this.first = this.end;
   }
 
+  /** Several times faster than the iterator. */
+  forEach(visit: (value: number, key: number) => void): void {
+    this.older.forEach(visit);
+    for (let key = this.first; key < this.end; key++) visit(this.value, key);
+  }
+
   /** Do not change the map during the iteration. */
   *[Symbol.iterator](): Generator<[key: number, value: number]> {
     yield* this.older;

@@ -358,6 +358,16 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     return PositionSet.union(cursors);
   }
 
+  sliceEnd(from: number, rangeCount: number): number {
+    const share = Math.ceil(rangeCount / this.chains.length);
+    let end = Infinity;
+    for (const { settled } of this.chains) {
+      const index = settled.indexOf(from) + share;
+      if (index < settled.rangeCount) end = Math.min(end, settled.last(index));
+    }
+    return end;
+  }
+
   lanes(): readonly ReplicaLane[] {
     const sums = new LaneSums();
     for (const { lane, isPersistent, count, bodyBytes } of this.chains) sums.add(lane, isPersistent, count, bodyBytes);

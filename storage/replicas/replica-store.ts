@@ -199,6 +199,11 @@ export interface ReplicaLog {
    * unknown
    */
   live(until: number, lane?: number | null, from?: number): PositionSet;
+  /**
+   * Returns the last position of a part of the log that begins at `from`, and whose live messages form about
+   * `rangeCount` ranges. The work of a settle depends on that number. Infinity if the rest has fewer.
+   */
+  sliceEnd?(from: number, rangeCount: number): number;
   /** Begins to prepare `startSync` in parts. Null if the log cannot do that at present. */
   planSync?(): SyncPlan | null;
   /**

@@ -97,7 +97,7 @@ export class Leadership implements DeadlineItem {
   begin(nowMs: number): void {
     // The consumers of an empty queue hold nothing, but one of them may be the single active consumer.
     const hasActive = this.epoch > 1 && this.queue.settings.isSingleActive;
-    if (this.log === null || (this.log.recovered.lanes.length === 0 && !hasActive)) this.open([], new Map());
+    if (this.log === null || (this.log.recovered.lanes.length === 0 && !hasActive)) this.open();
     else {
       const { groups, maxUnacked } = this.queue.settings;
       if (groups !== null || maxUnacked !== null) this.deadlines.set(this, nowMs + EXACT_GATHER_MS);
@@ -169,6 +169,7 @@ export class Leadership implements DeadlineItem {
 
   /** Returns the messages with one epoch for each position, preferably the one that the log has. */
   withoutLost(held: readonly HeldMessage[]): readonly HeldMessage[] {
+    if (held.every(({ epoch }) => epoch === held[0]!.epoch)) return held;
     const epochs = new Map<number, number>();
     for (const { epoch, position } of held) {
       const other = epochs.get(position);
@@ -226,20 +227,20 @@ export class Leadership implements DeadlineItem {
     this.returned.clear();
     const positions = new PositionSet();
     for (const position of [...claims.keys()].sort((a, b) => a - b)) positions.add(position, position);
-    const takeSlot = (item: QueuedMessage): void => {
-      if (claims.get(item.position)?.epoch === item.epoch) this.queue.contents?.groups?.occupy(item);
+    const assign = (item: QueuedMessage): void => {
+      const claim = claims.get(item.position);
+      if (claim === undefined || claim.epoch !== item.epoch) return;
+      this.queue.contents?.groups?.occupy(item);
+      item.message = null;
+      this.queue.claim?.(claim.holder, item);
     };
-    if (positions.isEmpty) this.open([], claims);
-    else this.log?.claim(positions, (items) => this.open(items, claims), takeSlot);
+    if (positions.isEmpty) this.open();
+    else this.log?.claim(positions, assign, () => this.open());
   }
 
-  private open(items: readonly QueuedMessage[], claims: ReadonlyMap<number, Claim>): void {
+  private open(): void {
     if (this.isEnded) return;
     this.state = 'open';
-    for (const item of items) {
-      const claim = claims.get(item.position);
-      if (claim !== undefined && claim.epoch === item.epoch) this.queue.claim?.(claim.holder, item);
-    }
     this.queue.startServing?.();
     const runs = this.deferred;
     this.deferred = [];

@@ -58,7 +58,9 @@ export class RemoteHolder {
    * Returns the messages that the leader must assign to this holder.
    * @param unanswered messages that were settled here, although the leader may not have received the settle
    */
-  list(unanswered: Iterable<HeldMessage>): HeldMessage[] {
-    return [...[...this.held].map(([position, epoch]) => ({ epoch, position })), ...unanswered];
+  list(unanswered: readonly HeldMessage[]): HeldMessage[] {
+    const held: HeldMessage[] = [];
+    this.held.forEach((epoch, position) => void held.push({ epoch, position }));
+    return held.concat(unanswered);
   }
 }

@@ -16,7 +16,10 @@ function led(claimed: string[]): Leadership {
   } as unknown as LocalQueue;
   const leader = { epoch: 4, isCurrent: (epoch: number) => epoch === 2 } as unknown as LeaderLog;
   const log = {
-    claim: (_positions: unknown, done: (items: unknown[]) => void) => done([{ epoch: 2, position: 5 }]),
+    claim: (_positions: unknown, onFound: (item: unknown) => void, done: () => void) => {
+      onFound({ epoch: 2, position: 5 });
+      done();
+    },
   } as unknown as ReplicatedQueueLog;
   return new Leadership(queue, leader, log, { set: () => {} }, [['a', 'up']]);
 }

@@ -52,7 +52,11 @@ class Opening {
     const log = {
       recovered: { lanes: [{}] },
       hurry: note('hurry'),
-      claim: (positions: PositionSet, done: (items: readonly QueuedMessage[]) => void) => {
+      claim: (positions: PositionSet, onFound: (item: QueuedMessage) => void, onEnd: () => void) => {
+        const done = (items: readonly QueuedMessage[]): void => {
+          for (const item of items) onFound(item);
+          onEnd();
+        };
         this.lookUp = { positions, done };
       },
     } as unknown as ReplicatedQueueLog;

@@ -24,7 +24,10 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
   const found = [0, 1].map((position) => new QueuedMessage(2, position, null, 0, true, 0, 0, 0));
   const log = {
     recovered: { lanes: [{}] },
-    claim: (_positions: unknown, done: (items: readonly QueuedMessage[]) => void) => done(found),
+    claim: (_positions: unknown, onFound: (item: QueuedMessage) => void, done: () => void) => {
+      for (const item of found) onFound(item);
+      done();
+    },
   };
   const led = new Leadership(
     queue as unknown as LocalQueue,

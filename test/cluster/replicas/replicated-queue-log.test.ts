@@ -25,6 +25,17 @@ import { type ItemOptions, Listener, queued, readWhole, turnQueue, until } from 
 const QUEUE = 7;
 const LARGE = 700_000;
 
+function claim(log: ReplicatedQueueLog, ranges: readonly number[]): Promise<readonly QueuedMessage[]> {
+  const found: QueuedMessage[] = [];
+  return new Promise((resolve) =>
+    log.claim(
+      PositionSet.of(ranges),
+      (item) => found.push(item),
+      () => resolve(found),
+    ),
+  );
+}
+
 /** Runs several leaderships, one after the other, on the same disk. */
 class Bench implements LeaderNode, LeaderOutput, Flushable {
   readonly nodeId = 'a';
@@ -233,11 +244,11 @@ test('a purge of a lane deletes its messages with their pieces, but no delivered
   }
   await bench.committed();
   await bench.lead();
-  let claimed: readonly QueuedMessage[] = [];
-  bench.log!.claim(PositionSet.of(held.flatMap(({ position }) => [position, position])), (items) => {
-    claimed = items;
-  });
-  await until(() => claimed.length === 2, 'what clients hold is found');
+  const claimed = await claim(
+    bench.log!,
+    held.flatMap(({ position }) => [position, position]),
+  );
+  assert.equal(claimed.length, 2);
   bench.log!.settleRange(0, 0, bench.log!.next - 1, sizes.length);
   await bench.committed();
   assert.deepEqual(await bench.read(), [`a${LARGE}`, 'b1']);
@@ -262,8 +273,9 @@ test('a new leader finds all claimed messages without reading their contents at 
     read(reader, first, last, bytesMax, lane);
   };
   const positions = held.map(({ position }) => position);
-  const claimed = await new Promise<readonly QueuedMessage[]>((resolve) =>
-    log.claim(PositionSet.of(positions.flatMap((position) => [position, position])), resolve),
+  const claimed = await claim(
+    log,
+    positions.flatMap((position) => [position, position]),
   );
   assert.deepEqual(
     claimed.map(({ position }) => position),
@@ -360,7 +372,7 @@ test('the reads and claims of the next leader have the counts and due times', as
   ];
   assert.deepEqual(await rowsOf(bench), rows);
   assert.equal(log.recovered.lanes[0]!.delayedBelow, 1);
-  const claimed = await new Promise<readonly QueuedMessage[]>((done) => log.claim(PositionSet.of([0, 2]), done));
+  const claimed = await claim(log, [0, 2]);
   assert.deepEqual(claimed.map(returnRowOf), rows);
   log.settle(claimed[0]!);
   log.settle(claimed[1]!);

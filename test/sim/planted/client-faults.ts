@@ -101,8 +101,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a request for a message names its epoch (rule 3)',
     file: 'node/broker/leadership/leadership.js',
-    from: 'claim !== undefined && claim.epoch === item.epoch',
-    to: 'claim !== undefined',
+    from: 'claim === undefined || claim.epoch !== item.epoch',
+    to: 'claim === undefined',
     by: { test: 'broker/peers/given-again.test.js' },
   },
   {
@@ -122,8 +122,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the deliveries that clients report include unanswered settles (rule 33)',
     file: 'node/broker/proxy/remote-holder.js',
-    from: ', ...unanswered]',
-    to: ']',
+    from: 'held.concat(unanswered)',
+    to: 'held',
     by: { test: 'broker/peers/kept-deliveries.test.js' },
   },
   {
