@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BodySender } from '../../../cluster/replication/body-sender.ts';
-import { fetchRanges } from '../../../cluster/replication/fetch-ranges.ts';
+import { bridgedCountOf, fetchRanges } from '../../../cluster/replication/fetch-ranges.ts';
 import { FollowerFeed } from '../../../cluster/replication/follower-feed.ts';
 import { FollowerLog } from '../../../cluster/replication/follower-log.ts';
 import type { LogReader } from '../../../cluster/replication/log-reads.ts';
@@ -180,4 +180,15 @@ test('a request spans short gaps, but no message that the follower has', () => {
   assert.deepEqual(fetchRanges(missing, log, -1, 100), [0, 19, 22, 29, 1000, 1009]);
   assert.deepEqual(fetchRanges(missing, log, 4, 7), [5, 12]);
   assert.deepEqual(fetchRanges(missing, log, 1009, 7), []);
+});
+
+test('a follower that lacks every second of many messages asks for long ranges, unless its own ones are large', () => {
+  const rangesOf = (missingCount: number, bytes: number): number[] => {
+    const missing = PositionSet.of(Array.from({ length: missingCount }, (_, i) => [2 * i, 2 * i]).flat());
+    const lane = { lane: 0, count: 10, bodyBytes: 10 * bytes, persistentCount: 10, persistentBytes: 10 * bytes };
+    const log = { isLive: () => true, lanes: () => [lane] };
+    return fetchRanges(missing, log, -1, 3, bridgedCountOf(missing, log));
+  };
+  const singly = [0, 0, 2, 2, 4, 4];
+  assert.deepEqual([rangesOf(5000, 1000), rangesOf(5000, 50_000), rangesOf(100, 1000)], [[0, 4], singly, singly]);
 });
