@@ -141,6 +141,23 @@ test('before the proof, a socket may send only a few small messages', async () =
   }
 });
 
+test('messages that cause much work are handled over several turns, in order', async (context) => {
+  let nowMs = 0;
+  context.mock.method(performance, 'now', () => nowMs);
+  const { stream, events, receive } = inMemory();
+  const onMessage = (bytes: Buffer): void => {
+    nowMs += 6;
+    events.push(String(bytes));
+  };
+  stream.listen({ onMessage, onClosed: (reason) => events.push(reason) });
+  stream.admit();
+  const texts = ['aa', 'bb', 'cc', 'dd', 'ee', 'ff'];
+  await receive(Buffer.concat(texts.map((text) => socketBytes(Buffer.from(text)))));
+  assert.deepEqual(events, ['aa', 'bb']);
+  for (let i = 0; i < 3; i++) await nextTurn();
+  assert.deepEqual(events, texts);
+});
+
 test('the frames of a turn leave at once, in one write', () => {
   const { stream, writes } = inMemory();
   stream.admit();

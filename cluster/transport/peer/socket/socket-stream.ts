@@ -4,6 +4,8 @@
  * The messages of a turn are built in one reused buffer, and leave in one write. The receiver returns credit for the
  * bytes that it has handled. Without this window, small messages would wait behind everything that the kernels buffer.
  *
+ * A few bytes can cause much work, such as the settles of many messages. So reading pauses for a turn after `BUSY_MS_MAX`.
+ *
  * Source: docs/decisions/0044-bulk-data-on-a-socket.md.
  */
 import type { Socket } from 'node:net';
@@ -16,6 +18,9 @@ import { CREDIT, PREFIX_BYTES, SlabReader, type SlabSink } from './slab-reader.t
 /** The bytes of messages that one `CREDIT` stands for. Part of the protocol. */
 const CREDIT_BYTES = 512 * 1024;
 const WRITE_BYTES_MAX = 1024 * 1024;
+const BUSY_MS_MAX = 10;
+/** Messages that follow each other within this time count as one period of work. */
+const IDLE_MS = 0.2;
 
 /** Returns whether a connection without TLS is a link's socket. The length of a hello begins with 0, unlike HTTP. */
 export function isLinkSocket(head: Buffer): boolean {
@@ -34,6 +39,9 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
   private owedBytes = 0;
   private unprovedBytes = 0;
   private isPaused = false;
+  private isYielding = false;
+  private busySinceMs = 0;
+  private handledAtMs = 0;
   /** Messages that arrived during a pause. The socket is not read while there are any. */
   private readonly held: Buffer[] = [];
 
@@ -57,10 +65,7 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
 
   resume(): void {
     this.isPaused = false;
-    process.nextTick(() => {
-      while (!this.isPaused && this.held.length > 0) this.handle(this.held.shift()!);
-      if (this.held.length === 0) this.socket.resume();
-    });
+    process.nextTick(this.takeHeld);
   }
 
   reserve(bytes: number): Buffer | null {
@@ -92,7 +97,7 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
   }
 
   onMessage(message: Buffer): void {
-    if (this.isPaused || this.held.length > 0) this.held.push(message);
+    if (this.isPaused || this.isYielding || this.held.length > 0) this.held.push(message);
     else this.handle(message);
   }
 
@@ -135,8 +140,26 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
     this.onRoom();
   };
 
+  private readonly takeHeld = (): void => {
+    while (!this.isPaused && !this.isYielding && this.held.length > 0) this.handle(this.held.shift()!);
+    if (this.held.length === 0) this.socket.resume();
+  };
+
+  private readonly endYield = (): void => {
+    this.isYielding = false;
+    this.busySinceMs = performance.now();
+    this.takeHeld();
+  };
+
   private handle(message: Buffer): void {
+    const sinceMs = performance.now();
+    if (sinceMs - this.handledAtMs > IDLE_MS) this.busySinceMs = sinceMs;
     this.deliver(message);
+    this.handledAtMs = performance.now();
+    if (this.handledAtMs - this.busySinceMs > BUSY_MS_MAX) {
+      this.isYielding = true;
+      setImmediate(this.endYield);
+    }
     this.owedBytes += message.length;
     if (this.owedBytes < CREDIT_BYTES) return;
     this.owedBytes -= CREDIT_BYTES;
