@@ -67,6 +67,7 @@ interface LongApplication {
 
 export class MetadataApplier implements Flushable {
   readonly turnStage = TurnStage.queues;
+  readonly workText = 'a change of the metadata';
   isDirty = false;
 
   private readonly state: MetadataState;

@@ -1,28 +1,54 @@
 /**
  * Decides when followers join their leaders. After a restart there may be thousands of followers, so only some join at
- * the end of each turn. A follower that was refused waits before it tries again. The delay grows with each refusal.
+ * the end of each turn. A follower that was refused waits before it tries again. So does one whose link broke during its
+ * join or sync, because that work may have been the cause. These pauses grow.
  */
+import { GrowingPause } from './growing-pause.ts';
 import type { QueueCopy } from './queue-copy.ts';
 
 const PER_TURN = 250;
 const AGAIN_MS_MIN = 50;
-const AGAIN_MS_MAX = 1600;
+const REFUSED_MS_MAX = 1600;
+const INTERRUPTED_MS_MAX = 12_800;
 
 export class JoinPlan {
   private readonly wanted = new Set<QueueCopy>();
   /** Refused followers, with the time of their next attempt. */
   private readonly refused = new Map<QueueCopy, number>();
+  private readonly refusals = new WeakMap<QueueCopy, GrowingPause>();
+  private readonly interruptions = new WeakMap<QueueCopy, GrowingPause>();
+  private readonly nowMs: () => number;
 
-  /** Adds a follower that can join without delay, because its leader or the link to it is new. */
-  add(copy: QueueCopy): void {
-    copy.refusedMs = 0;
-    this.refused.delete(copy);
-    this.wanted.add(copy);
+  constructor(nowMs: () => number) {
+    this.nowMs = nowMs;
   }
 
-  addRefused(copy: QueueCopy, nowMs: number): void {
-    copy.refusedMs = Math.min(AGAIN_MS_MAX, Math.max(AGAIN_MS_MIN, 2 * copy.refusedMs));
-    this.refused.set(copy, nowMs + copy.refusedMs);
+  /** Adds a follower whose leader, or the link to it, is new. */
+  add(copy: QueueCopy): void {
+    this.refusals.delete(copy);
+    this.remove(copy);
+    const pause = this.interruptions.get(copy);
+    if (pause !== undefined && pause.untilMs > this.nowMs()) this.refused.set(copy, pause.untilMs);
+    else this.wanted.add(copy);
+  }
+
+  addRefused(copy: QueueCopy): void {
+    this.refused.set(copy, this.lengthen(this.refusals, copy, REFUSED_MS_MAX));
+  }
+
+  /** Call it before the follower learns that the link to its leader is down. */
+  onLinkDown(copy: QueueCopy): void {
+    const { follower, replica } = copy;
+    if (follower === null || follower.isIdle) return;
+    if (follower.isFollowing && !replica.isSyncOpen) this.interruptions.delete(copy);
+    else this.lengthen(this.interruptions, copy, INTERRUPTED_MS_MAX);
+  }
+
+  private lengthen(pauses: WeakMap<QueueCopy, GrowingPause>, copy: QueueCopy, msMax: number): number {
+    const pause = pauses.get(copy) ?? new GrowingPause(AGAIN_MS_MIN, msMax);
+    pauses.set(copy, pause);
+    pause.onFailure(this.nowMs());
+    return pause.untilMs;
   }
 
   remove(copy: QueueCopy): void {

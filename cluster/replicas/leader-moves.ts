@@ -15,6 +15,7 @@ import { membersOf } from '../metadata/members.ts';
 import type { PlacementNode } from '../metadata/placement.ts';
 import { type FrameHandler, PeerChannel } from '../peer-network.ts';
 import { Severity } from '../replication/role.ts';
+import { GrowingPause } from './growing-pause.ts';
 import { type Going, HandOver, type Ready } from './hand-over.ts';
 import { leaderCounts, movesToBalance, type PlannedMove } from './leader-balance.ts';
 import type { ReplicationOptions } from './options.ts';
@@ -23,6 +24,9 @@ import type { QueueCopy } from './queue-copy.ts';
 const ROUNDS_MAX = 5;
 const ROUND_MS = 5000;
 const MOVES_MAX = 1000;
+/** The pause in which requests to hand over a queue are ignored after a failed attempt. */
+const AGAIN_MS_MIN = 500;
+const AGAIN_MS_MAX = 8000;
 /** For commands whose results show in the metadata. */
 const UNHEEDED = { resolve: (): void => {}, reject: (): void => {} };
 /** Maximum time for which a hand-over of all queues waits until a new policy has taken effect. */
@@ -50,6 +54,8 @@ export class LeaderMoves implements FrameHandler {
   private handOvers: HandOver[] = [];
   private shedding: Shedding[] = [];
   private balancing: Balancing[] = [];
+  /** The queues whose last hand-over has found no successor. Each attempt interrupts their clients. */
+  private readonly failures = new WeakMap<QueueCopy, GrowingPause>();
   isStopping = false;
 
   constructor(options: ReplicationOptions, copies: ReadonlyMap<number, QueueCopy>) {
@@ -126,11 +132,21 @@ export class LeaderMoves implements FrameHandler {
 
   private onReady(moves: readonly Ready[]): void {
     const { node, health, metadata } = this.options;
+    for (const { copy, to } of moves) {
+      if (to === node.nodeId) this.noteFailure(copy);
+      else this.failures.delete(copy);
+    }
     this.propose(moves);
     // A former release would take a late offer for a request, and hand the queue over again.
     if (health.severityOf(node.nodeId) === Severity.none || !hasFeature(metadata.view, 'busy_nodes')) return;
     const others = moves.filter(({ to }) => to !== node.nodeId);
     this.ask(others.map(({ copy, to }) => ({ queueId: copy.queue.id, from: to, to })));
+  }
+
+  private noteFailure(copy: QueueCopy): void {
+    const pause = this.failures.get(copy) ?? new GrowingPause(AGAIN_MS_MIN, AGAIN_MS_MAX);
+    this.failures.set(copy, pause);
+    pause.onFailure(this.nowMs());
   }
 
   private propose(moves: readonly Ready[]): void {
@@ -173,7 +189,7 @@ export class LeaderMoves implements FrameHandler {
     const queues: Going[] = [];
     for (const { queueId, to } of moves) {
       const copy = this.copies.get(queueId);
-      if (copy !== undefined) queues.push({ copy, to });
+      if (copy !== undefined && this.nowMs() >= (this.failures.get(copy)?.untilMs ?? 0)) queues.push({ copy, to });
     }
     this.begin(queues, () => {});
   }

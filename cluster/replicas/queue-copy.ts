@@ -64,8 +64,6 @@ export class QueueCopy implements LeaderOutput {
   follower: FollowerLog | null = null;
   /** True while a call of `flush` is requested or running. */
   isWoken = false;
-  /** Used by JoinPlan only: the delay after the last refusal. */
-  refusedMs = 0;
   /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
   heldSinceMs = Infinity;
   /** See `BUSY_MS`. */

@@ -17,6 +17,8 @@ import type { ReplicationOptions } from './options.ts';
 
 /** Maximum number of leaders that are moved by one command. */
 const MOVES_MAX = 1000;
+/** A node that still works hands over only this many at a time, because each move is more work for it. */
+const ASKED_MAX = 100;
 /** Time until the next check if no leader was replaced. */
 const AGAIN_MS = 500;
 /** Time that a leader gets to hand over a queue. It covers the waits for dead letters and for a complete member. */
@@ -66,10 +68,12 @@ export class SickLeaders implements PeerListener {
     for (const queue of metadata.view.rows('queues')) {
       const move = sick.has(queue.leader) ? this.moveOf(queue, sick) : null;
       if (move === null) continue;
+      const isStalled = sick.get(queue.leader) === Severity.stalled;
+      if (!isStalled && this.askedSinceMs.size >= ASKED_MAX) continue;
       const sinceMs = formerSinceMs.get(queue.id) ?? nowMs;
       this.askedSinceMs.set(queue.id, sinceMs);
-      if (sick.get(queue.leader) !== Severity.stalled && nowMs - sinceMs < HAND_OVER_MS) {
-        if (asked.length < MOVES_MAX) asked.push({ queueId: queue.id, from: queue.leader, to: move.to });
+      if (!isStalled && nowMs - sinceMs < HAND_OVER_MS) {
+        asked.push({ queueId: queue.id, from: queue.leader, to: move.to });
       } else if (moves.length < MOVES_MAX) {
         names.add(metadata.view.get('nodes', queue.leader)?.name);
         moves.push(move);

@@ -3,11 +3,13 @@
  *
  * The command line and the process are handled by `node/main.ts` and `node/index.ts`.
  */
+
 import { randomBytes } from 'node:crypto';
 import { readRules } from '../admin/defaults/rules.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
+import { LongSteps, processTime } from '../alarms/long-steps.ts';
 import { referencedTimers } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
 import { Stops } from '../base/stops.ts';
@@ -80,6 +82,9 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
 
   const ports = portsOf(frontEnds.status(), admin?.port ?? null);
   testing?.onOperable?.({ admin: operations, alarms: node.alarms.setter, added: pluginHost.added, parts: node });
+  // In a program that embeds the node, a step may be that program's own work.
+  if (adminEndpoint !== null && testing === null)
+    node.turn.steps.listener = new LongSteps(processTime, (text) => log.warn(text));
   log.info('serving', { node: node.name, ...ports, version: warrenVersion });
   const unwrittenBytes = (): number => node.stores.messages.unwrittenBytes;
   const portOf = (protocol: string) => frontEnds.status().find((port) => port.protocol === protocol)?.port ?? null;

@@ -16,19 +16,25 @@
  *
  * In production `schedule` is `setImmediate`; in the simulator it adds to the simulated event list.
  */
+import { StepWatch } from './step-watch.ts';
 
 export const TurnStage = { queues: 0, stores: 1, confirms: 2, sockets: 3, disk: 4, input: 5 } as const;
 export type TurnStage = (typeof TurnStage)[keyof typeof TurnStage];
+
+const STAGE_NAMES = ['work of a queue', 'work of a store', 'confirms', 'output', 'a commit', 'input of a client'];
 
 export interface Flushable {
   readonly turnStage: TurnStage;
   /** Owned by TurnQueue: true from `markDirty` to the flush. Starts as false. */
   isDirty: boolean;
+  /** Describes `flush` in the log if it takes long. */
+  readonly workText?: string;
   /** Must not throw: an exception here is a bug and ends the process. */
   flush(): void;
 }
 
 export class TurnQueue {
+  readonly steps = new StepWatch(() => this.requestEnd());
   private readonly schedule: (run: () => void) => void;
   private readonly dirty: Flushable[][] = [[], [], [], [], [], []];
   private spare: Flushable[] = [];
@@ -47,11 +53,16 @@ export class TurnQueue {
     if (item.isDirty) return;
     item.isDirty = true;
     this.dirty[item.turnStage]!.push(item);
+    this.requestEnd();
+  }
+
+  private requestEnd(): void {
     if (!this.isScheduled && !this.isEnding) this.scheduleEnd();
   }
 
   private scheduleEnd(): void {
     this.isScheduled = true;
+    this.steps.begin();
     this.schedule(this.endTurn);
   }
 
@@ -60,6 +71,7 @@ export class TurnQueue {
     this.isEnding = true;
     for (let stage = 0; stage < this.dirty.length; stage++) this.flushStage(stage);
     this.isEnding = false;
+    this.steps.end();
     const isMore = this.dirty.some((items) => items.length > 0);
     if (isMore) this.scheduleEnd();
   };
@@ -71,7 +83,9 @@ export class TurnQueue {
     for (let i = 0; i < items.length; i++) {
       const item = items[i]!;
       item.isDirty = false;
+      const sinceMs = this.steps.nowMs();
       item.flush();
+      if (this.steps.isLongest(sinceMs)) this.steps.part = item.workText ?? STAGE_NAMES[stage]!;
     }
     items.length = 0;
     this.spare = items;

@@ -7,6 +7,7 @@
  */
 import { levelOf } from '../../../cluster/metadata/features.ts';
 import type { PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
+import { queueText } from '../../../proto/base/resource-text.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -241,9 +242,12 @@ export class RemotePeers implements PeerListener {
     this.turn = turn;
     network.subscribe(this);
     for (const kind of KINDS) {
-      network.handle(kind, {
-        onFrame: (_nodeId, link, frame) => this.links.get(link)?.readers[kind].read(keptFrame(frame)),
-      });
+      const onFrame = (nodeId: string, link: number, frame: Uint8Array): void => {
+        const sinceMs = turn.steps.nowMs();
+        this.links.get(link)?.readers[kind].read(keptFrame(frame));
+        if (turn.steps.isLongest(sinceMs)) turn.steps.part = this.trafficText(nodeId);
+      };
+      network.handle(kind, { onFrame });
     }
   }
 
@@ -344,6 +348,12 @@ export class RemotePeers implements PeerListener {
   /** Forgets only the holders, and returns their local ids. */
   forgetHolders(queueId: number): HolderId[] {
     return [...this.served.values()].flatMap((served) => served.forgetHolders(queueId));
+  }
+
+  private trafficText(nodeId: string): string {
+    const queue = this.context?.findQueue(this.served.get(nodeId)?.lastQueueId ?? NO_QUEUE) ?? null;
+    const last = queue === null ? '' : `, whose last request was for ${queueText(queue.definition)}`;
+    return `the traffic of node '${this.peer(nodeId).name}'${last}`;
   }
 
   private readonly features: CarrierFeatures = {

@@ -12,7 +12,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { Carry } from '../../../cluster/replicas/leaderships.ts';
-import { resourceText } from '../../../proto/base/resource-text.ts';
+import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -126,6 +126,10 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   get consumerCount(): number {
     return this.scheduler.count;
+  }
+
+  get workText(): string {
+    return `the delivery, expiry or return of messages of ${queueText(this.definition)}`;
   }
 
   get consumerCapacity(): number {

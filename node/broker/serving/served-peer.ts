@@ -69,6 +69,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   readonly incarnation: number;
   carrier: Carrier | null = null;
   unreadBytes = 0;
+  /** For the log of long steps. */
+  lastQueueId = 0;
   /** Null until the broker serves. */
   private readonly context: () => ServedPeerContext | null;
   private readonly publishers = new Map<number, ServedPublisher>();
@@ -286,6 +288,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
   private leading(queueId: number): Leadership | null {
+    this.lastQueueId = queueId;
     const leadership = this.context()?.leaderships.find(queueId);
     return leadership?.clientNodes.has(this) === true ? leadership : null;
   }
@@ -459,6 +462,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {
     const context = this.context();
+    this.lastQueueId = queueId;
     if (context === null) return 'moved'; // this node is still starting; the other node asks again
     const leadership = context.leaderships.find(queueId);
     if (leadership !== null) return leadership.clientNodes.has(this) ? leadership.queue : 'moved';

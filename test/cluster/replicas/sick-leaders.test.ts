@@ -115,3 +115,27 @@ test('a sick leader is replaced by the healthiest member, if that one is healthi
     assert.equal(metadata.queue('queue').leader, leader, severities.join());
   }
 });
+
+test('a slow node is asked for a hundred of its queues at a time, and a stalled one loses all at once', () => {
+  const metadata = new HeldMetadata();
+  for (let i = 0; i < 250; i++) metadata.declare(`queue${i}`, ['A', 'B']);
+  let severity = 1;
+  const options = {
+    metadata,
+    node: { nodeId: 'C' },
+    network: { subscribe() {}, linkOf: () => 1 },
+    liveness: { isLeaseHeld: () => true },
+    health: { severityOf: (nodeId: string) => (nodeId === 'A' ? severity : 0), isRelief: () => true },
+    events: { warn() {} },
+  } as unknown as ReplicationOptions;
+  const askedCounts: number[] = [];
+  const leaders = new SickLeaders(options, (moves) => askedCounts.push(moves.length));
+  const ledAfter = (nowMs: number): number => {
+    leaders.tick(nowMs);
+    metadata.settle();
+    return [...metadata.view.rows('queues')].filter(({ leader }) => leader === 'A').length;
+  };
+  assert.deepEqual([0, 4000, 4050].map(ledAfter), [250, 150, 150]);
+  severity = 3;
+  assert.deepEqual([ledAfter(5000), askedCounts], [0, [100, 0, 100, 0]]);
+});
