@@ -153,9 +153,10 @@ test('a queue on a paused node stops no other queue of a fanout, and explain nam
     assert.equal((await channel.checkQueue('near')).messageCount, 3000);
     const far = `queue 'far' in vhost '/' on node '${paused.nodeName}'`;
     await eventually(true, async () => (await sentences('queue/%2F/source')).includes(`Dead letters wait for ${far}`));
-    for (let i = 0; i < 70; i++) channel.sendToQueue('far', Buffer.alloc(1_000_000));
     const connections: { name: string; node: string }[] = await api.ok('GET', '/api/connections');
     const name = encodeURIComponent(connections.find(({ node }) => node === healthy.nodeName)!.name);
+    await eventually(true, async () => (await sentences(`connection/${name}`)).includes(`Confirms wait for ${far}`));
+    for (let i = 0; i < 70; i++) channel.sendToQueue('far', Buffer.alloc(1_000_000));
     await eventually(true, async () => (await sentences(`connection/${name}`)).includes(`back-pressure from ${far}`));
   } finally {
     process.kill(paused.pid, 'SIGCONT');

@@ -133,7 +133,10 @@ export class NodeExplainOperations implements ExplainOperations {
       channelColumns: channelStateColumns,
     };
     const own = oneConnection(this.parts, question);
-    let found = own.connection === null ? null : { nodeName, cells: own.connection, channels: own.channels };
+    let found =
+      own.connection === null
+        ? null
+        : { nodeName, cells: own.connection, channels: own.channels, stuckQueue: own.stuckQueue };
     const silent: string[] = [];
     const others = [...view.rows('nodes')].filter((node) => node.nodeId !== nodeId && peers?.isLinked(node.nodeId));
     if (found === null && peers !== null) {
@@ -143,7 +146,9 @@ export class NodeExplainOperations implements ExplainOperations {
         if (answer === null) silent.push(node);
         const cells = answer?.['connection'];
         if (!Array.isArray(cells)) continue;
-        found = { nodeName: node, cells, channels: answer?.['channels'] as readonly (readonly Cell[])[] };
+        const channels = answer?.['channels'] as readonly (readonly Cell[])[];
+        const stuckQueue = typeof answer?.['stuckQueue'] === 'string' ? answer['stuckQueue'] : null;
+        found = { nodeName: node, cells, channels, stuckQueue };
       }
     }
     if (found === null) {
@@ -154,6 +159,7 @@ export class NodeExplainOperations implements ExplainOperations {
     const alarms = await this.alarms();
     const explanation = explainConnection({
       ...state,
+      stuckQueue: found.stuckQueue,
       alarms: alarms.filter((node) => node.nodeName === state.nodeName || state.heldBy?.endsWith(` ${node.nodeName}`)),
     });
     return nameApplications(explanation, this.parts.objects);

@@ -90,7 +90,8 @@ function explainState(subject: string, task: TaskStatus, errorAgeMs: number): Fi
     );
   }
   if (state === 'blocked') {
-    const advice = 'Look for an alarm, or for a full or unavailable queue among its destinations.';
+    const advice =
+      'Look for an alarm, or for a full or unavailable queue among its destinations. Use explain connection for its publisher.';
     return problem(
       'task-blocked',
       `${subject} is blocked on node '${node}': its destination takes no messages.`,

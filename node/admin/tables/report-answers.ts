@@ -84,15 +84,19 @@ function ofConnections(node: AnsweringNode, about: 'connections' | 'channels', q
 export function oneConnection(
   { rows, connections }: { readonly rows: LocalRows; readonly connections: ConnectionRegistry },
   question: Report,
-): { readonly connection: readonly Cell[] | null; readonly channels: readonly (readonly Cell[])[] } {
+): {
+  readonly connection: readonly Cell[] | null;
+  readonly channels: readonly (readonly Cell[])[];
+  readonly stuckQueue: string | null;
+} {
   const connection = findConnection(connections, String(question['connection']));
-  if (connection === null) return { connection: null, channels: [] };
+  if (connection === null) return { connection: null, channels: [], stuckQueue: null };
   const [cells] = rows.ofConnection('connections', connection, textsOf(question['columns']));
   const channels: (readonly Cell[])[] = [];
   for (const channel of rows.ofConnection('channels', connection, textsOf(question['channelColumns']))) {
     if (channels.push(channel) === CHANNELS_MAX) break;
   }
-  return { connection: cells ?? null, channels };
+  return { connection: cells ?? null, channels, stuckQueue: connections.stuckQueueOf(connection) };
 }
 
 /** Returns the counter at the end of `node id.incarnation.counter`. */

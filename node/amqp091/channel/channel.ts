@@ -117,18 +117,18 @@ export class Channel {
     } catch (error) {
       if (error instanceof Undecided) {
         const frame = keptPublish(bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
-        this.takeWhenDecided(error, frame);
+        this.takeAfter(error.decided, frame);
       } else this.onError(error);
     }
   }
 
   // Waiting.
 
-  /** Processes `frame` again after a backend has decided about the permission. */
-  private takeWhenDecided({ decided }: Undecided, frame: KeptFrame): void {
+  /** Processes `frame` again later, such as when a backend has decided about the permission. */
+  private takeAfter(promise: Promise<unknown>, frame: KeptFrame): void {
     this.kept.unshift(frame);
     this.countKept(frame.keptBytes);
-    this.waitFor(decided, 0, () => {});
+    this.waitFor(promise, 0, () => {});
   }
 
   /** Pauses the channel until `promise` settles. A Refusal is reported as an error of the method `methodId`. */
@@ -314,7 +314,7 @@ export class Channel {
       else if (kind === 'header') this.publishing.onHeader(bytes, start, end);
       else this.publishing.onBody(bytes, start, end);
     } catch (error) {
-      if (error instanceof Undecided) this.takeWhenDecided(error, keptRange(kind, methodId, bytes, start, end));
+      if (error instanceof Undecided) this.takeAfter(error.decided, keptRange(kind, methodId, bytes, start, end));
       else this.onError(error);
     }
   }
@@ -326,7 +326,18 @@ export class Channel {
       this.consuming.onAck(bytes, start);
       return;
     }
-    handleMethod(this, methodOf(methodId, bytes, start, end), methodId, bytes, start, end);
+    // A request must find the earlier publishes of its channel in their queues.
+    const given = methodId === MethodId.basicPublish ? null : this.publishing.whenGiven();
+    if (given !== null) {
+      this.takeAfter(given, keptRange('method', methodId, bytes, start, end));
+      return;
+    }
+    const { steps } = this.host.turn;
+    const sinceMs = steps.nowMs();
+    const method = methodOf(methodId, bytes, start, end);
+    handleMethod(this, method, methodId, bytes, start, end);
+    if (steps.isLongest(sinceMs))
+      steps.part = `${method.name}${'queue' in method ? ` of queue '${method.queue}'` : ''} in vhost '${this.host.session.identity.vhost}'`;
   }
 
   private keep(frame: KeptFrame): void {
@@ -409,7 +420,7 @@ export class Channel {
       const { headerStart, headerEnd, bodyStart, bodyEnd } = frame;
       this.publishing.publishUnit(bytes, start, end, headerStart, headerEnd, bodyStart, bodyEnd);
     } catch (error) {
-      if (error instanceof Undecided) this.takeWhenDecided(error, frame);
+      if (error instanceof Undecided) this.takeAfter(error.decided, frame);
       else this.onError(error);
     }
   }

@@ -82,6 +82,11 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     return this.confirms === null ? 0 : this.confirms.unconfirmed;
   }
 
+  /** See `Publisher`. */
+  whenGiven(): Promise<void> | null {
+    return this.publisher.whenGiven?.() ?? null;
+  }
+
   // Content in frames.
 
   /** @throws AmqpError 505 if a content frame was expected. */

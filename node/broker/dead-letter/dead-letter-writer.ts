@@ -83,9 +83,7 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
 
   get waitsFor(): string | null {
     const refused = this.refused.find((copy) => 'targets' in copy);
-    if (refused !== undefined) return refused.targets[0]!.describe();
-    const slowest = this.writer.slowestTarget;
-    return slowest?.isStuck === true ? slowest.describe() : null;
+    return refused === undefined ? this.writer.stuckQueue : refused.targets[0]!.describe();
   }
 
   waitForRoom(source: DeadLetterSink): void {

@@ -201,6 +201,8 @@ export interface ConnectionRegistry {
   countOfUser(user: string): number;
   /** @param protocol as in `Identity.protocol` */
   countOfProtocol(protocol: string): number;
+  /** Names a queue that does not answer the publishes of this connection. */
+  stuckQueueOf(connection: ClientConnection): string | null;
 }
 
 export interface LoginEvent {

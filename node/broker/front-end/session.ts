@@ -164,6 +164,8 @@ export interface Publisher {
   alarmFor(route: Route, message: Message): string | null;
   /** Returns false only if it is certain that no queue of the route stores the message durably. */
   mayStore(route: Route, message: Message): boolean;
+  /** Resolves when the messages with very many queues have reached all of them. Null if none is on its way. */
+  whenGiven?(): Promise<void> | null;
   /** Stops calls of the sink. Pending messages still go to their queues, except as `HELD_BYTES_MAX` says. */
   close(): void;
 }
@@ -172,6 +174,8 @@ export interface Publisher {
 export interface Waiter {
   /** Returns a number that stays the same until there is progress, or null if it does not wait. */
   waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null;
+  /** Names a queue that does not answer its publishes, with the node. */
+  readonly stuckQueue?: string | null;
   /** Called before its connection is closed because it has waited too long. */
   onSentAway?(): void;
 }

@@ -1,6 +1,6 @@
 /**
- * The state of one publisher for one queue: unanswered publishes, and publishes that wait for a new leader or for
- * the end of an alarm.
+ * The state of one publisher for one queue: unanswered publishes, and publishes that wait for a new leader, for
+ * the end of an alarm, or for their turn in a wide fanout.
  *
  * To keep the order after the answer `moved`, new messages are buffered too. When the old leader has answered
  * everything, the buffered messages are published again in the order of their tokens.
@@ -35,6 +35,8 @@ export class PublishTarget {
   /** The publishes that were buffered because of `alarm`. */
   heldCount: number;
   heldBytes: number;
+  /** The work of the publishes that were buffered for `WideFanout`. 0 if there are none. */
+  waitingBytes: number;
   /** The buffered publishes, sorted by token. */
   readonly buffered: RingQueue<HeldPublish>;
 
@@ -49,6 +51,7 @@ export class PublishTarget {
     this.alarm = null;
     this.heldCount = 0;
     this.heldBytes = 0;
+    this.waitingBytes = 0;
     this.buffered = new RingQueue<HeldPublish>();
   }
 
@@ -62,7 +65,7 @@ export class PublishTarget {
 
   /** True if the queue takes no messages at present, rather than taking them slowly. */
   get isStuck(): boolean {
-    return this.isStalled || this.buffered.length > 0;
+    return this.isStalled || this.isMoved || this.heldCount > 0;
   }
 
   /** Names the queue and its node, for operators. */

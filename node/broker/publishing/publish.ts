@@ -185,6 +185,10 @@ export class BrokerPublisher implements Publisher {
     return false;
   }
 
+  whenGiven(): Promise<void> | null {
+    return this.writer.whenGiven();
+  }
+
   get pauseReason(): string {
     return `back-pressure from ${this.writer.slowestTarget?.describe() ?? 'a queue'}`;
   }

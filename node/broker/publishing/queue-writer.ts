@@ -13,6 +13,9 @@
  * Messages for a queue that the alarm of another node blocks are held here, if the sink has `onBlocked`. The other
  * queues of such a message get it at once.
  *
+ * A message with very many queues reaches them over several turns (wide-fanout.ts). A transaction does not, because it
+ * must be stored in one commit.
+ *
  * Hot path: `write` and `onPublished`.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
@@ -30,6 +33,7 @@ import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts'
 import { UnusableQueue } from '../queue/unusable-queue.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import { PublishTarget } from './publish-target.ts';
+import { isWide, WAITING_BYTES_MAX, WaitingTargets, type WideFanout, type WideWriter } from './wide-fanout.ts';
 import type { PausedPublisher, WindDown } from './wind-down.ts';
 
 /**
@@ -66,9 +70,13 @@ export interface QueueWriterContext {
   /** Null for the writers that it uses itself. */
   readonly bestEffort: { write(destination: QueueDestination, message: Message): void } | null;
   readonly windDown?: WindDown;
+  /** Absent for writers with a single queue. */
+  readonly wideFanout?: WideFanout;
 }
 
-export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher {
+export class QueueWriter
+  implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher, WideWriter
+{
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   deadlineIndex = -1;
@@ -83,6 +91,8 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   /** Null if the sink ignores the alarms of other nodes. */
   private readonly peerAlarms: PeerAlarms | null;
   private readonly blockedTargets = new LazySet<PublishTarget>();
+  /** Null until a message has very many queues. */
+  private waiting: WaitingTargets | null = null;
   private block: PeerBlock | null = null;
   /** The node to which the publisher has sent a direct reply during its alarm. */
   private replyNodeId: string | null = null;
@@ -125,12 +135,12 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
   /** Publishes a message. @param targets at least one, without duplicates */
   write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
     if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(target);
-    if (targets.length > 1) this.hasFanOut = true;
+    const isSpread = targets.length > 1 && this.beginFanOut(targets.length, message);
     let isPending = false;
     let isRejected = false;
     let endedCount = 0;
     for (let i = 0; i < targets.length; i++) {
-      const outcome = this.give(targets[i]!, message, token);
+      const outcome = this.give(targets[i]!, message, token, isSpread);
       if (outcome === PublishOutcome.pending) {
         // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
@@ -142,7 +152,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     if (isPending && endedCount > 0) this.tracker.omit(token, endedCount);
     if (isPending && !this.tracker.answer(token, isRejected)) {
       if (!this.isOverLimit) this.checkLimit();
-      if (this.tracker.isAtMost) this.hurry(targets);
+      if (this.tracker.isAtMost && !isSpread) this.hurry(targets);
       if (this.context.windDown?.publishers) this.pauseForClose(this.context.windDown.publishers);
       return PublishResult.pending;
     }
@@ -151,6 +161,12 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
       this.tracker.close(token);
     }
     return isRejected ? PublishResult.rejected : PublishResult.accepted;
+  }
+
+  /** Returns whether the message must be spread over several turns. */
+  private beginFanOut(queueCount: number, message: Message): boolean {
+    this.hasFanOut = true;
+    return isWide(queueCount, message) && !this.isTransactional && this.context.wideFanout !== undefined;
   }
 
   /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */
@@ -221,6 +237,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     return slowest;
   }
 
+  get stuckQueue(): string | null {
+    for (const target of this.targets.values()) if (target.isStuck && target.pendingCount > 0) return target.describe();
+    return null;
+  }
+
   /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
   flush(): void {
     if (this.isCheckDue) this.checkAlarms();
@@ -234,11 +255,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.context.turn.markDirty(this);
   }
 
-  private give(target: PublishTarget, message: Message, token: number): PublishOutcome {
-    if (this.isBestEffort(target)) {
-      this.context.bestEffort!.write(target.destination, message);
-      return PublishOutcome.accepted;
+  private give(target: PublishTarget, message: Message, token: number, isSpread: boolean): PublishOutcome {
+    if ((isSpread || target.waitingBytes > 0) && target.alarm === null && !target.isMoved) {
+      return this.spread(target, message, token);
     }
+    if (this.isBestEffort(target)) return this.giveBestEffort(target, message);
     if (target.alarm !== null) return this.hold(target, message, token);
     if (target.isMoved) {
       if (target.isAway && !this.mayWait(message)) return PublishOutcome.rejected;
@@ -256,6 +277,11 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.setMoved(target);
     if (target.outstanding === 0) this.retryLater(target);
     return PublishOutcome.pending;
+  }
+
+  private giveBestEffort({ destination }: PublishTarget, message: Message): PublishOutcome {
+    this.context.bestEffort!.write(destination, message);
+    return PublishOutcome.accepted;
   }
 
   private isBestEffort({ destination }: PublishTarget): boolean {
@@ -324,6 +350,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
 
   private giveBuffered(target: PublishTarget, message: Message, token: number): PublishOutcome {
     if (target.destination.isGone) return PublishOutcome.gone;
+    if (this.isBestEffort(target)) return this.giveBestEffort(target, message);
     target.outstanding++;
     const outcome = target.destination.queue.publish(message, this, token);
     if (outcome !== PublishOutcome.pending) target.outstanding--;
@@ -365,6 +392,32 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     }
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX && this.sink.hasRoomToWait !== false;
     return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+  }
+
+  // Cold: a message has very many queues.
+
+  private spread(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    target.buffer(token, message);
+    this.waiting ??= new WaitingTargets(this);
+    this.context.wideFanout!.add(this.waiting, target, message);
+    return PublishOutcome.pending;
+  }
+
+  giveWaiting(target: PublishTarget): void {
+    if (target.isMoved || target.alarm !== null) return; // `flush` continues with it
+    target.isMoved = true; // so that new messages wait behind the buffered ones
+    this.askAgain(target);
+    if (target.isMoved) this.movedTargets.add(target);
+  }
+
+  onSliceGiven(): void {
+    this.checkLimit();
+  }
+
+  /** Returns null if no message waits for its turn. Otherwise, the promise resolves when the queues have them. */
+  whenGiven(): Promise<void> | null {
+    const { waiting } = this;
+    return waiting?.isListed === true ? new Promise((resolve) => waiting.onEmpty.push(resolve)) : null;
   }
 
   // Cold: another node has an alarm.
@@ -422,10 +475,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     this.countHeld(target, -target.heldBytes);
     target.heldCount = 0;
     target.alarm = null;
-    if (target.isMoved) return; // `flush` retries it
-    target.isMoved = true; // so that new messages wait behind the held ones
-    this.movedTargets.add(target);
-    this.askAgain(target);
+    this.giveWaiting(target);
   }
 
   private discardHeld({ what }: PeerBlock): void {
@@ -503,6 +553,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem, PeerAl
     const isOver =
       count > PENDING_COUNT_MAX * share ||
       bytes > PENDING_BYTES_MAX * share ||
+      (this.waiting !== null && this.waiting.bytes > WAITING_BYTES_MAX * share) ||
       (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient' && this.stalledTargets === 0);
     if (isOver === this.isOverLimit) return;
     this.isOverLimit = isOver;

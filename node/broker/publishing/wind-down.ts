@@ -12,11 +12,14 @@
 import type { Clock } from '../../../proto/base/clock.ts';
 import type { Deadlines } from '../base/deadlines.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
+import type { WideFanout } from './wide-fanout.ts';
 
 /** Longest wait for the leaders. It covers a commit on a slow disk. */
 const COMMIT_MS_MAX = 1500;
 /** Longest wait for acknowledgements. Consumers that need more time lose their messages to others. */
 const ACKS_MS_MAX = 250;
+/** Longest wait for messages with very many queues, which may have been published without confirms. */
+const FAN_OUT_MS_MAX = 10_000;
 const CHECK_MS = 5;
 
 export interface PausedPublisher {
@@ -31,11 +34,13 @@ export class WindDown {
   closeCount = 0;
   private readonly clock: Clock;
   private readonly deadlines: Deadlines;
+  private readonly wideFanout: WideFanout;
   private readonly queues: () => readonly QueueClient[];
 
-  constructor(clock: Clock, deadlines: Deadlines, queues: () => readonly QueueClient[]) {
+  constructor(clock: Clock, deadlines: Deadlines, wideFanout: WideFanout, queues: () => readonly QueueClient[]) {
     this.clock = clock;
     this.deadlines = deadlines;
+    this.wideFanout = wideFanout;
     this.queues = queues;
   }
 
@@ -59,6 +64,7 @@ export class WindDown {
     this.publishers = null;
     for (const publisher of paused) publisher.resume();
     for (const { holders } of used) holders.setPaused(false);
+    await this.until(FAN_OUT_MS_MAX, () => this.wideFanout.isIdle);
     await this.barrier();
   }
 

@@ -7,7 +7,6 @@ import { ChurnSet } from '../../../proto/base/churn-set.ts';
 import {
   ChannelCounters,
   type ClientConnection,
-  type ClientEventListener,
   ClientEvents,
   ConnectionCounters,
   type ConnectionRegistry,
@@ -17,6 +16,7 @@ import {
 import { DEFAULT_PROTOCOL } from '../meters/broker-meters.ts';
 import { addCounters, type CounterSums, sumsOf } from '../meters/counter-sums.ts';
 import type { Churn } from './churn.ts';
+import type { UnservedClients } from './unserved.ts';
 
 export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly connections = new ChurnSet<ClientConnection>();
@@ -27,7 +27,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly expiring = new Set<ClientConnection>();
   private readonly churn: Churn;
   private readonly events: ClientEvents;
-  watcher: Pick<ClientEventListener, 'onConnection'> | null = null;
+  watcher: Pick<UnservedClients, 'onConnection' | 'stuckQueueOf'> | null = null;
   /** Null while there are no statistics. */
   endedCounters: EndedCounters | null = null;
   /** The sums of the counters of closed connections and channels, for metrics. */
@@ -90,6 +90,10 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
 
   all(): IterableIterator<ClientConnection> {
     return this.connections.values();
+  }
+
+  stuckQueueOf({ identity }: ClientConnection): string | null {
+    return this.watcher?.stuckQueueOf(identity.connectionId) ?? null;
   }
 
   countOfVhost(vhost: string): number {

@@ -121,6 +121,11 @@ export class UnservedClients {
     else this.byConnectionId.delete(identity.connectionId);
   }
 
+  stuckQueueOf(connectionId: string): string | null {
+    const waiters = [...(this.byConnectionId.get(connectionId)?.waiters.values() ?? [])];
+    return waiters.map(({ stuckQueue }) => stuckQueue).find(Boolean) ?? null;
+  }
+
   /** Tells the owner of an exclusive queue, which may have no consumer. */
   onQueueDeleted(queue: QueueDefinition): void {
     this.ownerOf(queue)?.onQueueDeleted(queue);

@@ -318,6 +318,7 @@ export class FakeBroker implements BrokerForFrontEnds {
       countOfVhost: () => open.size,
       countOfUser: () => open.size,
       countOfProtocol: () => open.size,
+      stuckQueueOf: () => null,
     };
   }
 

@@ -31,6 +31,8 @@ export interface ConnectionState {
   readonly state: string;
   /** The reason why the node does not read the client's socket, or null. */
   readonly heldBy: string | null;
+  /** Names a queue that does not answer the publishes of the client. */
+  readonly stuckQueue?: string | null;
   /** Null if unknown. */
   readonly heldMs: number | null;
   readonly heartbeatSeconds: number;
@@ -143,7 +145,7 @@ function uncommitted({ channels }: ConnectionState): Finding | null {
   );
 }
 
-function unconfirmed({ channels }: ConnectionState): Finding | null {
+function unconfirmed({ channels, stuckQueue }: ConnectionState): Finding | null {
   const open = channels.filter((channel) => channel.unconfirmed > 0);
   const total = open.reduce((sum, channel) => sum + channel.unconfirmed, 0);
   if (total === 0) return null;
@@ -151,6 +153,11 @@ function unconfirmed({ channels }: ConnectionState): Finding | null {
   const evidence = open
     .slice(0, 5)
     .map(({ number, unconfirmed: waiting }) => `channel ${number}: ${waiting} unconfirmed`);
+  if (stuckQueue) {
+    const advice =
+      'Use explain queue for it. A client that limits its unconfirmed messages also stops for other queues.';
+    return warning('unconfirmed', `${text} Confirms wait for ${stuckQueue}.`, evidence, advice);
+  }
   if (total < UNCONFIRMED_MANY) return note('unconfirmed', text, evidence);
   return warning(
     'unconfirmed',
