@@ -16,13 +16,18 @@ export const id = {
   channelOpenOk: 0x0014000b,
   channelClose: 0x00140028,
   declareOk: 0x0032000b,
+  bindOk: 0x00320015,
   deleteOk: 0x00320029,
   qosOk: 0x003c000b,
+  consumeOk: 0x003c0015,
   cancel: 0x003c001e,
   cancelOk: 0x003c001f,
   returned: 0x003c0032,
+  deliver: 0x003c003c,
   ack: 0x003c0050,
   selectOk: 0x0055000b,
+  txSelectOk: 0x005a000b,
+  txCommitOk: 0x005a0015,
 };
 
 export function uint8(value) {
@@ -101,6 +106,10 @@ export function deleteQueue(channel, queue, { noWait = false } = {}) {
   return method(channel, 50, 40, ticket, shortString(queue), bits(false, false, noWait));
 }
 
+export function bind(channel, queue, exchange) {
+  return method(channel, 50, 20, ticket, shortString(queue), shortString(exchange), shortString(''), bits(), noTable);
+}
+
 export const prefetch = (channel, count) => method(channel, 60, 10, uint32(0), uint16(count), bits(false));
 
 export function consume(channel, queue, { noAck = false, noWait = false, tag = '', args = noTable } = {}) {
@@ -109,16 +118,27 @@ export function consume(channel, queue, { noAck = false, noWait = false, tag = '
 
 export const cancel = (channel, tag) => method(channel, 60, 30, shortString(tag), bits(false));
 export const ack = (channel, tag, isMultiple = true) => method(channel, 60, 80, uint64(tag), bits(isMultiple));
+export const reject = (channel, tag, requeue) => method(channel, 60, 90, uint64(tag), bits(requeue));
+/** Includes all earlier deliveries. */
+export const nack = (channel, tag, requeue) => method(channel, 60, 120, uint64(tag), bits(true, requeue));
 export const selectConfirms = (channel) => method(channel, 85, 10, bits(false));
 
 const headersFlag = 1 << 13;
 const deliveryModeFlag = 1 << 12;
+const priorityFlag = 1 << 11;
+const expirationFlag = 1 << 8;
 
 /** Returns the method, header and body frame of one message. `bodyBytes` may announce more than `body` contains. */
 export function publish(channel, { exchange = '', routingKey = '', mandatory = false, ...content }) {
   const { body = Buffer.alloc(0), bodyBytes = body.length, isPersistent = false, headers = null } = content;
-  const flags = deliveryModeFlag | (headers === null ? 0 : headersFlag);
-  const properties = [...(headers === null ? [] : [headers]), uint8(isPersistent ? 2 : 1)];
+  const present = [
+    [headersFlag, headers],
+    [deliveryModeFlag, uint8(isPersistent ? 2 : 1)],
+    [priorityFlag, content.priority === undefined ? null : uint8(content.priority)],
+    [expirationFlag, content.expiration === undefined ? null : shortString(`${content.expiration}`)],
+  ].filter(([, value]) => value !== null);
+  const flags = present.reduce((all, [flag]) => all | flag, 0);
+  const properties = present.map(([, value]) => value);
   const parts = [
     method(channel, 60, 40, ticket, shortString(exchange), shortString(routingKey), bits(mandatory)),
     frame(

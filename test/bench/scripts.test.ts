@@ -28,6 +28,7 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'sick-node.mjs': ['--only follower --settle 0.1 --seconds 1 --brokers warren', /follower.* \| [\d.]+ \([\d.,]+\)/],
   'soak.mjs': ['--minutes 0.02 --rate 0.2 --protocols', /lost 0, duplicated 0.*Published [1-9].*no findings/s],
   'start.mjs': ['1', /serving +median +[1-9]/],
+  'steps.mjs': ['--only ^fanout --scale 0.01 --once', /100 small messages \| - \| \d+ \| [1-9]/],
   'stomp.mjs': [`--only ^persistent ${warren}`, rate],
   'streams.mjs': [`--only large ${warren}`, rate],
   'table.mjs': [`--only C --brokers warren ${once}`, /\*\*C\*\* .*\| [1-9]/],
