@@ -318,3 +318,26 @@ for (const plan of [QUORUM, MIRRORED]) {
     assert.deepEqual([await markedOf(life, COUNT), life.confirmedCount], [[], COUNT]);
   });
 }
+
+const EVICTIONS = { 'x-max-length': 100, 'x-message-ttl': 1000 };
+
+for (const [kind, plan] of Object.entries(KINDS)) {
+  for (const [argument, limit] of Object.entries(EVICTIONS)) {
+    test(`a ${kind} queue delivers while ${argument} removes its first message faster than the disk commits`, async () => {
+      for (const way of ['get', 'consume']) {
+        const life = await Backlog.begin({ ...plan, arguments: [[argument, limit]] }, 0);
+        for (const node of life.nodes) node.diskDelayMs = 30;
+        const flood = async (ms: number): Promise<void> => {
+          for (let i = 0; i < ms / 10; i++) {
+            life.publish(5);
+            await life.world.live(10);
+          }
+        };
+        await flood(1500);
+        const reader = way === 'get' ? life.reader(life.leader).get() : life.reader(life.leader).consume(1);
+        await flood(400);
+        assert.equal(reader.deliveries.length + reader.replies.filter(({ type }) => type === 'got').length, 1, way);
+      }
+    });
+  }
+}

@@ -85,6 +85,13 @@ export class Eviction {
     return expiresAtMs !== 0 && expiresAtMs <= this.contents.timeMs && item.position < this.freshFrom;
   }
 
+  private evict(item: QueuedMessage, reason: 'maxlen' | 'expired'): void {
+    if (reason === 'maxlen') this.queue.counters.dropped++;
+    else this.queue.counters.expired++;
+    this.contents.lookAhead?.onEvicted();
+    this.contents.die(item, reason);
+  }
+
   // Limits (behaviours 128 and 134)
 
   /** Returns whether one more message would exceed a limit, even after deliveries and expiry. */
@@ -157,8 +164,7 @@ export class Eviction {
         this.contents.delayAgain(lane.shift());
         continue;
       }
-      this.queue.counters.dropped++;
-      this.contents.die(blocked ?? lane.shift(), 'maxlen');
+      this.evict(blocked ?? lane.shift(), 'maxlen');
     }
     this.isEnforcing = false;
   }
@@ -208,8 +214,7 @@ export class Eviction {
       }
       if (item === null || !this.isExpired(item)) return item;
       if (!this.mayDie) return null;
-      this.queue.counters.expired++;
-      this.contents.die(this.lanes.shift(), 'expired');
+      this.evict(this.lanes.shift(), 'expired');
     }
     this.queue.wake();
     return null;
@@ -236,8 +241,7 @@ export class Eviction {
         continue;
       }
       if (item === null || !this.isExpired(item) || !this.mayDie) return;
-      this.queue.counters.expired++;
-      this.contents.die(lane.shift(), 'expired');
+      this.evict(lane.shift(), 'expired');
     }
     this.queue.wake();
   }

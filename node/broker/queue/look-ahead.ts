@@ -2,7 +2,7 @@
  * Chooses the bound of a replicated queue: the messages that its next leader marks as redelivered.
  *
  *   no consumers        exactly the messages that were handed out
- *   a backlog           also the next ones: one prefetch, or as many as the consumers took in the last 100 to 200 ms
+ *   a backlog           also the next ones: one prefetch, or as many as left the queue in the last 100 to 200 ms
  *   consumers keep up   open: all messages, so that none has to wait for a commit, and nothing more is written
  *
  * The last two are decided for each lane. A bound moves when half of its lead is used, and travels with the settles.
@@ -53,7 +53,7 @@ export class LookAhead implements PermitUser {
   /** Without the feature, the log has no bound, which allows everything. */
   private isEnabled = false;
   private usedUntilMs = 0;
-  /** The deliveries in this period and in the one before. */
+  /** The deliveries and evictions in this period and in the one before. */
   private count = 0;
   private formerCount = 0;
   private periodEndMs = 0;
@@ -108,6 +108,11 @@ export class LookAhead implements PermitUser {
     this.isHoldingBack = !this.includes(item);
     if (!this.isHoldingBack) this.count++;
     return !this.isHoldingBack;
+  }
+
+  /** Counts a message that has expired or was dropped. Otherwise the first message could always be beyond the bound. */
+  onEvicted(): void {
+    this.count++;
   }
 
   /** Called when every node has repeated the publishes that it had sent to former leaders. */
