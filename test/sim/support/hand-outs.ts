@@ -30,6 +30,11 @@ export class HandOuts implements MessageObserver {
     this.world = world;
   }
 
+  /** A damaged replica leaves the in-sync set. In a pair, the next leader then cannot check its bound (rule 63). */
+  onDamaged(queueId: number): void {
+    if (this.world.nodes.length === 2) this.mayMark.add(queueId);
+  }
+
   onLed(queueId: number, epoch: number): void {
     const leaders = this.leaders.get(queueId) ?? [];
     const { nowMs, ledger } = this.world;

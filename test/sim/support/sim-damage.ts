@@ -61,6 +61,7 @@ function flipOne(world: BrokerWorld, random: Random, node: SimNode): boolean {
   if (candidates.length === 0) return false;
   database.flip(random.pick(candidates), FLIPPED_BYTE);
   world.tally('record damaged');
+  world.handOuts.onDamaged(queue.id);
   if (random.oneIn(2)) node.post(0, () => part.driver.repair(queue.id, 'the scrub has found a damaged record'));
   return true;
 }
