@@ -18,14 +18,14 @@ export function assignTasks(
   command: Extract<Command, { type: 'assign-tasks' }>,
   index: number,
 ): CommandReply {
-  const { nodeId, incarnation, released, claimed } = command;
+  const { nodeId, incarnation, released, claimed, stalled = [] } = command;
   for (const { key, epoch } of released) {
     const record = state.get('tasks', key);
     if (record?.epoch === epoch) state.remove('tasks', record);
   }
   for (const key of isOwnerUp(state, command) ? claimed : []) {
     const former = state.get('tasks', key);
-    if (former !== null && isOwnerUp(state, former)) continue;
+    if (former !== null && isOwnerUp(state, former) && !stalled.includes(former.nodeId)) continue;
     state.put('tasks', { key, nodeId, incarnation, epoch: index, isTakenOver: former !== null });
   }
   return { type: 'ok' };

@@ -211,7 +211,14 @@ const COMMANDS = {
   /** Deletes the record with this version, and the queues and subscriptions of its session. */
   'end-mqtt-session': { vhost: text, clientId: text, version: int },
   /** Gives up the tasks with these epochs, and takes those of `claimed` that have no live owner. */
-  'assign-tasks': { nodeId: text, incarnation: int, released: list(record({ key: text, epoch: int })), claimed: texts },
+  'assign-tasks': {
+    nodeId: text,
+    incarnation: int,
+    released: list(record({ key: text, epoch: int })),
+    claimed: texts,
+    /** The ids of nodes that do not count as live owners. Needs the feature `stalled_task_owners`. */
+    stalled: optional(texts),
+  },
   'set-cluster-name': { name: text },
   /** Sent when every member supports `level`. Never lowers the level of the cluster. */
   'raise-feature-level': { level: int },

@@ -60,6 +60,7 @@ const FEATURES = {
   shared_prefetch: { level: 16, description: 'Queues on all nodes share the global prefetch of a channel' },
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   sick_nodes: { level: 9, description: 'A slow or full node leaves the in-sync sets and leads no queue' },
+  stalled_task_owners: { level: 17, description: 'The tasks of a node whose disk hangs move to other nodes' },
   resting_clusters: { level: 14, description: 'Idle clusters of more than three nodes exchange fewer heartbeats' },
   retry_delayed: { level: 14, description: 'Any node can make the delayed messages of a queue due' },
   silent_nodes: { level: 13, description: 'Queues that depend on a silent node wait for it for a minute' },

@@ -267,6 +267,7 @@ export class ClusterNode {
       featureObstacles: (level) => this.member.featureUpgrade.obstacles(level),
       handOver: () => this.handOver(),
       isLeaseCurrent: () => this.member.liveness.isLeaseCurrent(this.parts.options.clock.monotonicMs()),
+      isDiskStalled: (nodeId) => this.member.health.of(nodeId).isDiskStalled,
       minority: () => this.member.minority(),
       hasVote: (nodeId) => this.member.metadata.status?.membership.voters.includes(nodeId) === true,
       shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),

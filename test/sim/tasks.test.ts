@@ -53,6 +53,25 @@ test('a node that is drained, stops or loses the plugin hands over its tasks wit
   }
 });
 
+test('the tasks of a node whose disk hangs move to another node, and stay there when it recovers', async () => {
+  for (const isController of [false, true]) {
+    const { world } = await startTasks(1);
+    const [name, { node }] = [...world.lastBeats].find(
+      ([, beat]) => (beat.node === world.controller) === isController,
+    )!;
+    await declare(world);
+    node.diskDelayMs = 15_000;
+    const { publisher } = new ConfirmedPublisher(world.connectTo(world.brokerOf(node)!).session);
+    publisher.publish(publisher.route('', 'out') as Route, message('', 'out', { deliveryMode: 2 }), 1);
+    await world.liveUntil(() => world.lastBeats.get(name)!.node !== node, 6000, 'a successor');
+    const successor = world.lastBeats.get(name)!.node;
+    node.diskDelayMs = 0;
+    await world.liveUntil(() => world.owners.get(node)!.owned.size === 0, 20_000, 'the recovery');
+    await world.live(1000);
+    assert.equal(world.lastBeats.get(name)!.node, successor);
+  }
+});
+
 test('an owner that learns late of a binding routes the messages that were published after it', async () => {
   const { world, nodes } = await startTasks(1);
   await declare(world);

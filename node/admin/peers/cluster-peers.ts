@@ -27,6 +27,7 @@ export interface ClusterPeers {
   shedLeaders(): Promise<void>;
   /** See `Liveness.isLeaseCurrent`. */
   isLeaseCurrent(): boolean;
+  isDiskStalled(nodeId: string): boolean;
   /** Returns null while this node has a majority. */
   minority(): Minority | null;
   /** Returns the listener for other nodes. */

@@ -15,6 +15,7 @@ export interface TaskContext
   readonly maxMessageBytes: number;
   /** See `Liveness.isLeaseCurrent`. */
   isLeaseCurrent(): boolean;
+  isDiskStalled(nodeId: string): boolean;
   /** Opens a connection that `signal` destroys. */
   connect(address: OutboundAddress, signal: AbortSignal): Promise<Socket>;
   links(): Promise<Links>;

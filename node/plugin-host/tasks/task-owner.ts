@@ -109,13 +109,14 @@ export class TaskOwner {
       task.abandon();
       this.owned.delete(key);
     }
+    const stalled = this.stalledNodeIds();
     const released: { key: string; epoch: number }[] = [];
     const vacant = [...this.plans.keys()].filter((key) => view.get('tasks', key) === null);
     for (const record of view.rows('tasks')) {
       const { key, epoch } = record;
       if (record.nodeId !== nodeId || record.incarnation !== incarnation) {
         // This includes tasks that no node plans. Only an owner can delete their records.
-        if (!isOwnerUp(view, record)) vacant.push(key);
+        if (!isOwnerUp(view, record) || stalled.includes(record.nodeId)) vacant.push(key);
         continue;
       }
       const task = this.owned.get(key) ?? new OwnedTask(this.context, record);
@@ -126,7 +127,15 @@ export class TaskOwner {
       task.isReleased = plan === null && nowMs >= task.safeAtMs && !task.isCleaning;
       if (task.isReleased) released.push({ key, epoch });
     }
-    this.propose(released, this.choose(isWilling && hasFeature(view, 'plugin_tasks') ? vacant : [], nowMs));
+    const mayClaim = isWilling && hasFeature(view, 'plugin_tasks') && !stalled.includes(nodeId);
+    this.propose(released, this.choose(mayClaim ? vacant : [], nowMs), stalled);
+  }
+
+  /** Such a node applies no change of the metadata, so its tasks cannot act (T2). */
+  private stalledNodeIds(): readonly string[] {
+    const { view } = this.context.metadata;
+    if (!hasFeature(view, 'stalled_task_owners')) return [];
+    return [...view.rows('nodes')].map(({ nodeId }) => nodeId).filter((nodeId) => this.context.isDiskStalled(nodeId));
   }
 
   /** Returns the vacant tasks that this node claims now. Their keys spread them over the nodes. */
@@ -142,13 +151,24 @@ export class TaskOwner {
     });
   }
 
-  private propose(allReleased: readonly { key: string; epoch: number }[], allClaimed: readonly string[]): void {
+  private propose(
+    allReleased: readonly { key: string; epoch: number }[],
+    allClaimed: readonly string[],
+    stalled: readonly string[],
+  ): void {
     if (this.proposal !== null || allReleased.length + allClaimed.length === 0) return;
     const { metadata, nodeId, incarnation } = this.context;
     const released = allReleased.slice(0, KEYS_PER_COMMAND_MAX);
     const claimed = allClaimed.slice(0, KEYS_PER_COMMAND_MAX);
     this.proposal = metadata
-      .propose({ type: 'assign-tasks', nodeId, incarnation, released, claimed })
+      .propose({
+        type: 'assign-tasks',
+        nodeId,
+        incarnation,
+        released,
+        claimed,
+        ...(stalled.length > 0 ? { stalled } : {}),
+      })
       .catch((fault: unknown) => {
         if (!(fault instanceof MetadataUnavailable)) throw fault; // otherwise, the next step tries again
       })

@@ -45,6 +45,7 @@ export class Tasks {
   start(node: NodeParts, rules: OutboundRules, stops: Stops): void {
     const { clusterNodeTimeoutMs: nodeTimeoutMs, maxMessageBytes } = node.config.values;
     const isLeaseCurrent = (): boolean => node.peers?.isLeaseCurrent() ?? true;
+    const isDiskStalled = (nodeId: string): boolean => node.peers?.isDiskStalled(nodeId) === true;
     const timers = new SystemTimers();
     let outbound: Outbound | null = null;
     const connect = async (address: OutboundAddress, signal: AbortSignal) => {
@@ -53,7 +54,7 @@ export class Tasks {
       return outbound.connect(address, signal);
     };
     const links = new OnDemand(async () => new (await import('../links/links.ts')).Links(node)).get;
-    const context = { ...node, timers, nodeTimeoutMs, maxMessageBytes, isLeaseCurrent, connect, links };
+    const context = { ...node, timers, nodeTimeoutMs, maxMessageBytes, isLeaseCurrent, isDiskStalled, connect, links };
     this.owner = stops.own(new TaskOwner(context, this.plans));
     this.startedReports = new TaskReports(this.owner, () => this.planners.flush());
     stops.own(this.planners).start(node);

@@ -80,7 +80,7 @@ const SAMPLES: { readonly [T in Command['type']]: Omit<Extract<Command, { type: 
     },
   },
   'end-mqtt-session': client,
-  'assign-tasks': { ...life, released: [{ key: 'k', epoch: 1 }], claimed: ['k'] },
+  'assign-tasks': { ...life, released: [{ key: 'k', epoch: 1 }], claimed: ['k'], stalled: ['b'] },
   'set-cluster-name': { name: 'n' },
   'raise-feature-level': { level: 1 },
   'batch-part': { batchId: 'a/1', part: 0, commands: [] },
@@ -146,6 +146,7 @@ test('only the recorded fields may be absent', () => {
     'put-policy.policy.ttlSinceMs',
     'put-parameter.parameter.user',
     'put-mqtt-session.session.hasLostSubscriptions',
+    'assign-tasks.stalled',
   ];
   assert.deepEqual(accepting(undefined), [...UNCHECKED, ...optional].sort());
 });

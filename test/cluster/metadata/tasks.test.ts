@@ -14,7 +14,7 @@ function after(commands: readonly Command[]): MetadataState {
   return state;
 }
 
-test('a task changes its owner only if that node has released it, is down or has restarted', () => {
+test('a task changes its owner only if that node has released it, is down, is stalled or has restarted', () => {
   const assign = { type: 'assign-tasks', nodeId: 'a', incarnation: 1, claimed: [], released: [] } as const;
   const claim = (nodeId: string): Command => ({ ...assign, nodeId, claimed: ['t'] });
   const release = (epoch: number): Command => ({ ...assign, released: [{ key: 't', epoch }] });
@@ -25,6 +25,8 @@ test('a task changes its owner only if that node has released it, is down or has
     [[release(9)], 'a', false], // a late release of an earlier epoch
     [[down('a')], 'b', true],
     [[registerNode({ nodeId: 'a', name: 'a', incarnation: 2 })], 'b', true],
+    [[{ ...assign, nodeId: 'b', claimed: ['t'], stalled: ['a'] }], 'b', true],
+    [[{ ...assign, nodeId: 'b', claimed: ['t'], stalled: ['c'] }], 'a', false],
     [[down('a'), down('b')], 'a', false],
   ];
   for (const [between, ...expected] of cases) {

@@ -60,7 +60,7 @@ export class TaskWorld extends BrokerWorld {
 
   private contextOf(part: BrokerPart): TaskContext {
     const { nodeId, incarnation, time, clock, machine } = part.process;
-    const { metadata, liveness } = part.metadata.member;
+    const { metadata, liveness, health } = part.metadata.member;
     const note = (text: string): void => this.onText(part, text);
     const after = (delayMs: number, run: () => void) => {
       let isCancelled = part.broker === null;
@@ -80,6 +80,7 @@ export class TaskWorld extends BrokerWorld {
       nodeTimeoutMs: NODE_TIMEOUT_MS,
       maxMessageBytes: 1_000_000,
       isLeaseCurrent: () => part.broker !== null && liveness.isLeaseCurrent(clock.monotonicMs()),
+      isDiskStalled: (id) => health.of(id).isDiskStalled,
       connect: () => assert.fail('the simulation has no other systems'),
       links: () => assert.fail('the simulation has no other brokers'),
     };
