@@ -1,8 +1,7 @@
-/** The pause before the next attempt at something that has failed. It doubles with each failure in a row. */
+/** For each object, the pause before the next attempt at something that has failed. It doubles with each failure in a row. */
 
-export class GrowingPause {
-  untilMs = Number.NEGATIVE_INFINITY;
-  private ms = 0;
+export class GrowingPauses<Key extends object> {
+  private readonly pauses = new WeakMap<Key, { readonly ms: number; readonly untilMs: number }>();
   private readonly firstMs: number;
   private readonly msMax: number;
 
@@ -11,8 +10,16 @@ export class GrowingPause {
     this.msMax = msMax;
   }
 
-  onFailure(nowMs: number): void {
-    this.ms = Math.min(this.msMax, Math.max(this.firstMs, 2 * this.ms));
-    this.untilMs = nowMs + this.ms;
+  untilMs(key: Key): number {
+    return this.pauses.get(key)?.untilMs ?? Number.NEGATIVE_INFINITY;
+  }
+
+  onFailure(key: Key, nowMs: number): void {
+    const ms = Math.min(this.msMax, Math.max(this.firstMs, 2 * (this.pauses.get(key)?.ms ?? 0)));
+    this.pauses.set(key, { ms, untilMs: nowMs + ms });
+  }
+
+  reset(key: Key): void {
+    this.pauses.delete(key);
   }
 }

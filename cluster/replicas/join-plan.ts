@@ -3,7 +3,7 @@
  * the end of each turn. A follower that was refused waits before it tries again. So does one whose link broke during its
  * join or sync, because that work may have been the cause. These pauses grow.
  */
-import { GrowingPause } from './growing-pause.ts';
+import { GrowingPauses } from './growing-pause.ts';
 import type { QueueCopy } from './queue-copy.ts';
 
 const PER_TURN = 250;
@@ -15,8 +15,8 @@ export class JoinPlan {
   private readonly wanted = new Set<QueueCopy>();
   /** Refused followers, with the time of their next attempt. */
   private readonly refused = new Map<QueueCopy, number>();
-  private readonly refusals = new WeakMap<QueueCopy, GrowingPause>();
-  private readonly interruptions = new WeakMap<QueueCopy, GrowingPause>();
+  private readonly refusals = new GrowingPauses<QueueCopy>(AGAIN_MS_MIN, REFUSED_MS_MAX);
+  private readonly interruptions = new GrowingPauses<QueueCopy>(AGAIN_MS_MIN, INTERRUPTED_MS_MAX);
   private readonly nowMs: () => number;
 
   constructor(nowMs: () => number) {
@@ -25,30 +25,24 @@ export class JoinPlan {
 
   /** Adds a follower whose leader, or the link to it, is new. */
   add(copy: QueueCopy): void {
-    this.refusals.delete(copy);
+    this.refusals.reset(copy);
     this.remove(copy);
-    const pause = this.interruptions.get(copy);
-    if (pause !== undefined && pause.untilMs > this.nowMs()) this.refused.set(copy, pause.untilMs);
+    const untilMs = this.interruptions.untilMs(copy);
+    if (untilMs > this.nowMs()) this.refused.set(copy, untilMs);
     else this.wanted.add(copy);
   }
 
   addRefused(copy: QueueCopy): void {
-    this.refused.set(copy, this.lengthen(this.refusals, copy, REFUSED_MS_MAX));
+    this.refusals.onFailure(copy, this.nowMs());
+    this.refused.set(copy, this.refusals.untilMs(copy));
   }
 
   /** Call it before the follower learns that the link to its leader is down. */
   onLinkDown(copy: QueueCopy): void {
     const { follower, replica } = copy;
     if (follower === null || follower.isIdle) return;
-    if (follower.isFollowing && !replica.isSyncOpen) this.interruptions.delete(copy);
-    else this.lengthen(this.interruptions, copy, INTERRUPTED_MS_MAX);
-  }
-
-  private lengthen(pauses: WeakMap<QueueCopy, GrowingPause>, copy: QueueCopy, msMax: number): number {
-    const pause = pauses.get(copy) ?? new GrowingPause(AGAIN_MS_MIN, msMax);
-    pauses.set(copy, pause);
-    pause.onFailure(this.nowMs());
-    return pause.untilMs;
+    if (follower.isFollowing && !replica.isSyncOpen) this.interruptions.reset(copy);
+    else this.interruptions.onFailure(copy, this.nowMs());
   }
 
   remove(copy: QueueCopy): void {

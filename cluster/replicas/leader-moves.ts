@@ -15,7 +15,7 @@ import { membersOf } from '../metadata/members.ts';
 import type { PlacementNode } from '../metadata/placement.ts';
 import { type FrameHandler, PeerChannel } from '../peer-network.ts';
 import { Severity } from '../replication/role.ts';
-import { GrowingPause } from './growing-pause.ts';
+import { GrowingPauses } from './growing-pause.ts';
 import { type Going, HandOver, type Ready } from './hand-over.ts';
 import { leaderCounts, movesToBalance, type PlannedMove } from './leader-balance.ts';
 import type { ReplicationOptions } from './options.ts';
@@ -55,7 +55,7 @@ export class LeaderMoves implements FrameHandler {
   private shedding: Shedding[] = [];
   private balancing: Balancing[] = [];
   /** The queues whose last hand-over has found no successor. Each attempt interrupts their clients. */
-  private readonly failures = new WeakMap<QueueCopy, GrowingPause>();
+  private readonly failures = new GrowingPauses<QueueCopy>(AGAIN_MS_MIN, AGAIN_MS_MAX);
   isStopping = false;
 
   constructor(options: ReplicationOptions, copies: ReadonlyMap<number, QueueCopy>) {
@@ -133,20 +133,14 @@ export class LeaderMoves implements FrameHandler {
   private onReady(moves: readonly Ready[]): void {
     const { node, health, metadata } = this.options;
     for (const { copy, to } of moves) {
-      if (to === node.nodeId) this.noteFailure(copy);
-      else this.failures.delete(copy);
+      if (to === node.nodeId) this.failures.onFailure(copy, this.nowMs());
+      else this.failures.reset(copy);
     }
     this.propose(moves);
     // A former release would take a late offer for a request, and hand the queue over again.
     if (health.severityOf(node.nodeId) === Severity.none || !hasFeature(metadata.view, 'busy_nodes')) return;
     const others = moves.filter(({ to }) => to !== node.nodeId);
     this.ask(others.map(({ copy, to }) => ({ queueId: copy.queue.id, from: to, to })));
-  }
-
-  private noteFailure(copy: QueueCopy): void {
-    const pause = this.failures.get(copy) ?? new GrowingPause(AGAIN_MS_MIN, AGAIN_MS_MAX);
-    this.failures.set(copy, pause);
-    pause.onFailure(this.nowMs());
   }
 
   private propose(moves: readonly Ready[]): void {
@@ -189,7 +183,7 @@ export class LeaderMoves implements FrameHandler {
     const queues: Going[] = [];
     for (const { queueId, to } of moves) {
       const copy = this.copies.get(queueId);
-      if (copy !== undefined && this.nowMs() >= (this.failures.get(copy)?.untilMs ?? 0)) queues.push({ copy, to });
+      if (copy !== undefined && this.nowMs() >= this.failures.untilMs(copy)) queues.push({ copy, to });
     }
     this.begin(queues, () => {});
   }
