@@ -137,6 +137,21 @@ test('a leader that does not answer delays the end by 3 s, and no publisher is p
   assert.equal(client.pauses, 0);
 });
 
+test('publishers are paused half a second after the consumers, even if commits are slow', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const node = life.others[0]!;
+  const reader = life.reader(node).consume();
+  const client = publishOn(life, node, { everyMs: 20 });
+  await life.world.live(100);
+  for (const one of life.nodes) one.diskDelayMs = 600;
+  let undelivered = Number.NaN;
+  await windDown(life, node, () => {
+    undelivered = client.sent - reader.deliveries.length;
+  });
+  assert.equal(client.pauses, 1);
+  assert.ok(undelivered <= 27, `${undelivered} messages`);
+});
+
 test('the consumer of an auto-delete queue gets every message that is confirmed before it is closed', async () => {
   const life = new Backlog();
   await life.start();

@@ -16,7 +16,10 @@ import type { WideFanout } from './wide-fanout.ts';
 
 /** Longest wait for the leaders. It covers a commit on a slow disk. */
 const COMMIT_MS_MAX = 1500;
-/** Longest wait for acknowledgements. Consumers that need more time lose their messages to others. */
+/**
+ * Longest wait for the last deliveries, and then for acknowledgements. Consumers that need more time lose their messages
+ * to others. Both are short, because transient messages that arrive meanwhile are lost if all nodes stop.
+ */
 const ACKS_MS_MAX = 250;
 /** Longest wait for messages with very many queues, which may have been published without confirms. */
 const FAN_OUT_MS_MAX = 10_000;
@@ -47,11 +50,11 @@ export class WindDown {
   /** @param close closes the connections */
   async run(close: () => Promise<void>): Promise<void> {
     // Messages that have waited for a hand-over are still delivered. If all nodes stop, the transient ones end with them.
-    let isCommitting = await this.barrier();
+    const isCommitting = await this.barrier();
     const used = this.usedQueues();
     // An auto-delete queue ends with its consumers, and would lose the messages that arrive during the pause.
     for (const { holders, definition } of used) if (!definition.isAutoDelete) holders.setPaused(true);
-    isCommitting &&= await this.barrier();
+    if (isCommitting) await this.barrier(ACKS_MS_MAX);
     await this.until(ACKS_MS_MAX, () => !used.some(({ holders }) => holders.hasUnsettled));
     if (isCommitting) {
       const publishers = this.publishers ?? new Set();
@@ -73,12 +76,12 @@ export class WindDown {
   }
 
   /** Resolves with false if a leader has not answered in time. A queue without a link answers at once. */
-  private barrier(): Promise<boolean> {
+  private barrier(limitMs = COMMIT_MS_MAX): Promise<boolean> {
     const queues = this.usedQueues();
     let count = queues.length;
     const sink = { onQueueReply: () => void count-- };
     for (const queue of queues) queue.barrier(sink, 0);
-    return this.until(COMMIT_MS_MAX, () => count === 0);
+    return this.until(limitMs, () => count === 0);
   }
 
   /** Resolves with false at the time limit. */
