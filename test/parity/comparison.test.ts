@@ -19,6 +19,7 @@ const SILENT_LEADER = 'all-synced@1.not-durable.plain.transient@3.acks@3';
 const BACKLOG = 'nodes-synced@2.durable.plain.persistent@2.backlog@2';
 const BYSTANDER = 'bystander.fanout.amqp091';
 const LONE = 'nodes-synced@1.durable.plain.persistent@3.backlog@3';
+const EXCLUSIVE = 'one@1.exclusive.plain.transient@1.acks@1';
 const SHOVEL = 'bystander.shovel.amqp091';
 const STOMP = 'bystander.connection.stomp';
 const REFUSED = { publisherClosed: 1, confirmWait: 20 };
@@ -90,6 +91,9 @@ const cases: readonly Case[] = [
   ['a queue with a running replica must not nack', 'stop', TWO_COPIES, { nacked: 3 }, REFUSED, ['nacked']],
   ['a mirror that was away may mark all', 'pause-then-kill', LONE, { marked: 500 }, {}, []],
   ['a mirror that was never away must not', 'kill', LONE, { marked: 500 }, {}, ['marked']],
+  ['the owner of an exclusive queue may be closed after a minute', 'partition-75s', EXCLUSIVE, CLOSED, {}, []],
+  ['it must outlast a short partition', 'partition-10s', EXCLUSIVE, CLOSED, {}, ['consumerClosed']],
+  ['a transient message in transit may end with all nodes', 'restart-all', SILENT_LEADER, { lost: 2 }, {}, []],
   ['a shovel may wait for a majority', 'majority-loss', SHOVEL, { gap: 25 }, {}, []],
   ['it must not wait for one node', 'power-loss', SHOVEL, { gap: 25 }, {}, ['gap']],
   ['a receipt may wait, but no delivery', 'pause-20s', STOMP, { confirmWait: 20, gap: 20 }, {}, ['gap']],

@@ -81,6 +81,15 @@ export const differences: readonly Difference[] = [
         : 0,
   },
   {
+    // RabbitMQ does the same when it notices the partition, which takes 60 to 75 s.
+    subject: 'an exclusive queue on a node that is cut off for a minute',
+    limitOf: ({ event, queue }, measure) => {
+      const isCutOff =
+        event.name === 'partition-75s' && isQueue(queue) && queue.life === 'exclusive' && queue.leader === 1;
+      return isCutOff && ['publisherClosed', 'consumerClosed', 'vanished'].includes(measure) ? 1 : 0;
+    },
+  },
+  {
     subject: 'a STOMP receipt while an earlier message waits for its queue',
     limitOf: ({ queue }, measure) => (isStompNeighbour(queue) && measure === 'confirmWait' ? SILENCE + WAIT_NOISE : 0),
   },
@@ -119,7 +128,7 @@ export function compare(cell: Cell, warren: Outcome, rabbit: Outcome, extraNoise
 function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome, extraNoise: number): number {
   // A message that is late, refused, marked or repeated is better than one that is lost.
   const lost = rabbit.lost > IN_TRANSIT ? rabbit.lost : 0;
-  const luck = event.interrupts && isQueue(queue) ? luckOf(queue, measure, rabbit) : 0;
+  const luck = event.interrupts && isQueue(queue) ? luckOf({ event, queue }, measure, rabbit) : 0;
   // Warren chooses the node of a shovel itself, so a shovel may have to fail over.
   const staysPut = isBystander(queue) && queue.shares !== 'shovel' && rabbit.consumerClosed === 0;
   const noise = extraNoise + (staysPut ? BYSTANDER_NOISE : WAIT_NOISE);
@@ -158,14 +167,16 @@ function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome, extr
 }
 
 /** Returns the count that the end of a process can cause in any broker. */
-function luckOf({ consumers, feature, copies, life, messages }: QueueCase, measure: Measure, rabbit: Outcome): number {
+function luckOf({ event, queue }: Cell<QueueCase>, measure: Measure, rabbit: Outcome): number {
+  const { consumers, feature, copies, life, messages } = queue;
   // Until its clients have declared a deleted queue again, the publisher may or may not send to it.
   if (rabbit.vanished > 0 && (measure === 'lost' || measure === 'nacked')) return 2 * IN_TRANSIT;
   const isStored = messages === 'persistent' && (life === 'durable' || life === 'expires');
   const hasDeadLetters = feature === 'dead-letters';
+  const losesMemory = copies === 'one' || event.name === 'restart-all';
   switch (measure) {
     case 'lost':
-      return consumers === 'no-acks' || hasDeadLetters || (copies === 'one' && !isStored) ? IN_TRANSIT : 0;
+      return consumers === 'no-acks' || hasDeadLetters || (losesMemory && !isStored) ? IN_TRANSIT : 0;
     case 'repeated':
       return IN_TRANSIT;
     case 'unmarked':
