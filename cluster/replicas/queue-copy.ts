@@ -147,6 +147,7 @@ export class QueueCopy implements LeaderOutput {
       onRefused: () => host.wantJoin(this, true),
       onLoss: (cut, watermark) => host.warn(lossText(this.name, cut, watermark)),
       onDispute: () => host.disputes.add(this),
+      wake: () => host.scheduler.wake(this),
     });
     host.damaged.onFollowing(this);
     host.wantJoin(this, false);
@@ -190,6 +191,7 @@ export class QueueCopy implements LeaderOutput {
    */
   flush(nowMs: number, advanceAfterMs: number): boolean {
     const { leader, sent, host } = this;
+    this.follower?.compare();
     if (leader === null) return false;
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);

@@ -1,6 +1,6 @@
 /**
- * Compares the leader's live positions with a follower's log, for a diff sync (rule 25). A scattered backlog needs many
- * frames, and each is compared when it arrives, so that the last one does not stop the node for long.
+ * Compares the leader's live positions with a follower's log, for a diff sync (rule 25). A scattered backlog is compared
+ * in parts, so that it does not stop the node for long.
  *
  * It changes nothing in the log. While a follower joins, its messages change only if damaged ones become holes. The
  * comparison then begins again.
@@ -8,8 +8,11 @@
 import { PositionSet } from '../../proto/base/position-set.ts';
 import type { ReplicaLog, SyncPlan } from '../../storage/replicas/replica-store.ts';
 
+/** The follower's ranges that one part compares. */
+const PART_RANGES_MAX = 100_000;
+
 interface Compared {
-  readonly log: Pick<ReplicaLog, 'live' | 'planSync'>;
+  readonly log: Pick<ReplicaLog, 'live' | 'planSync' | 'sliceEnd'>;
   readonly holes: PositionSet;
   readonly wanted: PositionSet | null;
   readonly repairCount: number;
@@ -22,6 +25,13 @@ export class LiveDiff {
   /** The first position that was not compared yet. */
   private from = 0;
   private repairCount = -1;
+
+  /** Like `advance`, but compares only one part. Returns false if it has ended before `until`. */
+  advanceSome(replica: Compared, live: PositionSet, until: number, cut: number): boolean {
+    const end = Math.min(until, replica.log.sliceEnd?.(this.from, PART_RANGES_MAX) ?? until);
+    this.advance(replica, live, end, cut);
+    return end === until;
+  }
 
   /**
    * Compares the next positions.

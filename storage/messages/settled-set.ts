@@ -12,6 +12,7 @@
  * 4,096 positions, of which only the changed ones are written.
  */
 import { RangeList } from '../../proto/base/range-list.ts';
+import { RangeCursor } from '../../proto/base/range-passes.ts';
 
 export const PAGE_POSITIONS = 4096;
 
@@ -25,6 +26,11 @@ export class SettledSet extends RangeList {
   constructor(low: number) {
     super();
     this.low = low;
+  }
+
+  /** Reads the ranges above the watermark. */
+  cursor(): RangeCursor {
+    return new RangeCursor(this.pages, 'ranges', 0, Number.MAX_SAFE_INTEGER);
   }
 
   has(position: number): boolean {

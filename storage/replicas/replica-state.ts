@@ -3,7 +3,7 @@
  * queue-record. They contain only persistent messages, and are written only in synced commits.
  */
 
-import type { PositionSet } from '../../proto/base/position-set.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix, queueKey } from '../database/message-keys.ts';
@@ -82,7 +82,7 @@ export function restoredChain(store: ChainStore, queueId: number, state: LaneSta
   const { lane, settled, last, head, count, bodyBytes, sweeps } = state;
   const chain = newChain(store, queueId, lane, true);
   chain.settled.add(0, settled.low);
-  for (let i = 0; i < settled.rangeCount; i++) chain.settled.add(settled.first(i), settled.last(i));
+  chain.settled.takeAll(PositionSet.union([settled.cursor()]));
   if (settled.isPaged) for (const page of chain.settled.changedPages) chain.settled.storedPages.add(page);
   chain.settled.changedPages.clear();
   chain.isPaged = settled.isPaged;

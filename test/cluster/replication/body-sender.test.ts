@@ -56,7 +56,7 @@ class SyncingQueue {
       { epoch: 1, metadataIndex: 1 } as QueueRole,
       { incarnation: 1, assignment: 1, isUncompared: false },
       { isAutomatic: true, positionsMax },
-      { send, onRefused() {}, onLoss() {}, onDispute() {} },
+      { send, onRefused() {}, onLoss() {}, onDispute() {}, wake() {} },
     );
     this.follower.join(1);
     const head = { queueId: 1, epoch: 1, feedId: 1, isLast: true, cut: -1, position: COUNT - 1 };

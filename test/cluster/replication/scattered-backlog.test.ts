@@ -6,13 +6,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { purgedRanges } from '../../../cluster/replicas/log-entries.ts';
 import { answerJoin } from '../../../cluster/replication/diff-sync.ts';
-import { FollowerLog } from '../../../cluster/replication/follower-log.ts';
+import { EARLY_BATCHES_MAX, FollowerLog } from '../../../cluster/replication/follower-log.ts';
 import { LiveDiff } from '../../../cluster/replication/live-diff.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
 import type { QueueRole } from '../../../cluster/replication/role.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { RangeList } from '../../../proto/base/range-list.ts';
 import { RangeCursor } from '../../../proto/base/range-passes.ts';
+import { operationBytes } from '../../../proto/entry/operation.ts';
 import {
   type BatchFrame,
   decodeFrame,
@@ -86,7 +87,7 @@ for (const isHalfSettled of [false, true]) {
       { epoch: 1, metadataIndex: 1, isUncleanAllowed: false } as QueueRole,
       { incarnation: 1, assignment: 1, isUncompared: false },
       { isAutomatic: true, positionsMax: 100 },
-      { send: (frame) => sent.push(frame), onRefused() {}, onLoss() {}, onDispute() {} },
+      { send: (frame) => sent.push(frame), onRefused() {}, onLoss() {}, onDispute() {}, wake() {} },
     );
     follower.join(1);
     const join = decodeFrame(sent[0]!) as JoinFrame;
@@ -137,6 +138,67 @@ for (const isHalfSettled of [false, true]) {
     ]);
   });
 }
+
+/** Returns a follower that has got the answer to its join, and compares 100 positions in each turn. */
+async function comparing() {
+  const [leader, mirror] = [replicaOn(await backlog(1000, true)), replicaOn(await backlog(500))];
+  mirror.log.sliceEnd = (from) => from + 99;
+  const told = { sent: [] as Buffer[], refusals: [] as string[], wakes: 0 };
+  const follower = new FollowerLog(
+    mirror,
+    { epoch: 1, metadataIndex: 1, isUncleanAllowed: false } as QueueRole,
+    { incarnation: 1, assignment: 1, isUncompared: false },
+    { isAutomatic: true, positionsMax: 100 },
+    {
+      send: (frame) => told.sent.push(frame),
+      onRefused: (reason) => told.refusals.push(reason),
+      onLoss() {},
+      onDispute() {},
+      wake: () => told.wakes++,
+    },
+  );
+  follower.join(1);
+  const join = decodeFrame(told.sent[0]!) as JoinFrame;
+  follower.onSync(decodeFrame(answerJoin(leader, join, false).frames[0]!) as SyncFrame);
+  const send = (position: number): void => {
+    const bytes = operationBytes(publish(position, true, 1, 0));
+    follower.onBatch(decodeFrame(encodeBatch(join, position, 1, position, 1, bytes) as Buffer) as BatchFrame);
+  };
+  const finish = (): void => {
+    for (let turn = 0; turn < told.wakes; turn++) follower.compare();
+  };
+  return { leader, mirror, follower, told, send, finish };
+}
+
+test('a long comparison takes several turns, and the batches of that time are appended afterwards', async () => {
+  const { leader, mirror, follower, told, send, finish } = await comparing();
+  send(1000);
+  assert.deepEqual([follower.isFollowing, mirror.present(999).size], [false, 500]);
+  finish();
+  assert.deepEqual([follower.isFollowing, told.wakes, mirror.last], [true, 9, 1000]);
+  assert.deepEqual(mirror.present(999).toRanges(), leader.log.live(499).toRanges());
+  assert.deepEqual(mirror.wanted!.toRanges(), leader.log.live(999, null, 500).toRanges());
+});
+
+test('a comparison ends at once if too many batches wait for it', async () => {
+  const { mirror, send } = await comparing();
+  for (let i = 0; i <= EARLY_BATCHES_MAX; i++) send(1000 + i);
+  assert.deepEqual([mirror.last, mirror.present(999).size], [1000 + EARLY_BATCHES_MAX, 250]);
+});
+
+test('a waiting batch that does not fit makes the follower join again', async () => {
+  const { follower, told, send, finish } = await comparing();
+  send(1005);
+  finish();
+  assert.deepEqual([follower.isIdle, told.refusals], [true, ['operations from 1005, this log ends at 999']]);
+});
+
+test('a comparison ends with its link, and changes nothing', async () => {
+  const { mirror, follower, finish } = await comparing();
+  follower.onLinkDown();
+  finish();
+  assert.deepEqual([follower.isIdle, mirror.present(999).size], [true, 500]);
+});
 
 test('a message that is found damaged between two frames of the answer is fetched', () => {
   const live = PositionSet.of([0, 9]);

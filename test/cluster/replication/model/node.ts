@@ -171,6 +171,7 @@ export class ModelNode {
           onRefused: () => {},
           onLoss: () => {},
           onDispute: () => recoverDisputed(this.world, this),
+          wake: () => this.follower?.compare(),
         },
       );
       this.world.rules.plantFollower(this.follower);

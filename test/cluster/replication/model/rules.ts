@@ -2,9 +2,11 @@
  * The rules that a walk can disable, one at a time. If the walks pass without a rule, they do not test that rule. Where
  * production code implements the rule, `plant` replaces the method in the objects of this world only.
  */
+
 import type { EpochHistory } from '../../../../cluster/replication/epoch-history.ts';
 import type { FollowerLog } from '../../../../cluster/replication/follower-log.ts';
 import type { LeaderLog } from '../../../../cluster/replication/leader-log.ts';
+import { LiveDiff } from '../../../../cluster/replication/live-diff.ts';
 import type { Replica } from '../../../../cluster/replication/replica.ts';
 import type { QueueRole } from '../../../../cluster/replication/role.ts';
 import { PositionSet } from '../../../../proto/base/position-set.ts';
@@ -130,7 +132,7 @@ export class Rules {
       case 'diffCut': {
         const startSync = replica.startSync.bind(replica);
         replace(replica, 'startSync', ((answer: Parameters<typeof startSync>[0]) =>
-          startSync({ ...answer, cut: replica.last })) as never);
+          startSync({ ...answer, cut: replica.last, diff: new LiveDiff() })) as never);
         return;
       }
       case 'diffWanted': {
