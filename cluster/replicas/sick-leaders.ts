@@ -31,6 +31,8 @@ export class SickLeaders implements PeerListener {
   private readonly askToMove: (moves: readonly PlannedMove[]) => void;
   /** By queue id: since when the queue should move. */
   private askedSinceMs = new Map<number, number>();
+  /** Doubles each time that leaders must be taken from a node that has not handed them over. */
+  private askedMax = ASKED_MAX;
   private isAsked = false;
   private lookAtMs = 0;
   /** By node id: the time when the last link ended because it lost data. */
@@ -59,6 +61,7 @@ export class SickLeaders implements PeerListener {
     const formerSinceMs = this.askedSinceMs;
     if (sick.size === 0) {
       formerSinceMs.clear();
+      this.askedMax = ASKED_MAX;
       return;
     }
     this.askedSinceMs = new Map();
@@ -69,7 +72,7 @@ export class SickLeaders implements PeerListener {
       const move = sick.has(queue.leader) ? this.moveOf(queue, sick) : null;
       if (move === null) continue;
       const isStalled = sick.get(queue.leader) === Severity.stalled;
-      if (!isStalled && this.askedSinceMs.size >= ASKED_MAX) continue;
+      if (!isStalled && this.askedSinceMs.size >= this.askedMax) continue;
       const sinceMs = formerSinceMs.get(queue.id) ?? nowMs;
       this.askedSinceMs.set(queue.id, sinceMs);
       if (!isStalled && nowMs - sinceMs < HAND_OVER_MS) {
@@ -88,6 +91,7 @@ export class SickLeaders implements PeerListener {
       `other leaders for ${moves.length} queues of ${[...names].join(', ')}: it is sick, or its links lose data`,
     );
     this.isAsked = true;
+    if (moves.length >= this.askedMax) this.askedMax = Math.min(2 * this.askedMax, MOVES_MAX);
     const over = (): void => {
       this.isAsked = false; // the rosters show which moves were applied
     };

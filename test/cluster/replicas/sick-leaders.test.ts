@@ -116,9 +116,9 @@ test('a sick leader is replaced by the healthiest member, if that one is healthi
   }
 });
 
-test('a slow node is asked for a hundred of its queues at a time, and a stalled one loses all at once', () => {
+test('a slow node is asked for a hundred queues, then for twice as many if it ignores that, and a stalled one loses all at once', () => {
   const metadata = new HeldMetadata();
-  for (let i = 0; i < 250; i++) metadata.declare(`queue${i}`, ['A', 'B']);
+  for (let i = 0; i < 350; i++) metadata.declare(`queue${i}`, ['A', 'B']);
   let severity = 1;
   const options = {
     metadata,
@@ -135,7 +135,7 @@ test('a slow node is asked for a hundred of its queues at a time, and a stalled 
     metadata.settle();
     return [...metadata.view.rows('queues')].filter(({ leader }) => leader === 'A').length;
   };
-  assert.deepEqual([0, 4000, 4050].map(ledAfter), [250, 150, 150]);
+  assert.deepEqual([0, 4000, 4050].map(ledAfter), [350, 250, 250]);
   severity = 3;
-  assert.deepEqual([ledAfter(5000), askedCounts], [0, [100, 0, 100, 0]]);
+  assert.deepEqual([ledAfter(5000), askedCounts], [0, [100, 0, 200, 0]]);
 });
