@@ -30,6 +30,7 @@ const EXACT_GATHER_MS = 10_000;
 const PAIR_CHECK_MS = 50;
 /** Maximum number of claimed messages per queue. Further ones are delivered again. */
 const CLAIMS_MAX = 200_000;
+const CLAIMS_PER_STEP_MAX = 20_000;
 
 type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
@@ -72,6 +73,8 @@ export class Leadership implements DeadlineItem {
   /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
   private readonly returned = new Map<HolderId, PositionSet>();
   private claimCount = 0;
+  /** Each call of `next` compares some claims. Null outside of that work. */
+  private comparison: Iterator<void> | null = null;
   private checksUntilMs = Number.NEGATIVE_INFINITY;
   private deferred: (() => void)[] = [];
   private isEnded = false;
@@ -203,7 +206,8 @@ export class Leadership implements DeadlineItem {
 
   advance(nowMs: number): void {
     const mayReport = ([nodeId, state]: [string, NodeState]): boolean => state === 'up' && !this.leader.isLost(nodeId);
-    if (nowMs < this.checksUntilMs && [...this.unheard].some(mayReport))
+    if (this.comparison !== null) this.compareSome(nowMs + 1);
+    else if (nowMs < this.checksUntilMs && [...this.unheard].some(mayReport))
       this.deadlines.set(this, nowMs + PAIR_CHECK_MS);
     else this.lookUp();
   }
@@ -212,12 +216,26 @@ export class Leadership implements DeadlineItem {
     if (this.state !== 'gathering' || this.isEnded) return;
     this.state = 'claiming';
     this.deadlines.set(this, Number.POSITIVE_INFINITY);
-    // The last claim wins: the message may have been requeued and delivered to another holder.
+    this.comparison = this.compareClaims();
+    this.compareSome(0);
+  }
+
+  private compareSome(againAtMs: number): void {
+    if (this.comparison?.next().done === false) this.deadlines.set(this, againAtMs);
+    else this.comparison = null;
+  }
+
+  /** The last claim wins: the message may have been requeued and delivered to another holder. */
+  private *compareClaims(): Iterator<void> {
     const claims = new Map<number, Claim>();
+    const positions = new PositionSet();
+    let count = 0;
     for (const [holder, held] of this.claims) {
       let claim: Claim = { epoch: -1, holder }; // shared by consecutive messages, to save memory
       for (const { epoch, position } of held) {
+        if (++count % CLAIMS_PER_STEP_MAX === 0) yield;
         if (epoch !== claim.epoch) claim = { epoch, holder };
+        positions.add(position, position);
         const other = claims.get(position);
         if (other?.epoch === epoch && this.returned.get(holder)?.has(position) === true) continue;
         if (other === undefined || this.isNewer(epoch, other.epoch, position)) claims.set(position, claim);
@@ -225,8 +243,6 @@ export class Leadership implements DeadlineItem {
     }
     this.claims.clear();
     this.returned.clear();
-    const positions = new PositionSet();
-    for (const position of [...claims.keys()].sort((a, b) => a - b)) positions.add(position, position);
     const assign = (item: QueuedMessage): void => {
       const claim = claims.get(item.position);
       if (claim === undefined || claim.epoch !== item.epoch) return;
