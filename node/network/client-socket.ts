@@ -148,7 +148,7 @@ export class TcpClientSocket extends SocketTransport implements ClientSocket, Re
   }
 
   end(): void {
-    this.socket.end();
+    if (this.socket.writable) this.socket.end(); // otherwise Node.js builds an error, which nobody gets
   }
 
   destroy(): void {

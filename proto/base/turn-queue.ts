@@ -21,12 +21,17 @@ import { StepWatch } from './step-watch.ts';
 export const TurnStage = { queues: 0, stores: 1, confirms: 2, sockets: 3, disk: 4, input: 5 } as const;
 export type TurnStage = (typeof TurnStage)[keyof typeof TurnStage];
 
+/** The deferrable items that one stage flushes in a turn. */
+export const DEFERRABLE_PER_TURN_MAX = 1000;
+
 const STAGE_NAMES = ['work of a queue', 'work of a store', 'confirms', 'output', 'a commit', 'input of a client'];
 
 export interface Flushable {
   readonly turnStage: TurnStage;
   /** Owned by TurnQueue: true from `markDirty` to the flush. Starts as false. */
   isDirty: boolean;
+  /** True if the flush may be put off to a later turn when thousands of items are dirty at once. */
+  readonly isDeferrable?: true;
   /** Describes `flush` in the log if it takes long. */
   readonly workText?: string;
   /** Must not throw: an exception here is a bug and ends the process. */
@@ -80,6 +85,7 @@ export class TurnQueue {
     const items = this.dirty[stage]!;
     if (items.length === 0) return;
     this.dirty[stage] = this.spare; // items that a flush marks dirty in its own stage wait for the next turn
+    if (items.length > DEFERRABLE_PER_TURN_MAX) moveSurplus(items, this.spare);
     for (let i = 0; i < items.length; i++) {
       const item = items[i]!;
       item.isDirty = false;
@@ -90,4 +96,15 @@ export class TurnQueue {
     items.length = 0;
     this.spare = items;
   }
+}
+
+/** Keeps the order in both lists. */
+function moveSurplus(items: Flushable[], later: Flushable[]): void {
+  let keptCount = 0;
+  let deferrableCount = 0;
+  for (const item of items) {
+    if (item.isDeferrable === true && ++deferrableCount > DEFERRABLE_PER_TURN_MAX) later.push(item);
+    else items[keptCount++] = item;
+  }
+  items.length = keptCount;
 }

@@ -124,6 +124,16 @@ test('idle connections take small buffers, busier ones larger ones', () => {
   }
 });
 
+test('a body that is not copied does not make the next buffer larger', () => {
+  const { turns, outbox } = outboxWith();
+  outbox.appendContent(Buffer.alloc(100_000), 0, 100_000);
+  outbox.append(Buffer.alloc(8));
+  assert.equal(outbox.buffer.length, SMALL_BUFFER_BYTES);
+  turns.endAll();
+  outbox.append(Buffer.alloc(8));
+  assert.equal(outbox.buffer.length, SMALL_BUFFER_BYTES);
+});
+
 test('deliveries pause once above the high-water mark, and resume at half of it', () => {
   const { turns, socket, outbox, said } = outboxWith();
   socket.isRead = false;

@@ -63,6 +63,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   definition: QueueDefinition;
   readonly counters = new QueueCounters();
   readonly turnStage = TurnStage.queues;
+  readonly isDeferrable = true;
   isDirty = false;
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;

@@ -82,7 +82,9 @@ export class Outbox implements Flushable {
   private pendingBytes = 0;
   private pendingControlBytes = 0;
   private readonly flights = new RingQueue<Flight>();
-  private lastFlushBytes = 0;
+  /** The part of `pendingBytes` that is not in buffers of the pool. */
+  private borrowedBytes = 0;
+  private lastCopiedBytes = 0;
   private isFlushDue = false;
   private state: 'open' | 'ending' | 'overflown' | 'closed' = 'open';
 
@@ -130,6 +132,7 @@ export class Outbox implements Flushable {
     if (length >= BORROWED_PIECE_BYTES_MIN || isShared) {
       this.sealPiece();
       this.pieces.push(bytes.subarray(start, end));
+      this.borrowedBytes += length;
       this.count(length);
       return;
     }
@@ -169,6 +172,7 @@ export class Outbox implements Flushable {
     this.used = [];
     this.calls = null;
     this.pendingBytes = 0;
+    this.borrowedBytes = 0;
     this.pendingControlBytes = 0;
   }
 
@@ -186,7 +190,7 @@ export class Outbox implements Flushable {
   }
 
   private send(): void {
-    this.lastFlushBytes = this.pendingBytes;
+    this.lastCopiedBytes = this.pendingBytes - this.borrowedBytes;
     this.flights.push(new Flight(this.pendingBytes, this.pendingControlBytes, this.used, this.calls));
     this.owner.onSent(this.pendingBytes);
     this.socket.write(this.pieces, this.onWritten);
@@ -232,7 +236,8 @@ export class Outbox implements Flushable {
   private changeBuffer(bytes: number): void {
     this.sealPiece();
     if (this.buffer.length > 0) this.used.push(this.buffer);
-    const expectedBytes = Math.min(Math.max(this.lastFlushBytes, this.pendingBytes + bytes), LARGE_BUFFER_BYTES);
+    const copiedBytes = this.pendingBytes - this.borrowedBytes + bytes;
+    const expectedBytes = Math.min(Math.max(this.lastCopiedBytes, copiedBytes), LARGE_BUFFER_BYTES);
     this.buffer = this.pool.take(Math.max(bytes, expectedBytes));
     this.at = 0;
     this.pieceStart = 0;

@@ -23,6 +23,7 @@ type ControlRequest = Subscribe | Unsubscribe | Disconnect | { readonly type: 'p
 
 export class Requests implements Flushable, AlarmListener {
   readonly turnStage = TurnStage.input;
+  readonly isDeferrable = true;
   isDirty = false;
   readonly hold: PublishHold;
   private readonly client: MqttClient;
