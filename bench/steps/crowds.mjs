@@ -54,6 +54,7 @@ function fanout(stage, count) {
     'one small message': () => toAll(stage, 1, small),
     'one message of 100 kB': () => toAll(stage, 1, large),
     [`${burstCount} small messages`]: () => toAll(stage, burstCount, small),
+    'a transaction with 30 small messages': () => commitPublishes(stage, 30, { exchange: 'amq.fanout', body: small }),
   };
 }
 
@@ -128,19 +129,26 @@ function bindings(stage, count) {
   };
 }
 
+async function commit(client, count, requestOf) {
+  await client.ask(frames.method(1, 90, 10), frames.id.txSelectOk);
+  client.write(Buffer.concat(Array.from({ length: count }, (_, i) => requestOf(i))));
+  await client.ask(frames.method(1, 90, 20), frames.id.txCommitOk);
+}
+
+async function commitPublishes(stage, count, content) {
+  await commit(await stage.client(), count, () => frames.publish(1, { ...content, isPersistent: true }));
+}
+
 function transaction(stage, count) {
-  const commit = async (requestOf, client) => {
-    await client.ask(frames.method(1, 90, 10), frames.id.txSelectOk);
-    client.write(Buffer.concat(Array.from({ length: count }, (_, i) => requestOf(i))));
-    await client.ask(frames.method(1, 90, 20), frames.id.txCommitOk);
-  };
   return {
     'commit publishes': async () => {
       await declareBound(stage, 1);
-      await commit(() => frames.publish(1, { routingKey: 'tested0', isPersistent: true }), await stage.client());
+      await commitPublishes(stage, count, { routingKey: 'tested0' });
     },
     'commit acknowledgements': async () =>
-      commit((i) => frames.ack(1, i + 1, false), await consumeAll(stage, 1, count)),
+      commit(await consumeAll(stage, 1, count), count, (i) => frames.ack(1, i + 1, false)),
+    'commit one message of 100 kB for each 100': () =>
+      commitPublishes(stage, count / 100, { routingKey: 'tested0', body: large }),
   };
 }
 

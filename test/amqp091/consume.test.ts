@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { UNSETTLED_CRITICAL_MAX } from '../../node/network/consuming/delivery-tags.ts';
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
@@ -362,4 +363,23 @@ test('critically low memory limits a channel to 2000 unsettled deliveries until 
   client.broker.alarms.isMemoryCritical = false;
   client.broker.alarms.raise('low on memory');
   assert.equal(queue.isFlowOpen, true);
+});
+
+test('tx: with too many copies for one commit, the acks follow the confirms of all messages', async () => {
+  const { client, queue } = await consuming();
+  client.send(1, { name: 'tx.select' });
+  queue.deliver(11, message('x'));
+  client.publish(1, 'creates the publisher');
+  client.send(1, { name: 'tx.rollback' });
+  await client.look();
+  const publisher = client.session.publishers[0]!;
+  Object.assign(publisher, { generation: 2, queueCount: 60_000, results: [PublishResult.pending] });
+  client.publish(1, 'a');
+  client.publish(1, 'b');
+  client.send(1, { name: 'basic.ack', deliveryTag: 1, multiple: false }, { name: 'tx.commit' });
+  assert.equal(publisher.published.length, 1);
+  assert.deepEqual([await client.names(), publisher.published.length, queue.settled.length], [[], 2, 0]);
+  publisher.sink.onPublishDone(publisher.published[0]!.token, true);
+  assert.deepEqual([await client.names(), queue.settled.length], [['1 tx.commit-ok'], 1]);
+  assert.equal(queue.calls.at(-1), 'barrier');
 });

@@ -20,7 +20,11 @@ import { Refusal } from '../../broker/base/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult } from '../../broker/front-end/session.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { CachedRoute, RouteCache } from '../../network/input/route-cache.ts';
-import { type UnfinishedOwner, UnfinishedShare } from '../../network/input/unfinished-contents.ts';
+import {
+  TRANSACTION_OPERATIONS_MAX,
+  type UnfinishedOwner,
+  UnfinishedShare,
+} from '../../network/input/unfinished-contents.ts';
 import type { Channel } from '../channel/channel.ts';
 import { writeMessage } from '../delivery/content-writer.ts';
 import { connectionError, preconditionFailed } from '../method-errors.ts';
@@ -29,7 +33,7 @@ import { NextTurn } from '../waiting.ts';
 import type { Commit } from './commit.ts';
 import { Confirms, type ConfirmsOwner, UNCONFIRMED_SPAN_MAX } from './confirms.ts';
 import { type Content, ContentAssembler } from './content-assembler.ts';
-import { Transaction, type TransactionPublish } from './transaction.ts';
+import { Transaction, type TransactionContent, type TransactionPublish } from './transaction.ts';
 
 /** Maximum number of a transaction's publishes that are applied per turn, so that they do not block the event loop. */
 export const COMMITTED_PER_TURN_MAX = 4096;
@@ -313,34 +317,43 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
 
   /**
    * Applies the publishes in order, and adds those without an immediate result to `commit`. If any of them may be
-   * stored, all are applied in one turn, so that they are written atomically.
+   * stored, all are applied in one turn, so that they are written atomically. That is impossible for very many copies.
    */
   commitPublishes(transaction: Transaction, commit: Commit): void {
     this.commit = commit;
     this.tokenBase = this.lastToken;
-    const { publishes, settles } = transaction.take();
-    const isWhole =
+    const content = transaction.take();
+    const { publishes, settles } = content;
+    const isStored =
       settles.length > 0 || publishes.some(({ route, message }) => this.publisher.mayStore(route, message));
-    if (!isWhole) {
-      this.commitSome(commit, publishes, 0);
+    const copyCount = publishes.reduce((sum, { route }) => sum + route.queueCount, 0);
+    this.commitSome(commit, content, 0, isStored && copyCount <= TRANSACTION_OPERATIONS_MAX);
+  }
+
+  /** Continues even if the channel closes meanwhile. */
+  private commitSome(commit: Commit, content: TransactionContent, from: number, isWhole: boolean): void {
+    const { publishes, settles } = content;
+    let next = from;
+    for (let copyCount = 0; next < publishes.length && (isWhole || copyCount < COMMITTED_PER_TURN_MAX); next++) {
+      copyCount += Math.max(1, publishes[next]!.route.queueCount);
+      this.commitOne(commit, publishes[next]!);
+    }
+    if (next < publishes.length) {
+      this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, content, next, false)));
       return;
     }
-    for (let i = 0; i < publishes.length; i++) this.commitOne(commit, publishes[i]!);
-    const { consuming } = this.channel;
-    const queues = new Set(settles.map(({ entry }) => entry.holding!.queue));
-    for (const { entry, outcome, change } of settles) {
-      consuming.apply(entry.holding!, entry.epoch, entry.position, outcome, change);
-    }
-    for (const queue of queues) commit.waitForBarrier(queue);
+    // A crash must not keep the acknowledgements without the messages that were made from them.
+    if (isWhole && this.whenGiven() === null) this.commitSettles(commit, settles);
+    else commit.afterPublishes = () => this.commitSettles(commit, settles);
     commit.seal();
   }
 
-  /** Applies up to COMMITTED_PER_TURN_MAX per turn. Continues even if the channel closes meanwhile. */
-  private commitSome(commit: Commit, publishes: readonly TransactionPublish[], from: number): void {
-    const end = Math.min(publishes.length, from + COMMITTED_PER_TURN_MAX);
-    for (let i = from; i < end; i++) this.commitOne(commit, publishes[i]!);
-    if (end === publishes.length) commit.seal();
-    else this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, publishes, end)));
+  private commitSettles(commit: Commit, settles: TransactionContent['settles']): void {
+    const queues = new Set(settles.map(({ entry }) => entry.holding!.queue));
+    for (const { entry, outcome, change } of settles) {
+      this.channel.consuming.apply(entry.holding!, entry.epoch, entry.position, outcome, change);
+    }
+    for (const queue of queues) commit.waitForBarrier(queue);
   }
 
   private commitOne(commit: Commit, { route, message, isMandatory }: TransactionPublish): void {

@@ -11,6 +11,8 @@ export type CommitResult = 'committed' | 'partial';
 export class Commit {
   /** Resolves when all queues have answered. */
   readonly result: Promise<CommitResult>;
+  /** Called when all publishes have a result. It may add barriers. */
+  afterPublishes: (() => void) | null = null;
   private resolve: (result: CommitResult) => void = () => {};
   private readonly lookUp: QueueLookUp;
   private readonly timers: Timers;
@@ -55,6 +57,11 @@ export class Commit {
   }
 
   private countDown(): void {
+    const { afterPublishes } = this;
+    if (this.outstanding === 1 && afterPublishes !== null) {
+      this.afterPublishes = null;
+      afterPublishes();
+    }
     if (--this.outstanding === 0) this.resolve(this.isPartial ? 'partial' : 'committed');
   }
 }

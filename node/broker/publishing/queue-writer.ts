@@ -13,8 +13,8 @@
  * Messages for a queue that the alarm of another node blocks are held here, if the sink has `onBlocked`. The other
  * queues of such a message get it at once.
  *
- * A message with very many queues reaches them over several turns (wide-fanout.ts). A transaction does not, because it
- * must be stored in one commit.
+ * A message with very many queues reaches them over several turns (wide-fanout.ts). In a transaction, a large body
+ * is no reason for that, because the transaction should be stored in one commit.
  *
  * Hot path: `write` and `onPublished`.
  */
@@ -33,7 +33,14 @@ import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts'
 import { UnusableQueue } from '../queue/unusable-queue.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import { PublishTarget } from './publish-target.ts';
-import { isWide, WAITING_BYTES_MAX, WaitingTargets, type WideFanout, type WideWriter } from './wide-fanout.ts';
+import {
+  AT_ONCE_COUNT_MAX,
+  isWide,
+  WAITING_BYTES_MAX,
+  WaitingTargets,
+  type WideFanout,
+  type WideWriter,
+} from './wide-fanout.ts';
 import type { PausedPublisher, WindDown } from './wind-down.ts';
 
 /**
@@ -166,7 +173,8 @@ export class QueueWriter
   /** Returns whether the message must be spread over several turns. */
   private beginFanOut(queueCount: number, message: Message): boolean {
     this.hasFanOut = true;
-    return isWide(queueCount, message) && !this.isTransactional && this.context.wideFanout !== undefined;
+    if (this.context.wideFanout === undefined) return false;
+    return this.isTransactional ? queueCount > AT_ONCE_COUNT_MAX : isWide(queueCount, message);
   }
 
   /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */

@@ -16,7 +16,7 @@ import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { PublishTarget } from './publish-target.ts';
 
 /** A message with more queues than this, or with larger copies in all, is spread. */
-const AT_ONCE_COUNT_MAX = 500;
+export const AT_ONCE_COUNT_MAX = 500;
 const AT_ONCE_BYTES_MAX = 16 * 1024 * 1024;
 /** Work is measured in bytes. A queue takes a large body in parts, so only this much of it counts. */
 const BODY_BYTES_MAX = 4 * 1024 * 1024;

@@ -142,6 +142,7 @@ export class FakePublisher implements Publisher {
   readonly sink: PublisherSink;
   results: PublishResult[] = [];
   generation = 1;
+  queueCount = 1;
   routed = 0;
   isClosed = false;
 
@@ -152,7 +153,7 @@ export class FakePublisher implements Publisher {
   route(exchange: string, routingKey: string): Route | Refusal {
     this.routed++;
     if (exchange === 'missing') return new Refusal('not-found', "no exchange 'missing' in vhost '/'");
-    return { generation: this.generation, address: new Address(exchange, routingKey), queueCount: 1 };
+    return { generation: this.generation, address: new Address(exchange, routingKey), queueCount: this.queueCount };
   }
 
   isCurrent(route: Route): boolean {

@@ -103,10 +103,17 @@ test('the messages of a publisher that has closed still arrive', async () => {
   assert.equal(total(queues), COUNT);
 });
 
-test('a transaction reaches all its queues in one turn', async () => {
-  const { near, send } = await scene(true);
-  send('together');
-  assert.equal(total(near), COUNT / 2);
+test('a transaction with 500 queues reaches them in one turn whatever its size, and one with more queues does not', async () => {
+  const { two, queues, run, send } = await scene(true);
+  send('spread');
+  assert.equal(total(queues), 0);
+  run();
+  for (let i = 500; i < COUNT; i++) {
+    const binding = { source: 'amq.fanout', destination: `q${i}`, routingKey: '', arguments: [] };
+    await two.b.session().unbind({ ...binding, destinationKind: 'queue' });
+  }
+  send('x'.repeat(50_000));
+  assert.equal(total(queues), COUNT + 500 / 2);
 });
 
 test('a request of AMQP 0-9-1 finds the earlier publishes of its channel in the last queue', async (context) => {
