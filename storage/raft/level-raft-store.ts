@@ -54,8 +54,8 @@ export class LevelRaftStore implements RaftStore, CommitSource {
   /** Last index on disk. */
   private lastStored: number;
   private rows = new Map<string, RaftRow>();
-  /** Keys of damaged or useless values whose loss was accepted. */
-  private readonly lostKeys: Buffer[] = [];
+  /** Keys that the next commit deletes: values whose loss was accepted, and entries that a snapshot has replaced. */
+  private readonly uselessKeys: Buffer[] = [];
   private timer: NodeJS.Timeout | null = null;
   private dones: (() => void)[] = [];
   private runningDones: (() => void)[] = [];
@@ -92,7 +92,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
 
   /** Deletes values that were accepted as lost, with the first commit. */
   private writeLoss(lost: readonly Buffer[]): void {
-    this.lostKeys.push(...lost);
+    this.uselessKeys.push(...lost);
     this.hardState = this.loaded!.hardState;
     this.database.markDirty(this);
   }
@@ -199,9 +199,18 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     if (index < extent.firstIndex) return;
     extent.firstIndex = index + 1;
     extent.compactedTerm = term;
-    if (extent.lastIndex < index) extent.lastIndex = index; // a snapshot from another node may be ahead of the log
+    if (extent.lastIndex < index) this.skipTo(index);
     this.entries = this.entries.filter((entry) => entry.index > index);
     this.writeBehind();
+  }
+
+  /** Continues the log after a snapshot from another node. The indexes between, which may be billions, need no deletion. */
+  private skipTo(index: number): void {
+    for (; this.deletedTo <= this.lastStored; this.deletedTo++) this.uselessKeys.push(entryKey(this.deletedTo));
+    this.extent.lastIndex = index;
+    this.lastStored = index;
+    this.deletedTo = index + 1;
+    this.truncateFrom = -1;
   }
 
   writeInto(batch: WriteBatch): void {
@@ -212,8 +221,8 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     // Always sync. A sync covers only LevelDB's newest write-ahead log, so an unsynced commit at the end of the
     // previous one could be lost while later commits survive. A metadata log with such a gap is useless.
     batch.isSync = true;
-    for (const key of this.lostKeys) batch.delete(key);
-    this.lostKeys.length = 0;
+    for (const key of this.uselessKeys) batch.delete(key);
+    this.uselessKeys.length = 0;
     if (this.hardState !== null) batch.put(HARD_STATE_KEY, hardStateValue(this.hardState));
     this.hardState = null;
     this.writeEntries(batch);

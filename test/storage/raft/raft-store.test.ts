@@ -8,6 +8,7 @@ import { DamageError, type KeyValueDatabase } from '../../../storage/database/ke
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { LevelRaftStore } from '../../../storage/raft/level-raft-store.ts';
 import { MemoryRaftStore } from '../../../storage/raft/memory-raft-store.ts';
+import { ENTRY_PREFIX } from '../../../storage/raft/raft-records.ts';
 import type { RaftEntry, RaftSave, RaftStore } from '../../../storage/raft/raft-store-api.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
@@ -113,6 +114,27 @@ test('a snapshot from another node replaces all rows and moves the log forward',
   assert.deepEqual([...loaded.rows.get('users')!], [['new', '2']]);
   assert.deepEqual([loaded.firstIndex, loaded.compactedTerm, loaded.appliedIndex], [101, 7, 100]);
   assert.deepEqual(loaded.entries, entries(101, 102, 7));
+});
+
+test('a snapshot far ahead of the log deletes the stored entries, and no indexes that the node never had', async () => {
+  const kv = new SimDatabase(schedule);
+  const store = await openStore(kv);
+  await saved(store, { entries: entries(1, 3000, 1) });
+  const deleted: number[] = [];
+  const write = kv.write.bind(kv);
+  kv.write = (batch, ...rest) => {
+    for (let i = 0; i < batch.length; i++) {
+      const key = batch.keys[i]!;
+      if (key[0] === ENTRY_PREFIX && batch.values[i] === null) deleted.push(key.readUIntBE(1, 6));
+    }
+    write(batch, ...rest);
+  };
+  const index = 2 ** 32;
+  store.replaceRows([], index);
+  store.compact(index, 7);
+  for (let i = 1; i <= 5; i++) await saved(store, { entries: entries(index + i, index + i, 7) });
+  assert.deepEqual([deleted.length, Math.max(...deleted)], [3000, 3000]);
+  assert.deepEqual((await openStore(kv.crash())).load().entries, entries(index + 1, index + 5, 7));
 });
 
 test('every changed value, and every lost entry or row, is reported', async () => {
