@@ -1,170 +1,181 @@
-// Runs mixed work for half an hour, to check that nothing grows and nothing is lost.
+// A year in an hour: runs mixed work on an old cluster, to check that nothing grows and nothing is lost.
 //
-// It starts `bin/warren` (after `npm run build`) with a temporary directory, or uses a running broker. For a
-// running broker, --pid and --data-dir enable the figures for memory and disk. At rate 1 it uses about 40 %
-// of a core, and with --protocols about one core.
+// It starts three nodes (after `npm run build`) whose counters and clocks are just below their edges (soak/ageing.mjs),
+// or uses a running broker. For a running broker, --pid and --data-dir enable the figures for memory and files. At rate 1,
+// nodes and clients together use about one core.
 //
 // The work, all at the same time and at a fixed rate:
 //
-// - durable, quorum and transient queues, and a few hundred small ones; direct, topic, fanout and headers
-//   exchanges
+// - durable, quorum and transient queues, and many small ones; direct, topic, fanout and headers exchanges
 // - persistent and transient messages of 0 B to 1 MiB; confirms and transactions
 // - consumers that ack, requeue and reject, and consumers that are slow or stop reading
 // - dead letters, TTLs and priorities
-// - connections, channels, queues and bindings that come and go; some connections are cut
-// - a backlog that grows and is drained, twelve times in the run
+// - ever new routing keys, reply queues, connections, channels and bindings; some connections are cut
+// - a backlog that stays behind, one that is drained twelve times in the run, and messages that are never consumed
+// - in its own cluster: mirrors, changes of leaders, shovels, a trace, delayed messages and a stream
 // - with --protocols: AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API (soak/protocols.mjs). Their messages are
 //   not in the columns; the summary has a line for them
 //
-// Every message is recorded. A message that is lost, repeated, out of order or changed is a finding. Every
-// ten seconds it prints memory, data on disk, the round trip of a ping (with its own connection and thread),
-// rates, messages in flight, and its own processor time, which limits the rate if it approaches 100 %.
+// Every message is recorded. A message that is lost, repeated, out of order or changed is a finding. The nodes are
+// measured every ten seconds, and a line with the highest figures of any node is printed every minute. The ping is a round
+// trip with its own connection and thread.
 //
-// At the end it consumes all messages and prints a summary in Markdown, which compares the first quarter
-// after the warm-up with the last quarter. Exit codes:
+// At the end, or after SIGINT or SIGTERM, it consumes all messages, restarts the cluster, looks for the old messages, and
+// prints a summary in Markdown. Exit codes:
 //
-// - 3 if there was a finding, if messages are left, or if the broker failed; after ten minutes or more also
-//   if disk, heap or latency grew, and after half an hour or more if memory grew
+// - 3 if there was a finding, if the broker failed or blocked publishers, or if a figure grew (soak/allowances.mjs)
 // - 2 if the test could not be carried out
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { runningBroker, startBroker } from './soak/broker.mjs';
+import { lagging, oldMessages, paged } from './soak/backlogs.mjs';
+import { OwnCluster, runningBroker } from './soak/broker.mjs';
 import { World } from './soak/client.mjs';
 import { backlog, churn, pausing, shuffle, slow } from './soak/disturbances.mjs';
+import { delayed, shovels, stream } from './soak/features.mjs';
 import * as loads from './soak/loads.mjs';
-import { diskOf, heapOf, inUseOf, memoryOf, percentile, processorSeconds } from './soak/sampler.mjs';
-import { number, summarise } from './soak/summary.mjs';
+import { calls, newKeys } from './soak/new-names.mjs';
+import { Operator } from './soak/operator.mjs';
+import { summarise } from './soak/summary.mjs';
 import { Findings } from './soak/track.mjs';
+import { Watch } from './soak/watch.mjs';
 import * as option from './support/option-table.mjs';
+import { Workshop } from './support/workshop.mjs';
 
-const tickMs = 10;
-const sampleMs = 10_000;
-/** Samples between two readings of the heap, because each one runs warrenctl. */
-const heapEverySamples = 6;
-const pingsPerSecond = 50;
+const tickMs = 50;
+const pingsPerSecond = 20;
 const drainMsMax = 180_000;
+/** For everything after the load. */
+const endMsMax = 600_000;
 const cyclesPerRun = 12;
-const endingMs = 1000;
-const columns = [
-  'min',
-  'RSS',
-  'anon',
-  'heap',
-  'in use',
-  'disk MB',
-  'p50 ms',
-  'p99 ms',
-  'cpu %',
-  'pub/s',
-  'dlv/s',
-  'open',
-  'found',
-];
+/** The signals of one Ctrl-C or `timeout` arrive within this time. */
+const sameSignalMs = 1000;
 
 const options = option.read('node bench/soak.mjs [options]', {
   minutes: option.positive('N', 30, 'length of the run'),
   rate: option.positive('F', 1, 'factor for the rates of all loads'),
   protocols: option.flag('adds the other protocols'),
+  checkout: option.checkout,
+  young: option.flag('starts counters and clocks at their usual values'),
   uri: option.text('URI', 'a running broker, as amqp://guest:guest@127.0.0.1:5672'),
   pid: option.whole(undefined, 'the process of that broker'),
   'data-dir': option.text('FOLDER', 'its data directory'),
-  keep: option.text('FOLDER', 'keeps the data of the started broker there'),
+  keep: option.text('FOLDER', 'keeps the data of the started nodes there, and the samples'),
   out: option.text('FILE', 'appends the summary to this file'),
-  program: option.text('FILE', 'starts this instead of bin/warren'),
+  program: option.text('FILE', 'starts this, without ageing, instead of bin/warren'),
   warrenctl: option.text('FILE', 'runs this instead of bin/warrenctl'),
 });
-const { minutes, rate } = options;
+const cycleMinutes = options.minutes / cyclesPerRun;
 if (options.protocols && options.uri !== undefined) {
   console.error('soak: --protocols starts its own broker, so it cannot be combined with --uri');
   process.exit(2);
 }
 
-// Loaded on demand, because it needs the built tests.
-const protocols = options.protocols ? await (await import('./soak/protocols.mjs')).Protocols.create() : null;
-const broker = await openBroker();
-for (const signal of ['SIGINT', 'SIGTERM']) {
-  // Replaces the handler of the Workshop, which would kill the broker.
-  process.removeAllListeners(signal).on(signal, () => broker.stop().then(() => process.exit(2)));
-}
-let isGood = false;
 try {
-  isGood = await soak();
+  // Loaded on demand, because it needs the built tests.
+  const protocols = options.protocols ? await import('./soak/protocols.mjs') : null;
+  const broker = openBroker(protocols?.settings ?? []);
+  await broker.start();
+  const { text, isGood } = await soak(broker, protocols === null ? null : new protocols.Protocols());
+  console.log(`\n${text}`);
+  if (options.out !== undefined) appendFileSync(options.out, `${text}\n`);
   process.exitCode = isGood ? 0 : 3;
 } catch (error) {
   console.error(`soak: ${error.stack}`);
-  process.on('uncaughtException', () => {}); // ignore errors of clients whose broker is stopping
   process.exitCode = 2;
-  await delay(endingMs); // clients may notice the end of the broker before this process does
-  if (!broker.isRunning()) console.error(`soak: the broker has ended with ${broker.ending()}`);
-  await broker.stop();
 }
-process.exit();
+process.stdout.write('', () => process.exit());
 
-function openBroker() {
-  if (options.uri === undefined) {
-    const { keep = null, program = null, warrenctl = null } = options;
-    return startBroker({ folder: keep, program, warrenctl, moreSettings: protocols?.settings ?? [] });
-  }
-  return runningBroker({ uri: options.uri, pid: options.pid ?? null, dataDir: options['data-dir'] ?? null });
+function openBroker(settings) {
+  const { uri, pid = null, keep = null, program = null, warrenctl = null, young: isYoung } = options;
+  if (uri !== undefined) return runningBroker({ uri, pid, dataDir: options['data-dir'] ?? null });
+  return new OwnCluster(new Workshop(), { keep: keep && resolve(keep), program, warrenctl, isYoung, settings });
 }
 
-async function soak() {
-  const findings = new Findings();
-  const world = new World(broker.uri, findings, rate);
-  const startedAt = performance.now();
-  const sinceStart = () => performance.now() - startedAt;
-  await startLoads(world, sinceStart);
-  await protocols?.start(world, Number(new URL(broker.uri).port));
-  const ping = await startPing();
-  ping.on('error', (error) => world.fail(new Error('the ping has failed', { cause: error })));
+async function soak(broker, protocols) {
+  const world = new World(broker, new Findings(broker.isOwn), options.rate);
+  process.on('uncaughtException', world.fail); // as from a channel that the broker has closed
+  const unlessFailed = (work) => Promise.race([work, world.failed]);
+  const operator = broker.isOwn ? new Operator(broker) : null;
+  await unlessFailed(operator?.prepare());
+  const findOldMessages = await unlessFailed(startLoads(world, protocols));
+  const ping = await startPing(world);
+  const watch = new Watch(world, ping, options.keep === undefined ? null : join(options.keep, 'samples.jsonl'));
   startTicker(world);
-  const samples = [];
-  const untilMs = sinceStart() + minutes * 60_000;
-  console.log(head());
-  world.failed.catch(() => world.end());
-  await Promise.race([sampleUntil(untilMs, { world, ping, samples, sinceStart }), world.failed]);
-  const counts = countsOf(world);
-  const [drained, others] = await Promise.race([Promise.all([drain(world), protocols?.finish()]), world.failed]);
-  ping.postMessage('stop');
-  await world.close();
-  for (const track of world.tracks) track.close();
-  Object.assign(drained, { disk: diskOf(broker.dataDir), rss: memoryOf(broker.pid).rss });
-  const { returned, unroutable } = world;
-  const stopCode = await broker.stop();
-  const summary = summarise({
-    samples,
-    minutes,
-    cycleMinutes: minutes / cyclesPerRun,
-    counts: { ...counts, returned, unroutable, redelivered: sum(world.tracks, 'redelivered') },
-    findings,
-    drained,
-    stopCode,
-  });
-  say(`\n${summary.text}`);
-  if (others !== undefined) say(others.text);
-  return summary.isGood && (others?.isGood ?? true);
+  const moving = operator?.moveLeaders(world);
+  endOnSignal(watch);
+
+  const failures = [];
+  const notes = [];
+  const finish = async () => {
+    const [, , others] = await Promise.all([drain(world), moving, protocols?.finish()]);
+    for (const report of [others, await operator?.report(watch.minutes)].filter(Boolean)) {
+      notes.push(report.text);
+      failures.push(...report.failures);
+    }
+    ping.postMessage('stop');
+    await once(ping, 'exit');
+    await world.close();
+    for (const track of world.tracks) track.close();
+    if (world.returned !== world.unroutable) failures.push('not every unroutable message was returned');
+    failures.push(...(await broker.stop()));
+    const stoppedMs = performance.now();
+    await broker.start();
+    await findOldMessages();
+    const seconds = ((performance.now() - stoppedMs) / 1000).toFixed(1);
+    if (broker.isOwn)
+      notes.push(`After a stop, the cluster needed ${seconds} s to start and answer for the old messages.`);
+  };
+  try {
+    await unlessFailed(watch.run(options.minutes));
+    setTimeout(() => world.fail(new Error(`the end has taken more than ${endMsMax} ms`)), endMsMax);
+    await unlessFailed(finish());
+  } catch (error) {
+    watch.end();
+    world.end();
+    console.error(error);
+    failures.push(`the run has ended with an error, so lost messages may be uncounted: ${error.message}`);
+  }
+  failures.push(...(await broker.stop()));
+  if (watch.minutes < options.minutes)
+    notes.unshift(`The run has ended early: ${options.minutes} minutes were planned.`);
+  if (!broker.isAged) notes.unshift('Counters and clocks were not aged.');
+  const run = { minutes: watch.minutes, cycleMinutes, hasLowerLimits: broker.isChanged };
+  return summarise({ samples: watch.samples, run, world, failures, notes });
 }
 
-/** Messages per second at rate 1, about 5,000 in total. */
-async function startLoads(world, clock) {
-  await loads.confirmed(world, 'soak.confirmed', 800);
-  await loads.confirmed(world, 'soak.quorum', 300, { 'x-queue-type': 'quorum' });
-  await loads.fast(world, 1200);
-  await loads.routed(world, 500);
-  await loads.transactions(world, 300);
-  await loads.worked(world, 400);
-  await loads.expiring(world, 100, true);
-  await loads.expiring(world, 100, false);
-  await loads.prioritised(world, 200);
-  await loads.many(world, 300, 400);
-  await loads.large(world, 4);
-  await slow(world, 30);
-  await pausing(world, 150);
-  await churn(world, 3);
-  await shuffle(world, 5);
-  await backlog(world, 400, (minutes * 60_000) / cyclesPerRun, clock);
+/** The rates are per second, at rate 1. Returns the check of the old messages. */
+async function startLoads(world, protocols) {
+  const findOldMessages = await oldMessages(world, 10);
+  await lagging(world, 80);
+  await loads.confirmed(world, 'soak.confirmed', 60);
+  await loads.confirmed(world, 'soak.quorum', 40, { 'x-queue-type': 'quorum' });
+  await loads.fast(world, 80);
+  await loads.routed(world, 30);
+  await loads.transactions(world, 20);
+  await loads.worked(world, 30);
+  await loads.expiring(world, 10, true);
+  await loads.expiring(world, 10, false);
+  await loads.prioritised(world, 20);
+  await loads.large(world, 0.5);
+  await slow(world, 10);
+  await pausing(world, 40);
+  await churn(world, 1);
+  await shuffle(world, 1);
+  await backlog(world, 30, cycleMinutes * 60_000, () => performance.now());
+  await newKeys(world, 800);
+  await calls(world, 3);
+  paged(world, 1 / 30);
+  if (world.broker.isOwn) {
+    await shovels(world, 20);
+    await delayed(world, 20);
+    await stream(world, 30);
+  }
+  await protocols?.start(world);
+  await loads.many(world, 60, 30); // last, because `rebalance` moves the older queues of a node first
+  return findOldMessages;
 }
 
 function startTicker(world) {
@@ -177,53 +188,23 @@ function startTicker(world) {
   world.ends.push(() => clearInterval(timer));
 }
 
-async function startPing() {
-  const workerData = { uri: broker.uri, perSecond: pingsPerSecond };
+async function startPing(world) {
+  const workerData = { uri: world.broker.nodes[0].uri, perSecond: pingsPerSecond };
   const ping = new Worker(new URL('./soak/ping.mjs', import.meta.url), { workerData });
-  await nextMessage(ping);
-  return ping;
+  await once(ping, 'message'); // rejects if the worker has an error
+  return ping.on('error', (error) => world.fail(new Error('the ping has failed', { cause: error })));
 }
 
-async function nextMessage(worker) {
-  const [message] = await once(worker, 'message'); // rejects if the worker has an error
-  return message;
-}
-
-async function sampleUntil(untilMs, { world, ping, samples, sinceStart }) {
-  let before = { at: sinceStart(), processor: processorSeconds(broker.pid), own: ownSeconds(), ...countsOf(world) };
-  while (sinceStart() < untilMs) {
-    await delay(Math.min(sampleMs, Math.max(1, untilMs - sinceStart())));
-    if (!broker.isRunning()) throw new Error('the broker has ended');
-    const answer = nextMessage(ping);
-    ping.postMessage('times');
-    const times = await answer;
-    const now = { at: sinceStart(), processor: processorSeconds(broker.pid), own: ownSeconds(), ...countsOf(world) };
-    const seconds = (now.at - before.at) / 1000;
-    const sample = {
-      minute: now.at / 60_000,
-      ...memoryOf(broker.pid),
-      heap: samples.length % heapEverySamples === 0 ? await heapOf(broker) : Number.NaN,
-      inUse: inUseOf(broker),
-      disk: diskOf(broker.dataDir),
-      p50: percentile(times, 0.5),
-      p99: percentile(times, 0.99),
-      processor: ((now.processor - before.processor) / seconds) * 100,
-      own: ((now.own - before.own) / seconds) * 100,
-    };
-    samples.push(sample);
-    console.log(line(now, before, seconds, sample, world));
-    before = now;
+/** Replaces the handlers of the Workshop, which would kill the nodes. A later signal still does that. */
+function endOnSignal(watch) {
+  let firstMs = null;
+  for (const signal of ['SIGINT', 'SIGTERM']) {
+    process.removeAllListeners(signal).on(signal, () => {
+      firstMs ??= performance.now();
+      if (performance.now() - firstMs > sameSignalMs) process.exit(2);
+      watch.end();
+    });
   }
-}
-
-function ownSeconds() {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1e6;
-}
-
-function countsOf(world) {
-  const { published, delivered, confirmed, connections, retried, held } = world;
-  return { published, delivered, confirmed, connections, retried, held };
 }
 
 /** Stops publishing and consumes all remaining messages. */
@@ -236,29 +217,4 @@ async function drain(world) {
   while (world.openCount > 0 && performance.now() < giveUpAt) await delay(100);
   await delay(1000); // wait for repeated and returned messages
   world.end();
-  return { isEmpty: world.openCount === 0, left: world.openCount };
-}
-
-function head() {
-  return columns.map((name) => name.padStart(8)).join('');
-}
-
-function line(now, before, seconds, sample, world) {
-  const cells = [
-    (now.at / 60_000).toFixed(1),
-    ...['rss', 'anon', 'heap', 'inUse', 'disk', 'p50', 'p99', 'processor', 'own'].map((name) => number(sample[name])),
-    ...['published', 'delivered'].map((name) => Math.round((now[name] - before[name]) / seconds)),
-    world.openCount,
-    world.findings.total,
-  ];
-  return cells.map((cell) => String(cell).padStart(8)).join('');
-}
-
-function sum(items, name) {
-  return items.reduce((total, item) => total + item[name], 0);
-}
-
-function say(text) {
-  console.log(text);
-  if (options.out !== undefined) appendFileSync(options.out, `${text}\n`);
 }

@@ -13,10 +13,11 @@ const waitingMax = 30_000;
 /** The longest delay after which a publisher still catches up with its rate. */
 const catchUpMsMax = 500;
 
-/** The shared state of all loads: address, findings, counters, and functions to call at the end. */
+/** The shared state of all loads: addresses, findings, counters, and functions to call at the end. */
 export class World {
   isPublishing = true;
   published = 0;
+  publishedBytes = 0;
   delivered = 0;
   confirmed = 0;
   /** Mandatory messages without a queue, and those that were returned. Both numbers must be equal at the end. */
@@ -38,8 +39,9 @@ export class World {
 
   #open = new Set();
 
-  constructor(uri, findings, rate) {
-    this.uri = uri;
+  /** @param broker has `nodes` with their `uri` */
+  constructor(broker, findings, rate) {
+    this.broker = broker;
     this.findings = findings;
     this.rate = rate;
     this.failed = new Promise((_resolve, reject) => {
@@ -47,9 +49,12 @@ export class World {
     });
   }
 
-  async connect() {
-    const connection = await this.#dial();
+  /** Connects to the node with this index, by default to each one in turn. */
+  async connect(index = this.connections) {
+    const { name, uri } = this.broker.nodes[index % this.broker.nodes.length];
     this.connections++;
+    const connection = await this.#dial(uri);
+    connection.on('blocked', (reason) => this.fail(new Error(`${name} has blocked its publishers: ${reason}`)));
     this.#open.add(connection);
     connection.on('close', () => this.#open.delete(connection));
     connection.on('error', (error) => this.fail(new Error(`a connection ended: ${error.message}`, { cause: error })));
@@ -60,12 +65,12 @@ export class World {
    * Connects, with retries. On a busy machine the broker may time out while a client connects, which is not
    * an error of the broker.
    */
-  async #dial() {
+  async #dial(uri) {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await amqp.connect(`${this.uri}?heartbeat=${heartbeatSeconds}`, { noDelay: true });
+        return await amqp.connect(`${uri}?heartbeat=${heartbeatSeconds}`, { noDelay: true });
       } catch (error) {
-        const text = `connection ${this.connections + 1} could not be opened: ${error.message}`;
+        const text = `connection ${this.connections} could not be opened: ${error.message}`;
         if (attempt === openAttemptsMax) throw new Error(text, { cause: error });
         this.retried++;
       }
@@ -144,6 +149,7 @@ export class Publisher {
     const number = ++this.number;
     for (const track of tracks) track.publish(number, bodyBytes);
     this.world.published++;
+    this.world.publishedBytes += bodyBytes;
     const properties = { ...options, messageId: `${number} ${tracks[0]?.name ?? ''}` };
     if (!this.hasConfirms) {
       this.channel.publish(exchange, routingKey, bodyOf(number, bodyBytes), properties);
@@ -161,7 +167,7 @@ export class Publisher {
 }
 
 /**
- * Consumes a track's queue. `judge(number, message)` decides about each delivery: `ack` (also without
+ * Consumes a track's queue. `judge(number, message, isRepeated)` decides about each delivery: `ack` (also without
  * acknowledgements), `requeue`, `reject`, or `later` if it settles the delivery itself.
  */
 export async function consume(world, channel, queue, track, { noAck = false, judge = () => 'ack', ...options } = {}) {
@@ -172,7 +178,7 @@ export async function consume(world, channel, queue, track, { noAck = false, jud
     }
     world.delivered++;
     const number = track.deliver(message);
-    const verdict = judge(number, message);
+    const verdict = judge(number, message, !track.isOpen(number));
     if (verdict === 'later') return;
     if (verdict === 'requeue') channel.nack(message, false, true);
     else {

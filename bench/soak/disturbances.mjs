@@ -111,31 +111,16 @@ async function shortLife(world, count) {
   await consuming.assertQueue(name, { durable: isCut, exclusive: !isCut });
   await consuming.assertExchange(name, 'topic', { durable: false, autoDelete: true });
   await consuming.bindQueue(name, name, 'a.#');
-  const taken = takeTen(world, consuming, track);
+  const tag = await consume(world, consuming, name, track);
   for (let i = 0; i < 10; i++) publisher.publish(name, `a.${i}`, spread(i * count, 0, 2000), [track], persistent);
-  await Promise.all([publisher.channel.waitForConfirms(), taken]);
+  await Promise.all([publisher.channel.waitForConfirms(), track.finish()]);
+  await consuming.cancel(tag);
   if (isCut) await cutAndReturn(world, connection, publisher, track);
   else {
     await consuming.unbindQueue(name, name, 'a.#');
     await consuming.close();
     await connection.close();
   }
-  track.close();
-}
-
-/** Consumes and acknowledges ten messages. */
-async function takeTen(world, channel, track) {
-  let tag = '';
-  await new Promise((resolve, reject) => {
-    const judge = () => {
-      if (track.settled === 9) setImmediate(resolve);
-      return 'ack';
-    };
-    consume(world, channel, track.name, track, { judge }).then((consumerTag) => {
-      tag = consumerTag;
-    }, reject);
-  });
-  await channel.cancel(tag);
 }
 
 /**
@@ -159,8 +144,9 @@ async function cutAndReturn(world, connection, publisher, track) {
   connection.connection.stream.destroy(new Error('cut by the soak'));
   const later = await world.connect();
   const channel = await later.createChannel();
-  await takeTen(world, channel, kept);
-  kept.close();
+  const tag = await consume(world, channel, kept.name, kept);
+  await kept.finish();
+  await channel.cancel(tag);
   await channel.deleteQueue(kept.name);
   await channel.deleteQueue(name);
   await later.close();

@@ -1,15 +1,31 @@
-// Decides whether a sampled figure keeps growing. Pure.
+// Decides whether a sampled figure keeps growing. Pure. Figures rise during the warm-up, so the first third of a run is
+// ignored. There are two measures:
 //
-// Memory in use rises during the warm-up, so the first third is ignored. Garbage and the backlog come and go, so only
-// the lowest value of each cycle counts. The result is the median of the slopes between all pairs of cycles (Theil-Sen
-// estimator). An outlier or a temporary step does not change it, but a leak does.
+// - The rise, for all figures: the lowest value of the last sixth minus the highest value of the sixth after the warm-up.
+//   Noise and the teeth of a saw make it negative, so a positive rise is growth.
+// - The growth per minute, which finds smaller leaks of memory. Garbage and the backlog come and go, so only the lowest
+//   value of each cycle counts. The result is the median of the slopes between all pairs of cycles (Theil-Sen
+//   estimator). An outlier or a temporary step does not change it, but a leak does.
 import { percentile } from './sampler.mjs';
 
-export const warmUpShare = 1 / 3;
+const warmUpShare = 1 / 3;
+const comparedShare = 1 / 6;
 /** In megabytes. A leak of twice this size is found, and the noise of half an hour's figures stays below it. */
 export const grownPerMinute = 0.5;
 /** With fewer cycles there is no result. */
 const cyclesMin = 4;
+
+/**
+ * @param samples `{ minute, value }` of a run of `minutes`
+ * @returns the two values of the rise; NaN for a part of the run without samples
+ */
+export function riseOf(samples, minutes) {
+  const valuesFrom = (share) =>
+    samples
+      .filter(({ minute }) => minute >= share * minutes && minute <= (share + comparedShare) * minutes)
+      .map(({ value }) => value);
+  return { early: percentile(valuesFrom(warmUpShare), 1), late: percentile(valuesFrom(1 - comparedShare), 0) };
+}
 
 /**
  * @param samples `{ minute, value }` in order of time; NaN is ignored

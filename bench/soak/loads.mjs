@@ -144,7 +144,7 @@ export async function worked(world, perSecond) {
   const publisher = await Publisher.open(world);
   const channel = await (await world.connect()).createChannel();
   const track = world.track(new Track('soak.work', world.findings));
-  const dead = world.track(new Track('soak.dead', world.findings));
+  const dead = world.track(new Track('soak.dead', world.findings, { isForwarded: true }));
   await channel.assertQueue(dead.name, { durable: true });
   await channel.assertQueue(track.name, {
     durable: true,
@@ -153,10 +153,10 @@ export async function worked(world, perSecond) {
   await channel.prefetch(50);
   await consume(world, channel, dead.name, dead);
   await consume(world, channel, track.name, track, {
-    judge: (number, message) => {
+    judge: (number, message, isRepeated) => {
       if (number % 20 === 3 && !message.fields.redelivered) return 'requeue';
       if (number % 20 !== 5) return 'ack';
-      dead.publish(number, message.content.length);
+      if (!isRepeated) dead.publish(number, message.content.length);
       return 'reject';
     },
   });
@@ -172,7 +172,7 @@ export async function expiring(world, perSecond, isOfQueue) {
   const name = isOfQueue ? 'soak.ttl-queue' : 'soak.ttl-message';
   const publisher = await Publisher.open(world);
   const channel = await (await world.connect()).createChannel();
-  const track = world.track(new Track(`${name}.expired`, world.findings));
+  const track = world.track(new Track(`${name}.expired`, world.findings, { isForwarded: true }));
   await channel.assertQueue(track.name, { durable: true });
   const ttl = isOfQueue ? { 'x-message-ttl': 2000 } : {};
   await channel.assertQueue(name, {
@@ -220,7 +220,7 @@ export async function prioritised(world, perSecond) {
   );
 }
 
-/** Hundreds of queues with few messages each, bound to one direct exchange. */
+/** Many queues with few messages each, bound to one direct exchange. */
 export async function many(world, queues, perSecond) {
   const publisher = await Publisher.open(world);
   const channel = await (await world.connect()).createChannel();

@@ -1,18 +1,19 @@
 // The load of AMQP 1.0, MQTT, STOMP, WebSocket, HTTP and the management API. The steady clients and their book are those
-// of `npm run chaos`. Visitors add connections, sessions and subscriptions that come and go.
+// of `npm run chaos`. Visitors add connections, sessions and subscriptions that come and go, each with a new name.
 import { once } from 'node:events';
 import { connectAmqp10 } from '../../dist/test/chaos/protocols/amqp10-clients.js';
-import { dial, freeProtocolPorts, settingsOf } from '../../dist/test/chaos/protocols/endpoint.js';
+import { dial } from '../../dist/test/chaos/protocols/endpoint.js';
 import { ProtocolLoad } from '../../dist/test/chaos/protocols/protocol-load.js';
 import { ConsumeClient } from '../../dist/test/plugins/http-consume/support/client.js';
 import { HttpPublisher, pathOf } from '../../dist/test/plugins/http-publish/support/client.js';
 import { RawMqttClient } from '../../dist/test/plugins/mqtt/support/client.js';
 import { RawStompClient } from '../../dist/test/support/stomp/client.js';
 
-const perSecond = 50;
-/** A queue keeps up to 100,000 keys. At this rate, their memory stops growing within the warm-up of half an hour's run. */
-const keyedPerSecond = 200;
-const visitsPerSecond = 6;
+const perSecond = 5;
+/** A queue keeps a limited number of keys (ageing.mjs). At this rate, it has them within the warm-up of a short run. */
+const keyedPerSecond = 12;
+const visitsPerSecond = 3;
+const topicsPerSecond = 100;
 const visitorsMax = 20;
 const patienceMs = 60_000;
 const visitQueue = 'soak.visits';
@@ -27,43 +28,36 @@ const visits = [
   visitHttp,
 ];
 
+/** The listeners that deploy/cluster.mjs leaves out if it starts another program. */
+export const settings = ['web_amqp.tcp', 'warren.http_publish'].flatMap((key) => [
+  `${key}.ip=127.0.0.1`,
+  `${key}.port=0`,
+]);
+
 export class Protocols {
-  #node;
   #load = null;
   #visitors = new Set();
 
-  constructor(node) {
-    this.#node = node;
-  }
-
-  static async create() {
-    return new Protocols({ host: '127.0.0.1', ports: await freeProtocolPorts() });
-  }
-
-  /** The settings that the broker needs, as `key=value`. */
-  get settings() {
-    return Object.entries(settingsOf(this.#node)).map(([key, value]) => `${key}=${value}`);
-  }
-
-  /** @param amqpPort replaces the one in `settings`, because the broker's option --port overrides that */
-  async start(world, amqpPort) {
-    this.#node.ports.amqp = amqpPort;
+  async start(world) {
+    const { nodes } = world.broker;
     const rates = { perSecond: perSecond * world.rate, keyedPerSecond: keyedPerSecond * world.rate };
-    this.#load = new ProtocolLoad({ nodes: [this.#node], ...rates, patienceMs, stayMs: Infinity });
+    this.#load = new ProtocolLoad({ nodes, ...rates, patienceMs, stayMs: Infinity });
+    this.#load.book.beginFault(); // leaders change all the time, so marked repetitions are allowed
     await this.#load.start();
-    const { api } = new ConsumeClient(this.#node.ports.management, visitQueue);
+    const { api } = new ConsumeClient(nodes[0].ports.management, visitQueue);
     await api.ok('PUT', `/api/queues/%2F/${visitQueue}`, { durable: true, arguments: { 'x-max-length': 10 } });
     let number = 0;
     const visit = () => {
-      const visitor = visits[++number % visits.length](this.#node, number)
+      const visitor = visits[++number % visits.length](nodes[Math.floor(number / visits.length) % nodes.length], number)
         .then(() => this.#load.book.count('visits'), world.fail)
         .finally(() => this.#visitors.delete(visitor));
       this.#visitors.add(visitor);
     };
     world.pace(visitsPerSecond, visit, () => this.#visitors.size >= visitorsMax);
+    await newTopics(world, nodes[1]);
   }
 
-  /** Consumes all messages. There are no faults, so a lost connection is a finding too. @returns `{ text, isGood }` */
+  /** Consumes all messages. No node fails, so a lost connection is a finding too. @returns `{ text, failures }` */
   async finish() {
     const load = this.#load;
     const stalled = await load.serving().then(
@@ -71,11 +65,18 @@ export class Protocols {
       (error) => [error.message],
     );
     await Promise.all([load.drain(), ...this.#visitors]);
-    const findings = [...stalled, ...load.book.told, ...load.lastFailures];
+    const failures = [...stalled, ...load.book.told, ...load.lastFailures];
     const counts = [...load.book.counts].map(([what, count]) => `${what} ${count}`).join(', ');
-    const verdict = `Other protocols: ${findings.length === 0 ? 'no findings' : 'FAILED'}; ${counts}.`;
-    return { text: [verdict, ...findings.map((text) => `- ${text}`)].join('\n'), isGood: findings.length === 0 };
+    return { text: `Other protocols: ${failures.length === 0 ? 'no findings' : 'FAILED'}; ${counts}.`, failures };
   }
+}
+
+/** One MQTT connection publishes to a new topic each time. */
+async function newTopics(world, node) {
+  const client = await RawMqttClient.connect(dial(node, 'mqtt'));
+  let number = 0;
+  world.pace(topicsPerSecond, () => client.publish(`devices/${++number}/state`, 'on'));
+  world.settles.push(() => client.ping().then(() => client.disconnect()));
 }
 
 /** Every second visitor is cut off. Every third one has a will and a session that expires after a second. */

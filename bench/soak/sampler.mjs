@@ -1,66 +1,71 @@
-// Measures a process: memory and processor time from /proc (Linux), size of its data directory, and heap from
-// warrenctl if this script started the broker.
-import { execFile } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+// Measures a node: memory, open files and processor time from /proc (Linux), the files of its data directory, and its
+// heap from warrenctl if this script started it. A figure that is not available is NaN.
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { readMemory } from '../support/memory.mjs';
 
 const ticksPerSecond = 100;
 
-/** In megabytes; NaN if the system does not provide it. */
-export function memoryOf(pid) {
-  if (pid === null || !existsSync(`/proc/${pid}/status`)) return { rss: Number.NaN, anon: Number.NaN };
-  const status = readFileSync(`/proc/${pid}/status`, 'latin1');
-  const megabytes = (name) => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? Number.NaN) / 1024;
-  return { rss: megabytes('VmRSS'), anon: megabytes('RssAnon') };
+/** Returns the figures of a node by their names. Files whose names differ only in numbers are added up. */
+export function figuresOf(broker, node) {
+  const figures = {
+    'memory in use, bytes': broker.inUseBytes(node),
+    'private memory, bytes': memoryOf(node.pid),
+    'open files': unlessGone(() => readdirSync(`/proc/${node.pid}/fd`).length, Number.NaN),
+  };
+  for (const [path, bytes] of node.dataDir === null ? [] : filesIn(node.dataDir)) {
+    const name = `file ${path.replace(/\d+/g, 'N')}`;
+    figures[`${name}, bytes`] = (figures[`${name}, bytes`] ?? 0) + bytes;
+    figures[`${name}, count`] = (figures[`${name}, count`] ?? 0) + 1;
+  }
+  return figures;
 }
 
-/** Total processor time in seconds. */
+/** Returns the resident bytes without mapped files. */
+export function memoryOf(pid) {
+  return (readMemory(pid).anonKib ?? Number.NaN) * 1024;
+}
+
 export function processorSeconds(pid) {
-  if (pid === null || !existsSync(`/proc/${pid}/stat`)) return Number.NaN;
-  const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ')[1].split(' ');
+  const fields = statOf(pid);
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
 }
 
-/** Size of all files in megabytes, without the reserve file, which always exists. */
-export function diskOf(folder) {
-  if (folder === null) return Number.NaN;
-  let bytes = 0;
-  for (const entry of readdirSync(folder, { recursive: true })) {
-    if (String(entry) === 'reserve') continue;
-    try {
-      const found = statSync(join(folder, String(entry)));
-      if (found.isFile()) bytes += found.size;
-    } catch {
-      // expected: deleted by a compaction meanwhile
-    }
+/** Returns the letter of the process state, such as T for stopped. */
+export function stateOf(pid) {
+  return statOf(pid)[0];
+}
+
+function statOf(pid) {
+  return unlessGone(() => readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ')[1].split(' '), []);
+}
+
+/** Returns the size of each file below a folder, by its relative path. */
+export function filesIn(folder) {
+  const sizes = new Map();
+  for (const path of readdirSync(folder, { recursive: true })) {
+    const found = statSync(join(folder, path), { throwIfNoEntry: false });
+    if (found?.isFile()) sizes.set(path, found.size);
   }
-  return bytes / 1024 / 1024;
+  return sizes;
 }
 
-/** Used part of V8's heap in megabytes; NaN if the broker does not answer. */
-export function heapOf(broker) {
-  if (broker.adminPort === null) return Promise.resolve(Number.NaN);
-  const address = ['--address', `127.0.0.1:${broker.adminPort}`, '--cookie-file', broker.cookieFile];
-  return new Promise((resolve) => {
-    execFile(process.execPath, [broker.warrenctl, ...address, '--formatter', 'json', 'status'], (error, stdout) => {
-      if (error !== null) return resolve(Number.NaN);
-      const { memory } = JSON.parse(stdout);
-      resolve(memory.total.heap / 1024 / 1024);
-    });
-  });
-}
-
-/**
- * Memory used by objects and buffers in megabytes, at its lowest moment since the last sample. NaN if this
- * script did not start the broker.
- */
-export function inUseOf({ memoryFile }) {
-  if (memoryFile === null || !existsSync(memoryFile)) return Number.NaN;
-  return JSON.parse(readFileSync(memoryFile, 'utf8')).inUseBytes / 1024 / 1024;
+/** Returns the used bytes of V8's heap in the first node of the own cluster. */
+export function heapOf(cluster) {
+  const heapIn = (status) => JSON.parse(status).memory.total.heap;
+  return cluster.command(0, '--formatter', 'json', 'status').then(heapIn, () => Number.NaN);
 }
 
 export function percentile(values, share) {
   if (values.length === 0) return Number.NaN;
   const sorted = Float64Array.from(values).sort();
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))];
+}
+
+function unlessGone(read, fallback) {
+  try {
+    return read();
+  } catch {
+    return fallback; // expected: the process is unknown or has ended, or the system is not Linux
+  }
 }

@@ -1,95 +1,102 @@
-// Creates the verdict of a soak test in Markdown: compares the medians of the first quarter after the warm-up
-// with those of the last quarter, and lists growth of memory per minute and lost messages.
-import { grownPerMinute, growthPerMinute, warmUpShare } from './growth.mjs';
-import { percentile } from './sampler.mjs';
+// Creates the verdict of a soak test in Markdown. In: samples `{ minute, place, figures }`, where a place is a node, its
+// copy or the clients, and the counts of the run. Out: what has grown, what was lost, and a table of the figures.
+import { allowanceOf } from './allowances.mjs';
+import { grownPerMinute, growthPerMinute, riseOf } from './growth.mjs';
 
 /** Shorter runs are not judged for growth. */
-const judgedMinutesMin = 10;
+const judgedMinutesMin = 3;
 /** Shorter runs are not judged for growth of memory per minute, because it rises for about ten minutes of warm-up. */
 const memoryJudgedMinutesMin = 30;
+const MiB = 2 ** 20;
 
-// A figure has grown if it exceeds both the factor and the amount; the amount is needed because small figures vary.
-// Memory in use is judged by its growth per minute. Resident memory keeps rising until it covers the peak demand, so it
-// is judged by the factor (decision 0015). RSS includes mapped files, which vary with the backlog.
-const measures = [
-  { name: 'memory in use', unit: 'MB', of: 'inUse', isJudgedByMinute: true },
-  { name: 'RSS', unit: 'MB', of: 'rss', factor: 1.3, amount: 64 },
-  { name: 'RssAnon', unit: 'MB', of: 'anon', factor: 1.15, amount: 20 },
-  { name: 'heap in use', unit: 'MB', of: 'heap', factor: 1.3, amount: 20 },
-  { name: 'data on disk', unit: 'MB', of: 'disk', factor: 1.3, amount: 64 },
-  { name: 'ping p50', unit: 'ms', of: 'p50', factor: 1.5, amount: 0.5 },
-  { name: 'ping p99', unit: 'ms', of: 'p99', factor: 2, amount: 10 },
-  { name: 'processor, share of one core', unit: '%', of: 'processor', factor: 1.3, amount: 10 },
-];
-
-/** @returns `{ text, isGood }` */
-export function summarise({ samples, minutes, cycleMinutes, counts, findings, drained, stopCode }) {
-  const kept = samples.slice(Math.floor(samples.length * warmUpShare));
-  const quarter = Math.max(1, Math.floor(kept.length / 4));
-  const growthOf = (of) =>
-    minutes < memoryJudgedMinutesMin
-      ? Number.NaN
-      : growthPerMinute(
-          samples.map((sample) => ({ minute: sample.minute, value: sample[of] })),
-          cycleMinutes,
-        );
-  const rows = measures.map((measure) => {
-    return compare(
-      { ...measure, perMinute: measure.unit === 'MB' ? growthOf(measure.of) : Number.NaN },
-      kept.slice(0, quarter),
-      kept.slice(-quarter),
-      kept,
-    );
-  });
-  const isJudged = minutes >= judgedMinutesMin;
-  const grown = rows.filter(({ isGrown }) => isGrown).map(({ name }) => name);
-  const isSafe = findings.total === 0 && drained.isEmpty && stopCode === 0 && counts.returned === counts.unroutable;
-  const unjudged =
-    minutes < memoryJudgedMinutesMin ? `, memory in use not judged in less than ${memoryJudgedMinutesMin}` : '';
-  const growth = isJudged
-    ? `${grown.length === 0 ? 'flat' : `growing (${grown.join(', ')})`}${unjudged}`
-    : `not judged in less than ${judgedMinutesMin} minutes`;
+/**
+ * @param run `{ minutes, cycleMinutes, hasLowerLimits }`
+ * @param failures texts about the broker, which fail the run like findings
+ * @param notes further paragraphs
+ * @returns `{ text, isGood }`
+ */
+export function summarise({ samples, run, world, failures, notes }) {
+  const { minutes } = run;
+  const { findings } = world;
+  const all = seriesOf(samples).map((series) => judge(series, run));
+  const grown = minutes < judgedMinutesMin ? [] : all.flatMap(({ complaints }) => complaints);
+  const growth = grown.length === 0 ? 'nothing has grown' : 'GROWING';
+  const isGood = grown.length + failures.length + findings.total === 0;
   const text = [
-    `## Soak of ${minutes.toFixed(minutes < 10 ? 1 : 0)} minutes`,
+    `## Soak of ${minutes.toFixed(1)} minutes`,
     '',
-    `Verdict: ${growth}; lost ${findings.lost}, duplicated ${findings.duplicated}, out of order ${findings.reordered}, ` +
+    `Verdict: ${isGood ? 'passed' : 'FAILED'}; ` +
+      `${minutes < judgedMinutesMin ? `growth is not judged in less than ${judgedMinutesMin} minutes` : growth}; ` +
+      `lost ${findings.lost}, duplicated ${findings.duplicated}, out of order ${findings.reordered}, ` +
       `damaged ${findings.damaged}, refused ${findings.refused}.`,
+    ...[...failures, ...grown, ...findings.texts].map((complaint) => `- ${complaint}`),
     '',
-    '| measure | first quarter | last quarter | change | per minute | largest |',
+    `Published ${world.published} (${Math.round(world.published / minutes / 60)}/s) with ${amount(world.publishedBytes)} ` +
+      `bytes, delivered ${world.delivered}, confirmed ${world.confirmed}, returned ${world.returned} of ` +
+      `${world.unroutable} unroutable, redelivered ${findings.redelivered}, repeated after an acknowledgement ` +
+      `${findings.repeated}; ${world.connections} connections, ${world.retried} opened again; publishers waited ` +
+      `${world.held} times.`,
+    ...notes,
+    '',
+    '| figure | place with the largest rise | highest early | lowest late | allowed rise | highest |',
     '|---|---|---|---|---|---|',
-    ...rows.map(({ line }) => line),
-    '',
-    `Published ${counts.published} (${perSecond(counts.published, minutes)}/s), delivered ${counts.delivered} ` +
-      `(${perSecond(counts.delivered, minutes)}/s), confirmed ${counts.confirmed}, returned ${counts.returned} of ` +
-      `${counts.unroutable} unroutable, redelivered ${counts.redelivered}; ${counts.connections} connections, ${counts.retried} opened again; ` +
-      `publishers waited ${counts.held} times.`,
-    `After the end: ${drained.isEmpty ? 'every queue empty' : `${drained.left} messages never came`}, ` +
-      `${number(drained.disk)} MB on disk, ${number(drained.rss)} MB RSS; the broker ended with code ${stopCode}.`,
-    ...findings.texts.map((finding) => `- ${finding}`),
+    ...tableOf(all),
     '',
   ].join('\n');
-  return { text, isGood: isSafe && (!isJudged || grown.length === 0) };
+  return { text, isGood };
 }
 
-function compare({ name, unit, of, isJudgedByMinute = false, factor, amount, perMinute }, first, last, all) {
-  const known = (samples) => samples.map((sample) => sample[of]).filter((value) => !Number.isNaN(value));
-  const [before, after] = [first, last].map((samples) => percentile(known(samples), 0.5));
-  const change = Number.isNaN(after / before) ? '' : `${signed((after / before - 1) * 100, 0)} %`;
-  const growth = Number.isNaN(perMinute) ? '' : signed(perMinute, 2);
-  const cells = [`${name} (${unit})`, number(before), number(after), change, growth, number(percentile(known(all), 1))];
-  const isGrown = isJudgedByMinute ? perMinute > grownPerMinute : after > before * factor && after > before + amount;
-  return { name, line: `| ${cells.join(' | ')} |`, isGrown };
+/** Returns one series for each figure of each place. A file or key range that a sample lacks has the size 0 there. */
+function seriesOf(samples) {
+  return [...new Set(samples.map(({ place }) => place))].flatMap((place) => {
+    const own = samples.filter((sample) => sample.place === place);
+    const names = new Set(own.flatMap(({ figures }) => Object.keys(figures)));
+    return [...names].map((name) => {
+      const points = own.map(({ minute, figures }) => ({ minute, value: figures[name] ?? 0 }));
+      return { name, place, points: points.filter(({ value }) => !Number.isNaN(value)) };
+    });
+  });
 }
 
-function signed(value, digits) {
-  return `${value >= 0 ? '+' : ''}${value.toFixed(digits)}`;
+function judge({ name, place, points }, { minutes, cycleMinutes, hasLowerLimits }) {
+  const { rise, max } = allowanceOf(name, hasLowerLimits);
+  const { early, late } = riseOf(points, minutes);
+  const highest = points.reduce((most, { value }) => Math.max(most, value), 0);
+  const complaints = [];
+  if (late - early > rise) {
+    complaints.push(
+      `grown: ${name} of ${place}, from ${amount(early)} to ${amount(late)}; allowed is +${amount(rise)}`,
+    );
+  }
+  if (highest > max) complaints.push(`too large: ${name} of ${place}, ${amount(highest)}; allowed is ${amount(max)}`);
+  if (name.startsWith('memory in use') && minutes >= memoryJudgedMinutesMin) {
+    const perMinute = growthPerMinute(points, cycleMinutes) / MiB;
+    if (perMinute > grownPerMinute)
+      complaints.push(`grown: ${name} of ${place}, by ${perMinute.toFixed(2)} Mi a minute`);
+  }
+  return { name, place, early, late, rise, highest, complaints };
 }
 
-function perSecond(count, minutes) {
-  return Math.round(count / minutes / 60);
+/** Leaves out the figures that have stayed below a quarter of their allowance. */
+function tableOf(all) {
+  const byName = new Map();
+  for (const one of all.filter(({ early, late }) => !Number.isNaN(late - early))) {
+    const other = byName.get(one.name);
+    if (other === undefined || one.late - one.early > other.late - other.early) byName.set(one.name, one);
+  }
+  return [...byName.values()]
+    .filter(({ name, highest, rise }) => !/^(file|range) /.test(name) || highest > rise / 4 || !Number.isFinite(rise))
+    .sort((a, b) => a.name.localeCompare(b.name))
+    .map(({ name, place, early, late, rise, highest }) => {
+      return `| ${[name, place, ...[early, late, rise, highest].map(amount)].join(' | ')} |`;
+    });
 }
 
-export function number(value) {
-  if (Number.isNaN(value)) return '-';
-  return value >= 100 ? value.toFixed(0) : value.toFixed(value >= 10 ? 1 : 2);
+/** Examples: 0.25, 17, 312, 48.0 Ki, 1.50 Gi */
+export function amount(value) {
+  if (!Number.isFinite(value)) return '-';
+  const power = value < 10_000 ? 0 : Math.floor(Math.log2(value) / 10);
+  const scaled = value / 1024 ** power;
+  const digits = scaled >= 100 || (power === 0 && Number.isInteger(value)) ? 0 : scaled >= 10 ? 1 : 2;
+  return `${scaled.toFixed(digits)}${['', ' Ki', ' Mi', ' Gi', ' Ti'][power]}`;
 }

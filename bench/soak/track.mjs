@@ -1,12 +1,16 @@
 // Records the messages of one queue that were published and not settled yet.
 //
 // One publisher feeds a track, in the order of its numbers. The `mark` of a message is its number and the
-// track's name. With `order: 'first'`, the first deliveries must arrive in the order of publishing without a
-// gap (one consumer, no priorities). With `none`, each message must arrive at least once. A delivery after
-// the settle is a duplicate, unless the client cut its own connection and the message is marked as
-// redelivered.
+// track's name. Each message must arrive. With `order: 'first'`, the deliveries that are not marked as redelivered must
+// also be in the order of publishing (one consumer, no priorities).
+//
+// A delivery after the settle is a duplicate. It is allowed if it is marked, and the client has cut its connection or
+// leaders change. With changing leaders, dead letters and shovelled messages may also be repeated without a mark.
+import { randomBytes } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 
 const findingsMax = 20;
+const patienceMs = 120_000;
 
 export class Findings {
   lost = 0;
@@ -16,6 +20,13 @@ export class Findings {
   refused = 0;
   /** The first findings as text. */
   texts = [];
+  /** These two count allowed deliveries: marked ones, and those after the settle. */
+  redelivered = 0;
+  repeated = 0;
+
+  constructor(areLeadersChanging) {
+    this.areLeadersChanging = areLeadersChanging;
+  }
 
   note(kind, text) {
     this[kind]++;
@@ -29,19 +40,21 @@ export class Findings {
 
 export class Track {
   published = 0;
-  settled = 0;
-  redelivered = 0;
   /** Unsettled messages, in order of publishing: number to body size. */
   #open = new Map();
-  /** Numbers that were not delivered yet, in order. Those before `#head` were delivered. */
-  #waiting = [];
-  #head = 0;
+  /** The number of the last delivery that was not marked. */
+  #lastFirst = 0;
 
-  constructor(name, findings, { order = 'first', isCut = false } = {}) {
+  constructor(name, findings, { order = 'first', isCut = false, isForwarded = false } = {}) {
     this.name = name;
     this.findings = findings;
-    this.order = order;
-    this.isCut = isCut;
+    this.mayRepeatMarked = isCut || findings.areLeadersChanging;
+    this.mayRepeatAny = isForwarded && findings.areLeadersChanging;
+    this.isOrdered = order === 'first' && !this.mayRepeatAny;
+  }
+
+  isOpen(number) {
+    return this.#open.has(number);
   }
 
   get openCount() {
@@ -51,7 +64,6 @@ export class Track {
   publish(number, bodyBytes) {
     this.published++;
     this.#open.set(number, bodyBytes);
-    if (this.order === 'first') this.#waiting.push(number);
   }
 
   /** @returns the number of a delivered message */
@@ -66,13 +78,20 @@ export class Track {
     if (content.length !== bodyBytes || (bodyBytes > 0 && content[bodyBytes - 1] !== byteOf(number))) {
       this.findings.note('damaged', `${this.name} ${number}: ${content.length} bytes, expected ${bodyBytes}`);
     }
-    if (fields.redelivered) this.redelivered++;
-    if (this.order === 'first') this.#inOrder(number, fields.redelivered);
+    if (fields.redelivered) this.findings.redelivered++;
+    else if (this.isOrdered) this.#inOrder(number);
     return number;
   }
 
   settle(number) {
-    if (this.#open.delete(number)) this.settled++;
+    this.#open.delete(number);
+  }
+
+  /** Waits until all messages are settled, and ends the track. */
+  async finish() {
+    for (const endMs = performance.now() + patienceMs; this.openCount > 0 && performance.now() < endMs; )
+      await delay(20);
+    this.close();
   }
 
   /** Ends the track. Messages that are still missing are lost. */
@@ -84,39 +103,26 @@ export class Track {
   }
 
   #unexpected(number, isRedelivered) {
-    if (this.isCut && isRedelivered) this.redelivered++;
+    if (this.mayRepeatAny || (this.mayRepeatMarked && isRedelivered)) this.findings.repeated++;
     else this.findings.note('duplicated', `${this.name} ${number} was settled before`);
   }
 
-  #inOrder(number, isRedelivered) {
-    const next = this.#waiting[this.#head];
-    if (number === next) {
-      this.#head++;
-      if (this.#head > 10_000 && this.#head > this.#waiting.length / 2) this.#trim();
-      return;
-    }
-    if (isRedelivered && (next === undefined || number < next)) return;
-    this.findings.note('reordered', `${this.name}: ${number} came where ${next} was expected`);
-    const at = this.#waiting.indexOf(number, this.#head);
-    if (at >= 0) this.#waiting.splice(at, 1);
-  }
-
-  #trim() {
-    this.#waiting = this.#waiting.slice(this.#head);
-    this.#head = 0;
+  #inOrder(number) {
+    if (number <= this.#lastFirst)
+      this.findings.note('reordered', `${this.name}: ${number} came after ${this.#lastFirst}`);
+    else this.#lastFirst = number;
   }
 }
 
-const filler = Buffer.alloc(1024 * 1024);
+const bodyBytesMax = 1024 * 1024;
+/** Random, because the broker compresses what it stores. */
+const filler = randomBytes(2 * bodyBytesMax);
 
-/**
- * Returns a body that ends with a byte derived from its number. A small body is a buffer of its own; a large
- * one is a copy.
- */
+/** Returns a body that ends with a byte derived from its number. */
 export function bodyOf(number, bytes) {
-  if (bytes === 0) return filler.subarray(0, 0);
-  const body = bytes > 65_536 ? Buffer.from(filler.subarray(0, bytes)) : Buffer.alloc(bytes, 'soak');
-  body[bytes - 1] = byteOf(number);
+  const start = (number * 40_009) % bodyBytesMax;
+  const body = Buffer.from(filler.subarray(start, start + bytes));
+  if (bytes > 0) body[bytes - 1] = byteOf(number);
   return body;
 }
 

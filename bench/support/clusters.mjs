@@ -22,6 +22,10 @@ class WarrenCluster {
   settings = [];
   /** Additional environment variables of all nodes. */
   variables = {};
+  /** The script to run instead of bin/warren. */
+  program = null;
+  /** If true, the signals of the terminal do not reach the nodes. */
+  isDetached = false;
   #child = null;
   #endedWith = null;
 
@@ -29,16 +33,23 @@ class WarrenCluster {
     this.workshop = workshop;
     this.count = count;
     this.folder = workshop.makeFolder('warren-cluster');
+    /** A directory outside `folder` is kept by `discard`. */
+    this.dataDir = join(this.folder, 'data');
   }
 
+  /** After `stop`, this is a restart. The client ports change. */
   async start() {
     this.readyFile = join(this.folder, 'ready.json');
-    const place = ['--data-dir', join(this.folder, 'data'), '--ready-file', this.readyFile];
+    rmSync(this.readyFile, { force: true });
+    this.#endedWith = null;
+    const place = ['--data-dir', this.dataDir, '--ready-file', this.readyFile];
+    if (this.program !== null) place.push('--program', this.program);
     const words = ['--nodes', String(this.count), ...place, ...this.settings.flatMap((each) => ['--set', each])];
     const script = join(WarrenNode.checkout, 'deploy/cluster.mjs');
     const child = this.workshop.start(WarrenNode.executable, [script, ...words], {
       stdio: ['ignore', 'ignore', 'inherit'],
       env: { ...process.env, ...this.variables },
+      detached: this.isDetached,
     });
     this.#child = child;
     child.ended.then((status) => (this.#endedWith = status));
@@ -101,8 +112,12 @@ class WarrenCluster {
     return out;
   }
 
+  async stop() {
+    if (this.#child !== null && this.#endedWith === null) await this.workshop.stop(this.#child, 'SIGTERM');
+  }
+
   async discard() {
-    if (this.#child !== null) await this.workshop.stop(this.#child, 'SIGTERM');
+    await this.stop();
     this.workshop.removeFolder(this.folder);
   }
 }

@@ -26,7 +26,7 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'plugins/delayed.mjs': ['--count 5000 --samples 1', /median, p99 \| -?[\d.]+ ms/],
   'scale.mjs': ['--only queues --up-to 1 --seconds 1', /\| 1 \| [1-9]/],
   'sick-node.mjs': ['--only follower --settle 0.1 --seconds 1 --brokers warren', /follower.* \| [\d.]+ \([\d.,]+\)/],
-  'soak.mjs': ['--minutes 0.02 --rate 0.2 --protocols', /lost 0, duplicated 0.*Published [1-9].*no findings/s],
+  'soak.mjs': ['--minutes 0.02 --rate 0.2 --protocols', /passed.*lost 0, duplicated 0.*Published [1-9].*no findings/s],
   'start.mjs': ['1', /serving +median +[1-9]/],
   'steps.mjs': ['--only ^fanout --scale 0.01 --once', /100 small messages \| - \| \d+ \| [1-9]/],
   'stomp.mjs': [`--only ^persistent ${warren}`, rate],

@@ -18,6 +18,7 @@ interface Growth {
   /** Growth in megabytes per minute above which the verdict is "growing". */
   readonly grownPerMinute: number;
   growthPerMinute(samples: readonly Sample[], cycleMinutes: number): number;
+  riseOf(samples: readonly Sample[], minutes: number): { readonly early: number; readonly late: number };
 }
 
 // The script has no type declarations, so it is imported dynamically.
@@ -64,6 +65,20 @@ for (const [name, shape] of Object.entries(HEALTHY)) {
       const leaking: Shape = (minute, random) => shape(minute, random) + minute;
       const found = growth.growthPerMinute(series(leaking, seed), CYCLE_MINUTES);
       assert.ok(found > growth.grownPerMinute, `${found} MB per minute with seed ${seed}`);
+    }
+  });
+}
+
+function rise(shape: Shape, seed: number): number {
+  const { early, late } = growth.riseOf(series(shape, seed), MINUTES);
+  return late - early;
+}
+
+for (const [name, shape] of Object.entries(HEALTHY)) {
+  test(`the rise is below the noise in ${name}, and shows a leak that exceeds its teeth`, () => {
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      assert.ok(rise(shape, seed) < 5, `seed ${seed}`);
+      assert.ok(rise((minute, random) => shape(minute, random) + 20 * minute, seed) > 100, `seed ${seed}`);
     }
   });
 }
