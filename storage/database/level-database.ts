@@ -8,14 +8,16 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClassicLevel } from 'classic-level';
+import type { ClassicLevel, IteratorOptions } from 'classic-level';
 import { Level } from 'level';
 import { asError } from '../../proto/base/error-text.ts';
 import { removeOrphans } from '../level-files/orphans.ts';
+import { CallOrder } from './call-order.ts';
 import type { MeasureDone, ReadDone, WriteBatch, WriteDone } from './key-value.ts';
 import { DamageError, isNoSpace, type KeyRange, type KeyValue, type KeyValueDatabase } from './key-value.ts';
 import { NativeBatch } from './native-batch.ts';
 import { unpackValue, ValuePacker } from './packed-values.ts';
+import { Renewal } from './renewal.ts';
 import { type LiveTable, TableSizes, tablesOf } from './table-sizes.ts';
 
 export interface LevelDatabaseOptions {
@@ -75,11 +77,16 @@ export class LevelDatabase implements KeyValueDatabase {
   private isAdvancing = false;
   private isFlushing = false;
   private readonly sizes = new TableSizes(() => this.tables());
+  private readonly calls = new CallOrder();
+  private readonly renewal: Renewal;
+  /** Why a renewal has left the database closed. Every call reports it, until `reopen` succeeds. */
+  private renewalFault: unknown = null;
 
   private constructor(path: string, options: LevelDatabaseOptions, level: Bytes) {
     this.path = path;
     this.options = options;
     this.level = level;
+    this.renewal = new Renewal(path, () => this.compactRange(ANY_KEY, ANY_KEY));
   }
 
   /**
@@ -87,7 +94,9 @@ export class LevelDatabase implements KeyValueDatabase {
    * @throws DatabaseLocked, DamageError, or the error of LevelDB
    */
   static async open(path: string, options: LevelDatabaseOptions): Promise<LevelDatabase> {
-    return new LevelDatabase(path, options, await openLevel(path, options));
+    const database = new LevelDatabase(path, options, await openLevel(path, options));
+    await database.renewal.onOpened();
+    return database;
   }
 
   /** Compresses the messages that are written from now on. Older releases would consider them damaged. */
@@ -135,20 +144,24 @@ export class LevelDatabase implements KeyValueDatabase {
 
   /** Returns the database for a call that reads tables, or may start a compaction. @throws DamageError */
   private checked(isWrite = false): Bytes {
+    if (this.renewalFault !== null) throw this.renewalFault;
     this.sizes.check(performance.now(), isWrite);
     return this.level;
   }
 
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
-    this.writeNative(batch, isSync).then(
-      () => done(null),
-      (error: unknown) => done(asError(error)),
-    );
+    const renew = this.renewal.isDue && this.calls.mayRenew ? () => this.renew() : null;
+    this.calls
+      .write(() => this.writeNative(batch, isSync), renew)
+      .then(
+        () => done(null),
+        (error: unknown) => done(asError(error)),
+      );
   }
 
   private async writeNative(batch: WriteBatch, isSync: boolean): Promise<void> {
-    if (this.level.status !== 'open') throw new Error(`${this.path} is ${this.level.status}, nothing can be written`);
     const level = this.checked(true);
+    if (level.status !== 'open') throw new Error(`${this.path} is ${level.status}, nothing can be written`);
     const native = this.spare ?? NativeBatch.of(level.batch());
     this.spare = null;
     const { bytes } = batch;
@@ -156,14 +169,29 @@ export class LevelDatabase implements KeyValueDatabase {
     if (native.end(bytes)) this.spare = native;
     this.uncountedBytes += bytes;
     const isCountDue = this.uncountedBytes * COUNTS_PER_BUFFER >= this.options.writeBufferBytes;
-    if (isCountDue && !this.isCongested) void this.watchCongestion();
+    if (!isCountDue || this.isCongested) return;
+    void this.watchCongestion();
+    void this.renewal.look();
+  }
+
+  private async renew(): Promise<void> {
+    if (this.level.status !== 'open') return; // the write reports it
+    this.spare = null;
+    try {
+      await this.level.close();
+      await this.openClosed();
+    } catch (error) {
+      this.renewalFault = error; // a fault of the disk
+    }
   }
 
   read(range: KeyRange, done: ReadDone): void {
-    this.readPairs(range).then(
-      (pairs) => done(null, pairs, isEnd(range, pairs)),
-      (error: unknown) => done(asReadError(this.path, error), [], false),
-    );
+    this.calls
+      .run('scan', () => this.readPairs(range))
+      .then(
+        (pairs) => done(null, pairs, isEnd(range, pairs)),
+        (error: unknown) => done(asReadError(this.path, error), [], false),
+      );
   }
 
   private async readPairs(range: KeyRange): Promise<KeyValue[]> {
@@ -175,7 +203,7 @@ export class LevelDatabase implements KeyValueDatabase {
       fillCache: false,
       highWaterMarkBytes: range.bytesMax,
     };
-    const iterator = this.checked().iterator(options);
+    const iterator = iteratorOf(this.checked(), options);
     let found: [Buffer, Buffer][];
     try {
       found = await iterator.nextv(range.countMax);
@@ -198,7 +226,8 @@ export class LevelDatabase implements KeyValueDatabase {
   async get(keys: Buffer[]): Promise<(Buffer | null)[]> {
     if (keys.length === 0) return [];
     try {
-      return (await this.checked().getMany(keys, { fillCache: false })).map((value) => value ?? null);
+      const values = await this.calls.run('lookup', async () => this.checked().getMany(keys, { fillCache: false }));
+      return values.map((value) => value ?? null);
     } catch (error) {
       throw asReadError(this.path, error); // a fault of the disk
     }
@@ -206,18 +235,18 @@ export class LevelDatabase implements KeyValueDatabase {
 
   /** Starts to write the write buffer as a table. Returns false if LevelDB is too busy for that. */
   flush(): boolean {
-    if (this.isFlushing || this.isCongested || this.level.status !== 'open') return false;
+    if (this.isFlushing || this.isCongested || this.renewal.isDue || this.level.status !== 'open') return false;
     this.isFlushing = true;
     const end = (): void => {
       this.isFlushing = false; // the next write reports a fault
     };
-    this.level.compactRange(ANY_KEY, ANY_KEY).then(end, end);
+    this.compactRange(ANY_KEY, ANY_KEY).then(end, end);
     return true;
   }
 
   measure(first: Buffer, last: Buffer, done: MeasureDone): void {
     const measure = async (): Promise<number> => this.checked().approximateSize(first, last);
-    measure().then(
+    this.calls.run('measure', measure).then(
       (bytes) => done(null, bytes),
       (error: unknown) => done(asError(error), 0),
     );
@@ -228,11 +257,15 @@ export class LevelDatabase implements KeyValueDatabase {
    * write.
    */
   compact(first: Buffer, last: Buffer, done: WriteDone): void {
-    const compact = async (): Promise<void> => this.checked().compactRange(first, last);
-    compact().then(
+    this.compactRange(first, last).then(
       () => done(null),
       (error: unknown) => done(asError(error)),
     );
+  }
+
+  private async compactRange(first: Buffer, last: Buffer): Promise<void> {
+    await this.calls.run('compaction', async () => this.checked().compactRange(first, last));
+    void this.renewal.look();
   }
 
   reopen(done: WriteDone): void {
@@ -247,7 +280,13 @@ export class LevelDatabase implements KeyValueDatabase {
     await this.level.close();
     await removeOrphans(this.path);
     await this.beforeReopening();
+    await this.openClosed();
+  }
+
+  private async openClosed(): Promise<void> {
     this.level = await openLevel(this.path, { ...this.options, createIfMissing: false });
+    this.renewalFault = null;
+    await this.renewal.onOpened();
   }
 
   close(done: WriteDone): void {
@@ -282,6 +321,20 @@ function bytesOf(pairs: readonly (readonly [Buffer, Buffer])[]): number {
   let bytes = 0;
   for (const [key, value] of pairs) bytes += key.length + value.length;
   return bytes;
+}
+
+/**
+ * Returns an iterator without an open snapshot, see `CallOrder`. LevelDB needs one only to create the iterator, which then
+ * keeps its own view of the tables. The public `close` of a snapshot would make classic-level refuse the iterator.
+ */
+function iteratorOf(level: Bytes, options: IteratorOptions<Buffer, Buffer>) {
+  const snapshot = level.snapshot() as ReturnType<Bytes['snapshot']> & { _close(): Promise<void> };
+  try {
+    return level.iterator({ ...options, snapshot });
+  } finally {
+    void snapshot._close();
+    level.detachResource(snapshot);
+  }
 }
 
 /**

@@ -33,7 +33,7 @@ import { checkLevelFiles, type DamagedTable } from '../level-files/check-files.t
 import { restoreCurrent } from '../level-files/current.ts';
 import { removeOrphans } from '../level-files/orphans.ts';
 import { mendTable } from '../level-files/table-mend.ts';
-import { cutTornManifest } from '../level-files/torn-manifest.ts';
+import { tidyManifest } from '../level-files/tidy-manifest.ts';
 import { unusedAfter } from '../reclaim/key-runs.ts';
 import { SpooledDatabase } from '../spool/spooled-database.ts';
 import { type DataLayout, readLayout, STREAMS_FOLDER } from './data-layout.ts';
@@ -262,7 +262,7 @@ async function openDatabase(
     reportDamage(policy, damage.join('; '), remedy);
     if (!(await restoreCurrent(path))) await mendTables(path, damagedTables);
   } else if (!isNew) {
-    await cutTornManifest(path);
+    await tidyManifest(path);
     await removeOrphans(path);
   }
   let database: LevelDatabase | null = null;

@@ -10,11 +10,10 @@ import { join } from 'node:path';
 import { Prefix } from '../database/message-keys.ts';
 import { readOrNull } from '../database/synced-file.ts';
 import { suspectedBytes } from './info-log.ts';
-import { scanLog } from './log-scan.ts';
+import { isTornAtEnd } from './log-scan.ts';
 import { checkLostCommits } from './lost-commits.ts';
 import { type ManifestState, readManifest, type TableFile } from './manifest.ts';
 import { checkTable } from './table-check.ts';
-import { isTornAtEnd } from './torn-manifest.ts';
 
 /** Tables that are checked together. Each needs several small reads, which would otherwise wait for each other. */
 const TABLES_AT_ONCE = 16;
@@ -40,28 +39,25 @@ export async function checkLevelFiles(
   const text = current.toString('latin1');
   if (!/^MANIFEST-\d{6,}\n$/.test(text)) return [`${path}/CURRENT is damaged: it says ${JSON.stringify(text)}`];
   const manifestPath = join(path, text.trim());
-  const file = await readOrNull(manifestPath);
-  if (file === null) return [`${path}/CURRENT is damaged: it names ${text.trim()}, which is not there`];
-  const manifest = checkManifest(manifestPath, file);
-  if (typeof manifest === 'string') return [manifest];
   const names = await readdir(path);
+  if (!names.includes(text.trim())) return [`${path}/CURRENT is damaged: it names ${text.trim()}, which is not there`];
+  const manifest = await checkManifest(manifestPath);
+  if (typeof manifest === 'string') return [manifest];
   const logs = logsOf(names);
   if (manifest.logNumber < 0) return [`${manifestPath} is damaged at its end: it names no write-ahead log`];
   if (!logs.has(manifest.logNumber) && manifest.logNumber !== 0) {
     return [`${manifestPath} is damaged at its end: it names write-ahead log ${manifest.logNumber}, which is gone`];
   }
-  const damage = await checkTables(path, manifest, names, checksEverything, damagedTables);
+  const damage = await checkTables(path, manifest.tables(), names, checksEverything, damagedTables);
   const live = [...logs].filter(([number]) => number >= manifest.logNumber);
   return [...damage, ...(await checkLostCommits(live.map(([, name]) => join(path, name))))];
 }
 
-function checkManifest(path: string, file: Buffer): ManifestState | string {
-  const scan = scanLog(file, Infinity);
-  const { records, bad } = scan;
-  if (!isTornAtEnd(scan, file.length)) return `${path} is damaged at byte ${bad[0]!.start} of ${file.length}`;
-  if (records.length === 0) return `${path} is damaged at byte 0 of ${file.length}`;
+async function checkManifest(path: string): Promise<ManifestState | string> {
   try {
-    return readManifest(records);
+    const { state, bytes, bad, wholeBytes } = await readManifest(path);
+    if (!isTornAtEnd(bad, bytes)) return `${path} is damaged at byte ${bad[0]!.start} of ${bytes}`;
+    return wholeBytes === 0 ? `${path} is damaged at byte 0 of ${bytes}` : state;
   } catch (error) {
     if (error instanceof RangeError) return `${path} is damaged: ${error.message}`;
     throw error;
@@ -77,13 +73,13 @@ function logsOf(names: readonly string[]): ReadonlyMap<number, string> {
 
 async function checkTables(
   path: string,
-  manifest: ManifestState,
+  live: ReadonlyMap<number, TableFile>,
   names: readonly string[],
   checksEverything: boolean,
   damagedTables: DamagedTable[],
 ): Promise<string[]> {
   let bytesOfAll = 0;
-  for (const { bytes } of manifest.tables.values()) bytesOfAll += bytes;
+  for (const { bytes } of live.values()) bytesOfAll += bytes;
   const choice = checksEverything || bytesOfAll <= (await suspectedBytes(path)) ? null : hasOtherKeys;
   const tableNames = names.filter((name) => /\.(ldb|sst)$/.test(name)).reverse();
   const files = new Map(tableNames.map((name) => [Number.parseInt(name, 10), join(path, name)]));
@@ -97,7 +93,7 @@ async function checkTables(
     };
   };
   const damage: string[] = [];
-  for (const tables = [...manifest.tables]; tables.length > 0; ) {
+  for (const tables = [...live]; tables.length > 0; ) {
     for (const { wrong, table } of await Promise.all(tables.splice(0, TABLES_AT_ONCE).map(check))) {
       if (wrong === null) continue;
       damage.push(wrong);

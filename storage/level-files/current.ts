@@ -6,7 +6,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readText, writeFileSynced } from '../database/synced-file.ts';
 import { checkLevelFiles } from './check-files.ts';
-import { cutTornManifest } from './torn-manifest.ts';
+import { tidyManifest } from './tidy-manifest.ts';
 
 /**
  * Writes CURRENT again if it is lost. Call it only when no process has the database open and its damage was accepted.
@@ -23,7 +23,7 @@ export async function restoreCurrent(path: string): Promise<boolean> {
   for (const manifest of manifests.sort((a, b) => numberOf(b) - numberOf(a))) {
     await writeFileSynced(file, `${manifest}\n`);
     if ((await checkLevelFiles(path, true)).length > 0) continue;
-    await cutTornManifest(path);
+    await tidyManifest(path);
     return true;
   }
   await rm(file, { force: true });

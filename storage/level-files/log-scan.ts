@@ -9,12 +9,15 @@
  *
  * Source: LevelDB doc/log_format.md, db/log_reader.cc.
  */
-import { isMaskedCrc, StretchChecksums } from './crc32c.ts';
+import type { FileHandle } from 'node:fs/promises';
+import { isMaskedCrc, maskedCrc, StretchChecksums } from './crc32c.ts';
 
 const BLOCK_BYTES = 32 * 1024;
+const PIECE_BYTES = 32 * BLOCK_BYTES;
 const HEADER_BYTES = 7;
 const FULL = 1;
 const FIRST = 2;
+const MIDDLE = 3;
 const LAST = 4;
 
 export interface LogRecord {
@@ -44,44 +47,89 @@ export interface LogScan {
  * @param headBytesMax number of bytes of each record that are kept
  */
 export function scanLog(file: Buffer, headBytesMax: number): LogScan {
-  const scan = new Scan(file, headBytesMax);
-  for (let start = 0; start < file.length; start += BLOCK_BYTES) {
-    scan.block(start, Math.min(start + BLOCK_BYTES, file.length));
-  }
-  scan.end();
-  return scan;
+  const records: LogRecord[] = [];
+  const scan = new Scan(headBytesMax, (record) => records.push(record));
+  scan.add(file);
+  return { records, bad: scan.end() };
 }
 
-class Scan implements LogScan {
-  readonly records: LogRecord[] = [];
-  readonly bad: BadSpan[] = [];
-  private readonly file: Buffer;
+/** Like `scanLog`, for a file of any size. Returns the damaged parts. `onRecord` must copy the bytes that it keeps. */
+export async function scanLogFile(
+  file: FileHandle,
+  onRecord: (record: LogRecord) => void,
+): Promise<readonly BadSpan[]> {
+  const scan = new Scan(Infinity, onRecord);
+  const { size } = await file.stat();
+  for (let at = 0; at < size; at += PIECE_BYTES) {
+    const piece = Buffer.alloc(Math.min(PIECE_BYTES, size - at));
+    await file.read(piece, 0, piece.length, at);
+    scan.add(piece);
+  }
+  return scan.end();
+}
+
+/** Returns a log file with one record. */
+export function logOf(record: Buffer): Buffer {
+  const fragments: Buffer[] = [];
+  for (let at = 0; at < record.length; at += BLOCK_BYTES - HEADER_BYTES) {
+    const bytes = record.subarray(at, at + BLOCK_BYTES - HEADER_BYTES);
+    const isLast = at + bytes.length === record.length;
+    const fragment = Buffer.concat([Buffer.alloc(HEADER_BYTES), bytes]);
+    fragment.writeUInt16LE(bytes.length, 4);
+    fragment[6] = at === 0 ? (isLast ? FULL : FIRST) : isLast ? LAST : MIDDLE;
+    fragment.writeUInt32LE(maskedCrc(fragment, 6, fragment.length));
+    fragments.push(fragment);
+  }
+  return Buffer.concat(fragments);
+}
+
+/** Returns whether only the end is damaged, with nothing intact after it. */
+export function isTornAtEnd(bad: readonly BadSpan[], fileBytes: number): boolean {
+  let tail = fileBytes;
+  for (const { start, end } of bad.toReversed()) {
+    if (end !== tail) return false;
+    tail = start;
+  }
+  return true;
+}
+
+class Scan {
+  private readonly bad: BadSpan[] = [];
+  private readonly onRecord: (record: LogRecord) => void;
+  /** The current piece of the file, and its offset. */
+  private file: Buffer = Buffer.alloc(0);
+  private base = 0;
   private readonly headBytesMax: number;
   private parts: Buffer[] = [];
   private partBytes = 0;
   private isInside = false;
 
-  constructor(file: Buffer, headBytesMax: number) {
-    this.file = file;
+  constructor(headBytesMax: number, onRecord: (record: LogRecord) => void) {
     this.headBytesMax = headBytesMax;
+    this.onRecord = onRecord;
   }
 
-  block(start: number, end: number): void {
+  /** @param piece whole blocks, unless it is the last one */
+  add(piece: Buffer): void {
+    this.base += this.file.length;
+    this.file = piece;
+    for (let start = 0; start < piece.length; start += BLOCK_BYTES) {
+      this.block(start, Math.min(start + BLOCK_BYTES, piece.length));
+    }
+  }
+
+  private block(start: number, end: number): void {
     let at = start;
     while (at + HEADER_BYTES <= end) {
       if (this.isFragment(at, end)) at = this.fragment(at);
       else {
         const next = this.nextFragment(at + 1, end);
         if (this.isZero(at, next)) return; // padding at the end of a block
-        this.abandon();
-        this.bad.push({ start: at, end: next });
+        this.abandon(at, next);
         at = next;
       }
     }
-    if (at < end && !this.isZero(at, end)) {
-      this.abandon();
-      this.bad.push({ start: at, end });
-    }
+    if (at < end && !this.isZero(at, end)) this.abandon(at, end);
   }
 
   private isFragment(at: number, end: number): boolean {
@@ -136,20 +184,21 @@ class Scan implements LogScan {
 
   private finish(isWhole: boolean, at: number, end: number): void {
     const bytes = this.parts.length === 1 ? this.parts[0]! : Buffer.concat(this.parts);
-    this.records.push({ bytes, isWhole, at, end });
+    this.onRecord({ bytes, isWhole, at: this.base + at, end: this.base + end });
     this.parts = [];
     this.partBytes = 0;
     this.isInside = false;
   }
 
-  private abandon(): void {
+  /** Notes a damaged part, which ends the current record. */
+  private abandon(start: number, end: number): void {
     if (this.isInside) this.finish(false, this.file.length, this.file.length);
+    this.bad.push({ start: this.base + start, end: this.base + end });
   }
 
-  /** Handles a record whose end is missing. */
-  end(): void {
-    if (!this.isInside) return;
-    this.finish(false, this.file.length, this.file.length);
-    this.bad.push({ start: this.file.length, end: this.file.length });
+  /** Handles a record whose end is missing, and returns the damaged parts. */
+  end(): readonly BadSpan[] {
+    if (this.isInside) this.abandon(this.file.length, this.file.length);
+    return this.bad;
   }
 }

@@ -7,9 +7,8 @@
  */
 import { readdir, readFile, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import { scanLog } from './log-scan.ts';
+import { isTornAtEnd, scanLog } from './log-scan.ts';
 import { readManifest } from './manifest.ts';
-import { isTornAtEnd } from './torn-manifest.ts';
 
 /** Only a write-ahead log above this size, one and a half write buffers, is searched for an incomplete write. */
 const USUAL_LOG_BYTES = 12 * 1024 * 1024;
@@ -44,7 +43,7 @@ async function logsOf(path: string): Promise<{ file: string; bytes: number; whol
   const measure = async (file: string) => {
     const bytes = await bytesOf(file);
     const scan = bytes > USUAL_LOG_BYTES ? scanLog(await readFile(file), 0) : null;
-    const isTorn = scan !== null && scan.bad.length > 0 && isTornAtEnd(scan, bytes);
+    const isTorn = scan !== null && scan.bad.length > 0 && isTornAtEnd(scan.bad, bytes);
     return { file, bytes, wholeBytes: isTorn ? (scan.records.findLast(({ isWhole }) => isWhole)?.end ?? 0) : bytes };
   };
   try {
@@ -62,9 +61,9 @@ async function logsOf(path: string): Promise<{ file: string; bytes: number; whol
 async function orphanTables(path: string): Promise<string[]> {
   try {
     const current = await readFile(join(path, 'CURRENT'), 'latin1');
-    const { records, bad } = scanLog(await readFile(join(path, current.trim())), Infinity);
-    if (bad.length > 0 || records.length === 0) return [];
-    const { tables } = readManifest(records);
+    const { state, bad, wholeBytes } = await readManifest(join(path, current.trim()));
+    if (bad.length > 0 || wholeBytes === 0) return [];
+    const tables = state.tables();
     const names = (await readdir(path)).filter((name) => /^\d+\.ldb$/.test(name));
     return names.filter((name) => !tables.has(Number.parseInt(name, 10))).map((name) => join(path, name));
   } catch {

@@ -5,7 +5,7 @@ import { DISK_ID_KEY } from '../../../storage/directory/disk-id.ts';
 import { maskedCrc } from '../../../storage/level-files/crc32c.ts';
 import { isLogOfOnly } from '../../../storage/level-files/log-keys.ts';
 import { scanLog } from '../../../storage/level-files/log-scan.ts';
-import { readManifest } from '../../../storage/level-files/manifest.ts';
+import { ManifestState } from '../../../storage/level-files/manifest.ts';
 import type { Material } from '../core/mutate.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 
@@ -45,12 +45,15 @@ function batch(key: Buffer, value: Buffer): Buffer {
 
 function check(file: Buffer): number {
   // For the manifest reader, treat the bytes as one record with a valid checksum.
-  const records = [{ bytes: file, isWhole: true, at: 0, end: file.length }];
+  const state = new ManifestState();
   const manifest = refusedOr(
-    () => readManifest(records),
+    () => {
+      state.apply(file);
+      return state;
+    },
     (error) => error instanceof RangeError,
   );
-  if (manifest !== null) assert.ok(manifest.tables.size <= file.length, 'the manifest has more tables than bytes');
+  if (manifest !== null) assert.ok(manifest.tables().size <= file.length, 'the manifest has more tables than bytes');
   isLogOfOnly(fragment(1, file.subarray(0, FRAGMENT_BYTES_MAX)), DISK_ID_KEY);
   const scan = scanLog(file, file.length % 3 === 0 ? 16 : Infinity);
   let kept = 0;

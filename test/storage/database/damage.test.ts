@@ -14,7 +14,7 @@ import { before, test } from 'node:test';
 import { DamageError } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
-import { cutTornManifest } from '../../../storage/level-files/torn-manifest.ts';
+import { tidyManifest } from '../../../storage/level-files/tidy-manifest.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { caseCount } from '../../support/case-count.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
@@ -103,7 +103,7 @@ const LAST_COMMIT = Array.from({ length: PER_COMMIT }, (_, i) => (COMMITS - 1) *
 async function inspect(path: string): Promise<string | null> {
   const damage = await checkLevelFiles(path, false);
   if (damage.length > 0) return damage.join('; ');
-  await cutTornManifest(path);
+  await tidyManifest(path);
   let kv: LevelDatabase | null = null;
   try {
     kv = await LevelDatabase.open(path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: false });
