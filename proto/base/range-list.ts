@@ -147,8 +147,9 @@ export class RangeList {
     this.counted(1);
     if (page.length <= 2 * PAGE_RANGES_MAX) return;
     this.paged ??= { pages: [page], starts: [0], shiftedAfter: 0, shift: 0 };
-    this.paged.pages.splice(this.pageIndex + 1, 0, page.splice(PAGE_RANGES_MAX));
-    this.paged.starts.splice(this.pageIndex + 1, 0, this.pageStart + PAGE_RANGES_MAX / 2 - this.paged.shift);
+    const keptCount = index === this.count - 1 ? PAGE_RANGES_MAX : PAGE_RANGES_MAX / 2; // a growing list has full pages
+    this.paged.pages.splice(this.pageIndex + 1, 0, page.splice(2 * keptCount));
+    this.paged.starts.splice(this.pageIndex + 1, 0, this.pageStart + keptCount - this.paged.shift);
   }
 
   /** Deletes the ranges from index `from` to `until`, which is exclusive. */

@@ -1,10 +1,12 @@
 /**
  * Reads ranges of a database as promises. Whole ranges are read in slices, so that no single answer is large.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { KeyRange, KeyValue, KeyValueDatabase } from './key-value.ts';
 
 const SLICE_COUNT = 4096;
 const SLICE_BYTES = 4 * 1024 * 1024;
+const DECODED_BYTES_PER_TURN = 256 * 1024;
 
 export interface Slice {
   readonly pairs: readonly KeyValue[];
@@ -27,6 +29,18 @@ export async function readAll(
     for (const pair of pairs) all.push(pair);
     if (isEnd) return all;
     from = keyAfter(pairs.at(-1)!.key);
+  }
+}
+
+/** Decodes pairs over several turns, if their values are long. A byte can stand for a number. */
+export async function decodeEach(pairs: readonly KeyValue[], decode: (pair: KeyValue) => void): Promise<void> {
+  let bytes = 0;
+  for (const pair of pairs) {
+    decode(pair);
+    bytes += pair.value.length;
+    if (bytes < DECODED_BYTES_PER_TURN) continue;
+    bytes = 0;
+    await nextTurn();
   }
 }
 

@@ -64,7 +64,7 @@ export async function putHoles(
   if (lost.isEmpty) return;
   const keys = KeySpace.persistent(Prefix.replicaRanges, queueId, RangeKind.lossy);
   const holes = new RangePages();
-  readPages(await readAll(kv, keys.key(0), keysEnd(keys.head)), RangeKind.lossy, holes);
+  await readPages(await readAll(kv, keys.key(0), keysEnd(keys.head)), RangeKind.lossy, holes);
   holes.addAll(lost);
   putPages(batch, Prefix.replicaRanges, queueId, RangeKind.lossy, holes, true);
 }

@@ -21,7 +21,7 @@ import {
   queueKey,
   queueRanges,
 } from '../database/message-keys.ts';
-import { keyAfter, lastKey, readAll } from '../database/read-all.ts';
+import { decodeEach, keyAfter, lastKey, readAll } from '../database/read-all.ts';
 import { acceptLoss } from '../loss/accept-loss.ts';
 import { Reclaimer } from '../reclaim/reclaimer.ts';
 import { CleanStopWrite, type HandedOut, readCleanStop } from './clean-stop.ts';
@@ -418,13 +418,13 @@ async function readStates(
     }
     states.set(queueIdOf(pair.key), readQueueState(pair.value));
   }
-  for (const pair of await readAll(kv, settled, keysEnd(settled))) {
+  await decodeEach(await readAll(kv, settled, keysEnd(settled)), (pair) => {
     if (!isSealed(pair.key, pair.value)) {
       throw new DamageError(`message database: settled ranges ${pair.key.toString('hex')} are damaged`);
     }
     const lane = states.get(queueIdOf(pair.key))?.lanes.find((state) => state.lane === pair.key[7]);
     if (lane?.settled.isPaged) readPage(pair.value, lane.settled, pair.key.readUIntBE(8, 6));
-  }
+  });
   return states;
 }
 

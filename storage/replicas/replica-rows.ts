@@ -17,7 +17,7 @@ import { type EpochStart, type Operation, readOperations, writeOperation } from 
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix, persistentHead, queueIdOf, rowKey, rowNumber } from '../database/message-keys.ts';
-import { keyAfter, readSlice } from '../database/read-all.ts';
+import { decodeEach, keyAfter, readSlice } from '../database/read-all.ts';
 import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { HeadRows } from './head-rows.ts';
@@ -150,8 +150,9 @@ export function putPages(
 }
 
 /** Reads the pages of a lane or kind. */
-export function readPages(pairs: readonly KeyValue[], lane: number, ranges: RangePages): void {
-  for (const { key, value } of pairs) if (key[7] === lane) ranges.readPage(value, key.readUIntBE(8, 6));
+export async function readPages(pairs: readonly KeyValue[], lane: number, ranges: RangePages): Promise<void> {
+  const ofLane = pairs.filter(({ key }) => key[7] === lane);
+  await decodeEach(ofLane, ({ key, value }) => ranges.readPage(value, key.readUIntBE(8, 6)));
   ranges.changedPages.clear();
 }
 

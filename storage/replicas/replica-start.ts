@@ -58,13 +58,13 @@ export async function startOf(
   for (const lane of store.stateOf(queueId)?.lanes ?? []) {
     const chain = restoredChain(store, queueId, lane);
     if (adoptedLast >= 0) chain.startSurvey(adoptedLast, false);
-    readPages(rows.uncollected, lane.lane, chain.uncollected);
+    await readPages(rows.uncollected, lane.lane, chain.uncollected);
     chain.uncollectedCount = chain.uncollected.within(0, chain.last).size;
     chains.push(chain);
   }
   const [lossy, wanted] = [new RangePages(), new RangePages()];
-  readPages(rows.ranges, RangeKind.lossy, lossy);
-  readPages(rows.ranges, RangeKind.wanted, wanted);
+  await readPages(rows.ranges, RangeKind.lossy, lossy);
+  await readPages(rows.ranges, RangeKind.wanted, wanted);
   const operations = new Map<number, Operation>();
   for (const pair of rows.operations) {
     const position = rowNumber(pair.key);
