@@ -34,6 +34,8 @@ export const QUEUE_FRAME_VERSION = 1;
  * The maximum number of messages that one holder can hold, or that one call can settle. A channel has the same limit.
  */
 export const HELD_MAX = 2_000_000;
+/** A new leader leaves this many messages of a queue with their holders. It delivers further ones again. */
+export const CLAIMS_MAX = 200_000;
 /** Maximum size of one part of a body. */
 export const PART_BYTES_MAX = 256 * 1024;
 

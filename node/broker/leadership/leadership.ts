@@ -15,7 +15,7 @@ import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
+import { CLAIMS_MAX, type HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
@@ -28,8 +28,6 @@ const GATHER_MS = 1000;
 const EXACT_GATHER_MS = 10_000;
 /** Interval of the checks whether a node that has handed over has stopped. A pair cannot declare it down (rule 63). */
 const PAIR_CHECK_MS = 50;
-/** Maximum number of claimed messages per queue. Further ones are delivered again. */
-const CLAIMS_MAX = 200_000;
 const CLAIMS_PER_STEP_MAX = 20_000;
 
 type OpeningQueue = LiveQueue &

@@ -54,13 +54,12 @@ export class RemoteHolder {
     this.sink = null;
   }
 
-  /**
-   * Returns the messages that the leader must assign to this holder.
-   * @param unanswered messages that were settled here, although the leader may not have received the settle
-   */
-  list(unanswered: readonly HeldMessage[]): HeldMessage[] {
+  list(countMax: number): HeldMessage[] {
     const held: HeldMessage[] = [];
-    this.held.forEach((epoch, position) => void held.push({ epoch, position }));
-    return held.concat(unanswered);
+    if (countMax === 0) return held;
+    this.held.forEach((epoch, position) => {
+      if (held.length < countMax) held.push({ epoch, position });
+    });
+    return held;
   }
 }

@@ -7,7 +7,7 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
+import { CLAIMS_MAX, type HeldMessage, type QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import {
   type CancelReason,
@@ -36,6 +36,9 @@ export class RemoteHolders {
   private accepted: Map<number, number> | null = null;
   /** True while the node prepares to close its clients. */
   private isPaused = false;
+  /** The queue's epoch at the last `repeat`, and the number of messages that the running one may still name. */
+  private repeatedEpoch = -1;
+  private listRoom = Number.POSITIVE_INFINITY;
 
   constructor(queue: QueueClient) {
     this.queue = queue;
@@ -90,10 +93,18 @@ export class RemoteHolders {
       hasCredit: request.hasCredit === true,
       consumerTag: request.consumerTag,
       description: JSON.stringify(request.description),
-      held: holder.list(this.settles.of(id)),
+      held: this.list(id),
       isComplete: this.isComplete(holder),
       wasActive: holder.wasActive && this.queue.hasFeature('silent_nodes'),
     });
+  }
+
+  /** Returns the messages that the leader must assign to a holder, including those whose settles it may have missed. */
+  private list(id: HolderId): HeldMessage[] {
+    const held = this.holders.get(id)?.list(this.listRoom) ?? [];
+    this.settles.list(id, held, this.listRoom);
+    this.listRoom -= held.length;
+    return held;
   }
 
   private isComplete(holder: RemoteHolder): boolean {
@@ -265,15 +276,24 @@ export class RemoteHolders {
 
   /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
   repeat(requests: QueueRequestHandler): void {
+    const { epoch, replication } = this.queue.definition;
+    // A new leader would ignore the rest of a long list, and has delivered nothing to this node yet.
+    if (replication !== null && epoch !== this.repeatedEpoch) this.listRoom = CLAIMS_MAX;
+    this.repeatedEpoch = epoch;
     this.accepted = this.settles.count === 0 ? null : this.settles.accepted();
     const requeuing = this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
     for (const [id, holder] of this.holders) {
       holder.mayHaveRequeued ||= requeuing.has(id);
       holder.sink?.onResubscribing?.(id);
       if (holder.request !== null) this.sendSubscribe(id, holder, this.resubscriber(id, holder));
-      else requests.onAttach(this.queue.id, id, holder.list(this.settles.of(id)), this.isComplete(holder));
+      else requests.onAttach(this.queue.id, id, this.list(id), this.isComplete(holder));
     }
-    this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));
+    // A new leader accepts a settle only from the message's holder, so a released one is attached for its settles.
+    const released = [...this.settles.holders()].filter((id) => !this.holders.has(id));
+    for (const id of released) requests.onAttach(this.queue.id, id, this.list(id));
+    this.listRoom = Number.POSITIVE_INFINITY;
+    this.settles.repeat(requests, this.queue.hasFeature('work_queues'));
+    for (const id of released) requests.onRelease(this.queue.id, id);
     for (const [id, { isIdle }] of this.holders) if (isIdle) this.release(id);
   }
 

@@ -108,16 +108,14 @@ export class RemoteSettles {
     }
   }
 
-  /** Returns the messages of the holder's unanswered settles. */
-  of(holder: HolderId): HeldMessage[] {
-    const found: HeldMessage[] = [];
-    for (let i = 0; i < this.runs.length; i++) {
+  /** Adds the messages of the holder's unanswered settles to `found`, until it has `countMax`. */
+  list(holder: HolderId, found: HeldMessage[], countMax: number): void {
+    for (let i = 0; i < this.runs.length && found.length < countMax; i++) {
       const run = this.runs.at(i);
       if (run.holder !== holder) continue;
       const { epoch, position, count } = run;
-      for (let j = 0; j < count; j++) found.push({ epoch, position: position + j });
+      for (let j = 0; j < count && found.length < countMax; j++) found.push({ epoch, position: position + j });
     }
-    return found;
   }
 
   /** Returns the epochs of the accepted messages, by position. */
@@ -169,26 +167,23 @@ export class RemoteSettles {
     return applied;
   }
 
+  holders(): Set<HolderId> {
+    const holders = new Set<HolderId>();
+    for (let i = 0; i < this.runs.length; i++) holders.add(this.runs.at(i).holder);
+    return holders;
+  }
+
   /**
-   * Sends all settles again, in order. A new leader accepts a settle only from the message's holder. A released holder
-   * is therefore attached before the settles, and released again after them.
-   * @param isHolder returns whether a holder is attached already
+   * Sends all settles again, in order.
    * @param namesCounts false if the leader may be unable to read a delivery count. It then copies a changed message to a
    * new position, so a repetition finds no later delivery
    */
-  repeat(writer: QueueRequestHandler, isHolder: (holder: HolderId) => boolean, namesCounts: boolean): void {
-    const released = new Set<HolderId>();
-    for (let i = 0; i < this.runs.length; i++) {
-      const { holder } = this.runs.at(i);
-      if (!isHolder(holder)) released.add(holder);
-    }
-    for (const holder of released) writer.onAttach(this.queueId, holder, this.of(holder));
+  repeat(writer: QueueRequestHandler, namesCounts: boolean): void {
     for (let i = 0; i < this.runs.length; i++) {
       const { number, holder, epoch, position, outcome, count, change, deliveryCount } = this.runs.at(i);
       const repeated = change !== undefined && namesCounts ? { ...change, deliveryCount } : change;
       writer.onSettle(this.queueId, number, holder, epoch, position, outcome, count, repeated);
     }
-    for (const holder of released) writer.onRelease(this.queueId, holder);
   }
 
   clear(): void {

@@ -31,7 +31,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'settles without an answer are sent again to the next leader (rule 33)',
     file: 'node/broker/proxy/remote-holders.js',
-    from: "this.settles.repeat(requests, (id) => this.holders.has(id), this.queue.hasFeature('work_queues'));",
+    from: "this.settles.repeat(requests, this.queue.hasFeature('work_queues'));",
     to: '',
     by: { test: 'broker/peers/queue-client.test.js' },
   },
