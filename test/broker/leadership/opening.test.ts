@@ -112,6 +112,21 @@ test('the claims of a node that leaves before the queue opens are dropped', () =
   assert.deepEqual(opening.calls, ['release 1', 'release 2', 'open']);
 });
 
+test('many claims are compared in several steps, and a node that leaves meanwhile still loses its messages', () => {
+  const opening = new Opening();
+  opening.peer.onAttach(1, 70, held(...Array.from({ length: 50_000 }, (_, i) => i)));
+  opening.gathered();
+  opening.peer.end();
+  let stepCount = 1;
+  for (const { led } = opening; led.deadlineAtMs < Infinity; stepCount++) {
+    const nowMs = led.deadlineAtMs;
+    led.deadlineAtMs = Infinity;
+    led.advance(nowMs);
+  }
+  opening.found();
+  assert.deepEqual([stepCount, opening.calls], [3, ['release 1', 'claim 1 0', 'open', 'release 1']]);
+});
+
 test('the messages of a node that leaves during the lookup are released', () => {
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5));
