@@ -16,6 +16,8 @@ import type { LaneState } from './queue-record.ts';
  * limits their number.
  */
 export const TRANSIENT_CHAINS_MAX = 16;
+/** Keys have 16 bits for the number of a chain. A dropped chain leaves no keys, so its number can be used again. */
+const CHAIN_NUMBER_MAX = 0xffff;
 
 export class QueuePath {
   readonly lane: number;
@@ -69,7 +71,11 @@ export class QueuePath {
   }
 
   private newChain(): Chain {
-    const number = this.nextChain++;
+    let number: number;
+    do {
+      number = this.nextChain;
+      this.nextChain = (number % CHAIN_NUMBER_MAX) + 1;
+    } while (this.transient.some((chain) => chain.number === number));
     const { queueId, generation, lane } = this;
     const records = KeySpace.transient(Prefix.transientRecords, generation, queueId, lane, number);
     const parts = KeySpace.transient(Prefix.transientParts, generation, queueId, lane, number);
