@@ -8,7 +8,7 @@
  *   part, hasMore   a payload above PART_BYTES is split over consecutive entries. Parts without a last one are ignored
  *   endOffset       the offset of the first message after this entry
  *   endBytes        the size of the payloads of all chunks up to this entry, since the stream was declared. With the
- *                   feature `stream_offset_bytes`, it includes the entries with stored offsets
+ *                   feature `stream_offset_bytes`, it includes the entries with stored offsets. It wraps, see `bytesBetween`
  *   snapshotAt      the position of the latest snapshot or checkpoint, or 0
  *
  * The payload of a chunk is described in chunk.ts, and the others in tracking.ts. Part 0 of a snapshot begins a new
@@ -23,7 +23,7 @@ export const ENTRY_HEAD_BYTES = 28;
 /** Maximum payload of one entry. */
 export const PART_BYTES = 512 * 1024;
 
-/** The places of the fields that never decrease along a log. A store can search by them. */
+/** The places of the fields that never decrease along a log, in the order of `isBelow`. A store can search by them. */
 export const EntryKey = { endOffset: 4, timeMs: 10, endBytes: 16 } as const;
 export type EntryKey = (typeof EntryKey)[keyof typeof EntryKey];
 
@@ -39,6 +39,18 @@ export interface EntryHead {
 }
 
 const SNAPSHOT_AT = 22;
+/** `endBytes` wraps at this value, 256 TiB. A stream must retain less than half of that. */
+export const END_BYTES_RANGE = 2 ** 48;
+
+/** Returns the distance between two values of `endBytes`. It is negative if `to` comes first. */
+export function bytesBetween(from: number, to: number): number {
+  return to - from - Math.round((to - from) / END_BYTES_RANGE) * END_BYTES_RANGE;
+}
+
+/** Returns whether a value of a key comes before another one. */
+export function isBelow(key: EntryKey, value: number, other: number): boolean {
+  return key === EntryKey.endBytes ? bytesBetween(value, other) > 0 : value < other;
+}
 
 export function writeEntryHead(entry: Buffer, head: EntryHead): void {
   entry[0] = head.kind;

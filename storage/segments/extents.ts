@@ -5,7 +5,7 @@
  * Files never change, except that they grow. A settle or truncation only narrows the positions of an extent. Its bytes
  * and keys stay, so they are bounds.
  */
-import { ENTRY_HEAD_BYTES, EntryKey, keyOf } from '../../proto/stream/entry.ts';
+import { ENTRY_HEAD_BYTES, EntryKey, isBelow, keyOf } from '../../proto/stream/entry.ts';
 import { segmentName } from './files.ts';
 
 export const KEYS: readonly EntryKey[] = [EntryKey.endOffset, EntryKey.timeMs, EntryKey.endBytes];
@@ -53,7 +53,15 @@ export function extend(extent: Extent, entry: Buffer, end: number): void {
   extent.count++;
   extent.end = end;
   if (!hasKeys(entry)) return;
-  for (let i = 0; i < KEYS.length; i++) extent.keys[i] = Math.max(extent.keys[i]!, keyOf(entry, KEYS[i]!));
+  for (let i = 0; i < KEYS.length; i++) {
+    const value = keyOf(entry, KEYS[i]!);
+    if (!reaches(extent, i, value)) extent.keys[i] = value;
+  }
+}
+
+/** Returns whether the key with this index in `KEYS` is at least `value` somewhere in the extent's bytes. */
+export function reaches({ keys }: Extent, index: number, value: number): boolean {
+  return keys[index]! >= 0 && !isBelow(KEYS[index]!, keys[index]!, value);
 }
 
 export function hasKeys(entry: Buffer): boolean {

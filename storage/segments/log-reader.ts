@@ -6,7 +6,7 @@ import { PositionSet } from '../../proto/base/position-set.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import type { EntryKey } from '../../proto/stream/entry.ts';
 import type { StoredEntry } from '../replicas/replica-store.ts';
-import { type Extent, KEYS } from './extents.ts';
+import { type Extent, KEYS, reaches } from './extents.ts';
 import { missingIn } from './log-state.ts';
 import type { LogWriter } from './log-writer.ts';
 import type { ReadQueue } from './read-queue.ts';
@@ -77,7 +77,7 @@ export class LogReader {
   find(key: EntryKey, value: number, from: number, last: number, done: (position: number) => void): void {
     const { extents } = this.writer.state;
     const index = KEYS.indexOf(key);
-    const extent = extents.all.find((one) => one.last >= from && one.keys[index]! >= Math.max(value, 0));
+    const extent = extents.all.find((one) => one.last >= from && reaches(one, index, value));
     const again = (): void => this.find(key, value, from, last, done);
     if (extent === undefined || extent.first > last) done(last + 1);
     else if (Math.min(last, extent.last) > extent.file.writtenLast) this.afterWrites(again);

@@ -4,7 +4,7 @@
  *
  * Only a result that depends on a damaged record fails.
  */
-import { type EntryKey, keyOf } from '../../proto/stream/entry.ts';
+import { type EntryKey, isBelow, keyOf } from '../../proto/stream/entry.ts';
 import { type Extent, emptyExtent, extend, hasKeys } from './extents.ts';
 import { type Reading, type StoredRecord, WINDOW_BYTES_MAX, walk } from './record.ts';
 
@@ -53,7 +53,7 @@ export function* readRecords(
 export function* findKey(extent: Extent, key: EntryKey, value: number, last: number): Reading<KeyResult> {
   const isBefore = ({ operation: { position, entry } }: StoredRecord): boolean | null => {
     if (position < extent.first || position > last) return position < extent.first;
-    return hasKeys(entry) ? keyOf(entry, key) < value : null;
+    return hasKeys(entry) ? isBelow(key, keyOf(entry, key), value) : null;
   };
   const start = yield* locate(extent, isBefore);
   let found: StoredRecord | null = null;

@@ -10,7 +10,15 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { lastIdOf, PLACED_CHUNK, payloadOf, stampChunk, writerOf } from '../../../proto/stream/batch.ts';
 import { payloadBytes, readChunk } from '../../../proto/stream/chunk.ts';
-import { ENTRY_HEAD_BYTES, EntryKey, EntryKind, PART_BYTES, writeEntryHead } from '../../../proto/stream/entry.ts';
+import {
+  bytesBetween,
+  END_BYTES_RANGE,
+  ENTRY_HEAD_BYTES,
+  EntryKey,
+  EntryKind,
+  PART_BYTES,
+  writeEntryHead,
+} from '../../../proto/stream/entry.ts';
 import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import type { StreamSettings } from '../queue/arguments.ts';
@@ -207,7 +215,7 @@ export class StreamContent {
       position: position + parts - 1,
       nextOffset: isChunk ? offset + readChunk(payload).records : before.nextOffset,
       lastChunkId: isChunk ? offset : before.lastChunkId,
-      bytes: before.bytes + (isChunk ? payload.length : offsetBytes),
+      bytes: (before.bytes + (isChunk ? payload.length : offsetBytes)) % END_BYTES_RANGE,
     };
     for (let part = 0; part < parts; part++) {
       const hasMore = part + 1 < parts;
@@ -342,7 +350,13 @@ export class StreamContent {
 
   /** The size of the committed chunks that are retained, and of the stored offsets after the oldest one. */
   get bytes(): number {
-    return Math.max(0, this.committed.bytes - (this.oldest?.startBytes ?? Infinity));
+    return this.oldest === null ? 0 : Math.max(0, this.bytesAfter(this.oldest.startBytes));
+  }
+
+  /** Returns the committed bytes after the start or end of the oldest chunk. */
+  private bytesAfter(endBytes: number): number {
+    const { bytes } = this.committed;
+    return this.oldest === UNREADABLE_OLDEST ? bytes : bytesBetween(endBytes, bytes);
   }
 
   status(): StreamStatus {
@@ -371,13 +385,16 @@ export class StreamContent {
     // Chunks with only a timestamp may be followed by others, so both clocks must find them too old.
     const nowMs = this.oldest?.hasMessageTime === true ? messageTimeMs : Math.min(wallMs, messageTimeMs);
     const timeMs = nowMs - (maxAgeMs ?? Infinity);
-    const endBytes = bytes + 1 - Math.max(1, maxBytes ?? Infinity);
+    const keptBytes = Math.max(1, maxBytes ?? Infinity);
+    const isOverLimit =
+      this.oldest === null
+        ? this.bytesSinceSnapshot > (maxBytes ?? Infinity)
+        : this.bytesAfter(this.oldest.endBytes) >= keptBytes;
     const { oldest } = this;
     let { first } = this;
     if (oldest === null) first = Math.min(this.snapshot.position, last + 1);
     else if (oldest.timeMs < timeMs) first = await this.reader.find(EntryKey.timeMs, timeMs, last);
-    const isOverLimit = oldest === null ? this.bytesSinceSnapshot > (maxBytes ?? Infinity) : oldest.endBytes < endBytes;
-    if (isOverLimit) first = Math.max(first, await this.reader.find(EntryKey.endBytes, endBytes, last));
+    if (isOverLimit) first = Math.max(first, await this.reader.find(EntryKey.endBytes, bytes + 1 - keptBytes, last));
     if (first <= this.first) return;
     const { position: searched, nextOffset } = this.committed;
     const next = await this.oldestFrom(first, searched);

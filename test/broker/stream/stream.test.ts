@@ -12,7 +12,7 @@ import type { StreamContent } from '../../../node/broker/stream/stream-content.t
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import { KEYED_ID_MIN } from '../../../proto/entry/message.ts';
 import { PLACED_CHUNK } from '../../../proto/stream/batch.ts';
-import { PART_BYTES } from '../../../proto/stream/entry.ts';
+import { END_BYTES_RANGE, PART_BYTES } from '../../../proto/stream/entry.ts';
 import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import { Random } from '../../fuzz/core/random.ts';
@@ -346,6 +346,22 @@ describe('retention', () => {
       (await scene.take(reader)).map((text) => Number.parseInt(text, 10)),
       [0, 7, 8, 9],
     );
+  });
+
+  test('the newest bytes stay while the count of all bytes wraps', async () => {
+    const scene = new Scene([
+      ['x-max-length-bytes', { t: 'I', v: 250_000 }],
+      ['x-stream-max-segment-size-bytes', { t: 'I', v: 150_000 }],
+    ]);
+    await scene.settle();
+    const { content } = (scene.on() as StreamClient).upstream as unknown as { content: StreamContent };
+    Object.assign(content.committed, { bytes: END_BYTES_RANGE - 450_000 });
+    for (let count = 1; count <= 10; count++) {
+      await scene.append(scene.on(), '', ['x'.repeat(100_000)]);
+      await scene.pass(1);
+      const kept = Math.min(count, 3);
+      assert.deepEqual([content.status().firstOffset, Math.round(content.bytes / 100_000)], [count - kept, kept]);
+    }
   });
 });
 
