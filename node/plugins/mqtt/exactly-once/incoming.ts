@@ -20,7 +20,10 @@ import type { Journal, JournalRow } from './journal.ts';
 export const ACTIVE_SLOTS_MAX = 64;
 /** Number of publisher ids in one journal. Each packet id may keep a slot from an earlier connection. */
 const SLOTS_PER_JOURNAL = 65_536;
-const SLOT_IDS = RESTORED_ID_MIN - IDEMPOTENT_ID_MIN;
+/** Number of journals whose publisher ids do not overlap: about a billion. */
+const JOURNALS = (RESTORED_ID_MIN - IDEMPOTENT_ID_MIN) / SLOTS_PER_JOURNAL;
+/** Journals that share their ids begin this far apart in them. Only unfinished publishes of earlier connections need more. */
+const SLOTS_APART = 2 * ACTIVE_SLOTS_MAX;
 /** Limits of unanswered packets, and of messages that wait for the journal. Above them, the socket is not read. */
 export const UNANSWERED_MAX = 4096;
 export const WAITING_BYTES_MAX = 4 * 1024 * 1024;
@@ -190,7 +193,7 @@ export class Incoming {
       const message = exchange.message!;
       exchange.message = null;
       this.waitingBytes -= message.memoryBytes;
-      message.publisherId = IDEMPOTENT_ID_MIN + ((journal.id * SLOTS_PER_JOURNAL + exchange.slot) % SLOT_IDS);
+      message.publisherId = slotIdOf(journal.id, exchange.slot);
       message.sequence = exchange.stamp;
       this.client.publishing.forward(exchange.packetId, message, exchange.isRetained);
     }
@@ -219,6 +222,12 @@ export class Incoming {
     this.isFlowOpen = isOpen;
     this.client.publishing.onExactlyOnceFlow(isOpen);
   }
+}
+
+/** Returns the publisher id of a slot. */
+export function slotIdOf(journalId: number, slot: number): number {
+  const first = Math.floor(journalId / JOURNALS) * SLOTS_APART;
+  return IDEMPOTENT_ID_MIN + (journalId % JOURNALS) * SLOTS_PER_JOURNAL + ((first + slot) % SLOTS_PER_JOURNAL);
 }
 
 function isRefusal(reasonCode: number): boolean {

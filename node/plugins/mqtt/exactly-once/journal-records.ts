@@ -28,6 +28,9 @@ const NUMBER_BYTES = 6;
 const PROPERTIES_BYTES = 2;
 /** Keeps stamps increasing even if a promoted replica has lost this many positions. */
 const STAMPS_PER_EPOCH = 2 ** 24;
+/** The epochs after these get fewer stamps, so that the last epoch (2^32) leaves half of a stamp's 47 bits for positions. */
+const EARLY_EPOCHS = 2 ** 21;
+const STAMPS_PER_LATE_EPOCH = 2 ** 13;
 const ADDRESS = new Address('', '');
 
 /** @param numbers kind, generation, serial, key, values */
@@ -44,7 +47,12 @@ export function readRecord(epoch: number, position: number, message: Message): J
   const numbers: number[] = [];
   for (let at = 0; at + NUMBER_BYTES <= body.length; at += NUMBER_BYTES) numbers.push(body.readIntBE(at, NUMBER_BYTES));
   const [kind = 0, generation = 0, serial = 0, key = 0, ...values] = numbers;
-  return { kind, generation, serial, key, values, epoch, position, stamp: epoch * STAMPS_PER_EPOCH + position };
+  return { kind, generation, serial, key, values, epoch, position, stamp: stampOf(epoch, position) };
+}
+
+function stampOf(epoch: number, position: number): number {
+  const early = Math.min(epoch, EARLY_EPOCHS);
+  return early * STAMPS_PER_EPOCH + (epoch - early) * STAMPS_PER_LATE_EPOCH + position;
 }
 
 /** The rows that result from the records applied so far. */
