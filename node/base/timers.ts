@@ -22,11 +22,22 @@ export function every(timers: Timers, intervalMs: number, run: () => void): Time
   return { cancel: () => timer.cancel() };
 }
 
-class SystemTimerHandle implements TimerHandle {
-  private readonly timeout: NodeJS.Timeout;
+/** The longest delay of `setTimeout`, about 25 days. With a longer one, it would call back after 1 ms. */
+export const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
-  constructor(timeout: NodeJS.Timeout) {
-    this.timeout = timeout;
+class SystemTimerHandle implements TimerHandle {
+  private timeout: NodeJS.Timeout;
+
+  constructor(delayMs: number, run: () => void) {
+    this.timeout = this.start(delayMs, run);
+  }
+
+  private start(delayMs: number, run: () => void): NodeJS.Timeout {
+    if (!(delayMs > TIMEOUT_MS_MAX)) return setTimeout(run, delayMs).unref();
+    const startRest = (): void => {
+      this.timeout = this.start(delayMs - TIMEOUT_MS_MAX, run);
+    };
+    return this.start(TIMEOUT_MS_MAX, startRest);
   }
 
   cancel(): void {
@@ -36,6 +47,6 @@ class SystemTimerHandle implements TimerHandle {
 
 export class SystemTimers implements Timers {
   after(delayMs: number, run: () => void): TimerHandle {
-    return new SystemTimerHandle(setTimeout(run, delayMs).unref());
+    return new SystemTimerHandle(delayMs, run);
   }
 }

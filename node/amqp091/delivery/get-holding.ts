@@ -7,9 +7,6 @@ import type { TimerHandle, Timers } from '../../base/timers.ts';
 import type { HolderId, Queue, ReleaseCause } from '../../broker/queue/queue.ts';
 import type { Holding } from './holding.ts';
 
-/** The longest delay of a timer. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
-
 export interface GetHoldingOwner {
   onGetTimeout(holding: GetHolding, timeoutMs: number): void;
   onHoldingEmpty(holding: Holding): void;
@@ -50,7 +47,7 @@ export class GetHolding implements Holding {
   }
 
   checkIn(delayMs: number): void {
-    this.timer = this.timers.after(Math.min(Math.ceil(delayMs), TIMER_MS_MAX), () => {
+    this.timer = this.timers.after(Math.ceil(delayMs), () => {
       const [deadlineMs] = this.deadlines!.values();
       const leftMs = deadlineMs === undefined ? this.timeoutMs : deadlineMs - this.clock.monotonicMs();
       if (leftMs > 0) this.checkIn(leftMs);
